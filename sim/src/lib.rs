@@ -74,12 +74,14 @@ pub mod junit;
 mod known_nodes;
 mod link;
 mod machine;
+mod multiplexer;
 mod network_control;
 mod network_paths;
 mod old_names;
 pub mod page;
 mod quantity;
 pub mod random;
+mod session;
 mod stream;
 mod testbed;
 mod timeline;
@@ -106,7 +108,9 @@ pub use fault::{
 };
 #[doc(hidden)]
 pub use held_output::HeldOutput;
-pub use history::{Action, Answer, FinalData, History, ListAccess, OpId, Operation, Outcome};
+pub use history::{
+    Action, Answer, Dispatch, FinalData, History, ListAccess, OpId, Operation, Outcome, PipelinePlace,
+};
 pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};
 pub use machine::{MachineId, MachineStatus, Process, Program};
@@ -118,8 +122,8 @@ pub use testbed::{Testbed, TestbedHost};
 pub use timeline::{Annotation, Message, StatusChange, Timeline};
 pub use trace::{TraceSink, TraceSummary};
 pub use workload::{
-    BROKEN_PROMISE, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT, WRONG_RESULT, WorkKind,
-    WorkSpec, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key, database_of,
-    is_denial, pair_key, parse_appended,
+    BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT, WRONG_RESULT,
+    WorkKind, WorkSpec, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key,
+    database_of, is_denial, pair_key, parse_appended,
 };
 pub use world::{Run, RunFailure, World, WorldOptions, run};

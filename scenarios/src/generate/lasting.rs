@@ -1,5 +1,5 @@
-//! Faults that last, for all swarms: disks, links and processors that stay slow to the end of the run, nodes that
-//! return empty at their address, and rolling restarts that wait for the readiness probe.
+//! Faults that last, for all swarms: disks, links and processors that stay slow to the end of the run, primaries that
+//! never return, nodes that return empty at their address, and rolling restarts that wait for the readiness probe.
 //!
 //! The recovery phase is the check of liveness. Slow faults are permanent, so a primary has to be elected and serve
 //! writes in spite of them. Disks may be far slower than any timeout. Links and processors stay within the timeout of
@@ -10,8 +10,9 @@ use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
-use super::correlated;
+use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, pick, unspanned};
+use super::{correlated, own_setup};
 
 /// When the slow faults begin.
 const SLOW_FROM_MS: u64 = 500;
@@ -46,10 +47,53 @@ pub(super) fn vary(seed: u64, mut scenario: Scenario) -> Scenario {
             None if !scenario.sentinels.is_empty() => correlated::with_sentinels(variant, &mut scenario),
             None => {}
         },
+        12..14 if !has_sites => lost_primary(seed, variant, &mut scenario),
         _ => {}
     }
     scenario.faults.sort_by_key(|step| step.get_ref().at);
     scenario
+}
+
+/// In a tenth of the seeds, the connections of one client fall silent for good. The servers keep their ends of them, with
+/// whatever these wait for, and have to serve all others and the client's new connections.
+pub(super) fn silence_a_client(seed: u64, scenario: &mut Scenario) {
+    let rng = &mut seeded_rng(seed, "swarm silent client", 0);
+    // A limit of the outage does not allow for the client's timeouts.
+    if !chance(rng, 0.1) || scenario.clients.is_empty() || scenario.expects("longest-outage") {
+        return;
+    }
+    let group = pick(rng, &scenario.clients).get_ref();
+    // A subscriber would never notice, and the run would have to wait for a long timeout.
+    if group.work.kind.is_pubsub() || group.work.timeout > Span::from_secs(5) {
+        return;
+    }
+    let from: Vec<String> = group.machine_names().take(1).collect();
+    // Writes that follow a fault have no age for `oldest-lost-write`. An earlier time would thus excuse what the other
+    // faults lose.
+    let last_fault = scenario.faults.iter().map(|step| step.get_ref().at).max();
+    let at = last_fault
+        .unwrap_or_default()
+        .max(Span::from_millis(scenario.fault_phase.duration.0.as_millis() / 2));
+    for answers in [false, true] {
+        let fault = Fault::Blackhole { from: from.clone(), to: vec!["*".to_owned()], answers };
+        scenario.faults.push(unspanned(FaultStep { at, lasting: Some(Span::default()), fault }));
+    }
+}
+
+/// A primary vanishes or is cut off for good, under the scenario's own clients and configuration.
+fn lost_primary(seed: u64, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    // By then some writes are so old that no failover may lose them.
+    let at_ms = EVERY_SECOND_MS + 1_000 + below(variant, 2_000);
+    if !own_setup::replace_course_by_lost_primary(scenario, seed, at_ms) {
+        return;
+    }
+    if !has_groups(scenario) {
+        // The earlier expectations may have counted on a primary that is never replaced.
+        let expectations = [oldest_lost_write(EVERY_SECOND_MS), expect_zero("memory-limit-violations")];
+        scenario.expectations = expectations.map(unspanned).into();
+    } else if !scenario.expects("lost-writes") {
+        scenario.expectations.push(unspanned(expect_zero("lost-writes")));
+    }
 }
 
 /// Primaries fail for good while everything is slow. Each has to be replaced.
@@ -130,7 +174,8 @@ fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let is_primary = chance(variant, 0.75);
     let node = if is_primary { scenario.nodes.first() } else { scenario.nodes.last() };
     let node = node.expect("a scenario has nodes").get_ref().name.clone();
-    let (at, lasting) = (2_000 + below(variant, 1_000), Some(Span::from_millis(1 + below(variant, 300))));
+    let at = 2_000 + below(variant, 1_000);
+    let lasting = Some(Span::from_millis(1 + below(variant, 300)));
     let fault = Fault::PowerLoss { node, empty_disk: true };
     scenario.faults.push(unspanned(FaultStep { at: Span::from_millis(at), lasting, fault }));
     // Until its next ping, nobody knows that the process is another one.

@@ -3,8 +3,8 @@
 
 use squall_scenario_format::file::Scenario;
 use squall_sim::WorkKind::{
-    self, Counters, FencedLocks, Queues, RateLimits, Registers, ReliableQueues, Scripts, Streams,
-    Transactions,
+    self, Counters, CrossSlotTransactions, FencedLocks, Queues, RateLimits, Registers, ReliableQueues,
+    Scripts, Streams, Transactions,
 };
 
 #[derive(Clone, Copy)]
@@ -16,6 +16,10 @@ pub(crate) enum Subject {
     Programs,
     /// Clients with `own_user`.
     Users,
+    /// Clients with several operations on one connection.
+    Pipelines,
+    /// Nodes whose work takes time, or impatient clients.
+    Liveness,
     /// Clients with one of these workloads.
     Work(fn(WorkKind) -> bool),
     /// The same, with a share of reads.
@@ -23,7 +27,7 @@ pub(crate) enum Subject {
 }
 
 fn counts(kind: WorkKind) -> bool {
-    matches!(kind, Counters | Transactions | Scripts | WorkKind::CompareAndSwap)
+    matches!(kind, Counters | Transactions | CrossSlotTransactions | Scripts | WorkKind::CompareAndSwap)
 }
 
 impl Subject {
@@ -34,7 +38,8 @@ impl Subject {
     pub(crate) const REGISTER_READS: Subject = Subject::Reads(|kind| kind == Registers);
     pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
     pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
-    pub(crate) const PAIRS: Subject = Subject::Work(|kind| matches!(kind, Transactions | Scripts));
+    pub(crate) const PAIRS: Subject =
+        Subject::Work(|kind| matches!(kind, Transactions | CrossSlotTransactions | Scripts));
     pub(crate) const LIST_TRANSACTIONS: Subject = Subject::Work(|kind| kind == WorkKind::ListAppend);
     pub(crate) const QUEUES: Subject = Subject::Work(WorkKind::is_consumed);
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
@@ -48,6 +53,8 @@ impl Subject {
                 | WorkKind::Sessions
                 | WorkKind::Namesakes
                 | WorkKind::Successors
+                | WorkKind::Members
+                | CrossSlotTransactions
         )
     });
     pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkKind::Queries);
@@ -64,6 +71,8 @@ impl Subject {
             Subject::Sites => !scenario.sites.is_empty(),
             Subject::Cluster => scenario.cluster.is_some(),
             Subject::Users => works.any(|work| work.own_user),
+            Subject::Pipelines => works.any(|work| work.is_pipelined()),
+            Subject::Liveness => super::liveness::is_judged(scenario),
             Subject::Work(fits) => works.any(|work| fits(work.kind)),
             Subject::Reads(fits) => works.any(|work| fits(work.kind) && work.reads > 0.0),
         }
@@ -85,6 +94,8 @@ impl Subject {
             Subject::Programs => "a [[program]]".to_owned(),
             Subject::Sites => "a [[site]]".to_owned(),
             Subject::Users => "clients with `own_user`".to_owned(),
+            Subject::Pipelines => "clients with `in_flight` and without `pool`".to_owned(),
+            Subject::Liveness => "`cpu_speed`, or impatient clients".to_owned(),
             Subject::Work(fits) => clients(fits),
             Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),
         }

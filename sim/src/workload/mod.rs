@@ -4,14 +4,19 @@
 //! This file has the settings of a workload and its [`WorkKind`]; [`client`] runs the operations, [`requests`]
 //! encodes them, [`replies`] interprets their replies, and [`subscriber`] receives messages of channels.
 //! [`user`] gives a client an ACL user. [`released`] has the forms of the settings that can no longer grow.
+//! [`impatience`] has the settings of clients that do not wait, and [`open_loop`] their schedule.
 
 mod client;
+mod cross_slot;
+mod impatience;
 mod items;
 mod keys;
 mod list_append;
+mod members;
 mod merging;
 mod mixed_commands;
 mod namesakes;
+mod open_loop;
 mod queries;
 mod released;
 mod replies;
@@ -33,6 +38,7 @@ use crate::testbed::{Testbed, TestbedHost};
 
 pub use client::WorkloadClient;
 
+pub use impatience::Backoff;
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
 pub use merging::{BROKEN_PROMISE, LOST_PROLONGED_KEY};
@@ -58,7 +64,7 @@ pub struct WorkSpec {
     /// What the clients do.
     #[serde(default)]
     pub kind: WorkKind,
-    /// Operations per second of each client. A client runs one operation at a time.
+    /// Operations per second of each client. A client runs one operation at a time, unless it has `in_flight`.
     #[serde(default = "twenty")]
     pub rate: f64,
     /// The nodes for writes, in this order: if a node does not serve, the client turns to the next. With a cluster
@@ -123,6 +129,32 @@ pub struct WorkSpec {
     /// For `rate-limits`: how many requests each key admits in a `lease`, of all clients together.
     #[serde(default = "ten", skip_serializing_if = "is_ten")]
     pub limit: u32,
+    /// How many operations a client may have in progress. Above 1, it sends at its rate without waiting for replies,
+    /// over one connection to each node. Latency counts from the time at which an operation was due.
+    #[serde(default = "single", skip_serializing_if = "is_single")]
+    pub in_flight: u32,
+    /// With `in_flight`: each operation in progress has a connection of its own, as with a connection pool.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub pool: bool,
+    /// With `in_flight`: this many operations are due at the same moment, as in a bulk load. `rate` stays the average.
+    #[serde(default = "single", skip_serializing_if = "is_single")]
+    pub batch: u32,
+    /// The client connects for each operation or batch, sends it, and closes its sending side before it reads.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub half_close: bool,
+    /// The wait before each of the `retries`, in addition to the usual 20 ms.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<Backoff>,
+    /// When the clients begin, counted like the times of faults. Together with `until`, it makes a spike of load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<Span>,
+    /// No operation is due from this time on. Default: the clients go on until the run ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<Span>,
+    /// A command that is sent in front of each operation to make it heavy, such as `["KEYS", "*"]`. `{key}` stands for
+    /// the operation's key. The command must not change the keys of any workload.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub preceded_by: Vec<String>,
 }
 
 /// The WAIT after a write. If fewer replicas confirm the write, its outcome is unknown.
@@ -206,6 +238,10 @@ pub enum WorkKind {
     Namesakes,
     /// Scripts that prolong keys, delete them and create them again, and check that a new key keeps its own time.
     Successors,
+    /// As `transactions`, with further writes to keys of other slots in each MULTI.
+    CrossSlotTransactions,
+    /// Scripts that let members of sets expire, move members of sorted sets and bless keys, and check the results.
+    Members,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -225,6 +261,14 @@ fn is_ten(number: &u32) -> bool {
 
 fn one() -> u64 {
     1
+}
+
+fn single() -> u32 {
+    1
+}
+
+fn is_single(number: &u32) -> bool {
+    *number == single()
 }
 
 fn two_seconds() -> Span {
@@ -288,6 +332,14 @@ impl WorkSpec {
             value: Size(0),
             wait: None,
             limit: ten(),
+            in_flight: single(),
+            pool: false,
+            batch: single(),
+            half_close: false,
+            backoff: None,
+            from: None,
+            until: None,
+            preceded_by: Vec::new(),
         }
     }
 
@@ -372,7 +424,7 @@ impl WorkSpec {
         if self.lease.0.as_millis() < 2 {
             return Err(format!("lease is {}; it must be at least 2 ms", self.lease));
         }
-        Ok(())
+        self.check_impatience()
     }
 }
 
@@ -386,6 +438,8 @@ impl WorkKind {
         WorkKind::ListAppend,
         WorkKind::Namesakes,
         WorkKind::Successors,
+        WorkKind::CrossSlotTransactions,
+        WorkKind::Members,
         WorkKind::Appends,
         WorkKind::Lists,
         WorkKind::Sets,
@@ -480,6 +534,14 @@ impl WorkKind {
                 "successors",
                 "scripts prolong keys and fields, delete them, and create keys of the same names: a new key keeps its own TTL, a deleted field stays gone",
             ),
+            WorkKind::CrossSlotTransactions => (
+                "cross-slot-transactions",
+                "MULTI and EXEC increment two counters of one slot, and write keys of two others: atomicity in a slot, each reply in its place",
+            ),
+            WorkKind::Members => (
+                "members",
+                "scripts send SADDEX, SPEXPIRE, ZMOVE, BLESS and related commands: expiry times, members and blessings stay as they were set",
+            ),
             WorkKind::Queries => (
                 "queries",
                 "FT.SEARCH, FT.AGGREGATE and TS.MRANGE over the client's own keys: missing, doubled and old results",
@@ -531,6 +593,7 @@ impl WorkKind {
             | WorkKind::Sessions
             | WorkKind::Namesakes
             | WorkKind::Successors
+            | WorkKind::Members
             | WorkKind::Queries
             | WorkKind::MixedCommands => Action::Change,
             WorkKind::Queues if reads => Action::Pop,
@@ -539,9 +602,11 @@ impl WorkKind {
             _ if reads => Action::Read,
             WorkKind::Registers => Action::Write,
             WorkKind::ListAppend => Action::Change,
-            WorkKind::Counters | WorkKind::Transactions | WorkKind::Scripts | WorkKind::CompareAndSwap => {
-                Action::Increment
-            }
+            WorkKind::Counters
+            | WorkKind::Transactions
+            | WorkKind::CrossSlotTransactions
+            | WorkKind::Scripts
+            | WorkKind::CompareAndSwap => Action::Increment,
             WorkKind::Appends | WorkKind::Lists | WorkKind::Sets | WorkKind::Streams => Action::Append,
         }
     }
@@ -561,7 +626,8 @@ impl WorkKind {
         match self {
             WorkKind::Registers => "register",
             WorkKind::Counters | WorkKind::CompareAndSwap => "counter",
-            WorkKind::Transactions => "pair",
+            WorkKind::Transactions | WorkKind::CrossSlotTransactions => "pair",
+            WorkKind::Members => "members",
             WorkKind::Scripts => "script",
             WorkKind::Appends => "ledger",
             WorkKind::Lists => "list",

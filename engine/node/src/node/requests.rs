@@ -5,18 +5,18 @@ use std::io::IoSlice;
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{
-    BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
+    Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
 };
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
-use super::memcached;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
+use super::{half_close, memcached};
 use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
 use crate::effect::{Effect, Effects};
 use crate::proxy::{self, Proxy, Surroundings, Wait};
-use crate::slice;
+use crate::{reply_gate, slice};
 
 /// A batch is flushed early when its writes exceed this size. Later requests of the batch may have to wait
 /// for the replicas to take these writes.
@@ -54,8 +54,8 @@ pub struct Exchange {
     pub awaits_round: bool,
 }
 
-/// Whether a connection outlasts the end of its input. Requests at `proxy-port` and `memcached-port` often
-/// wait for other servers, and their clients may close as soon as they have sent them.
+/// Whether a connection outlasts the end of its input. A client may close its sending side as soon as it has
+/// sent its requests, while these still wait for a disk, a thread or another server.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum Lingering {
     #[default]
@@ -126,6 +126,7 @@ pub(crate) fn data(
         return Taken { consumed: input.len(), ..Taken::default() };
     };
     client.output.set_unsent(unsent);
+    reply_gate::end_segment(&mut client);
     // A Redis or Valkey node that migrates slots speaks its own protocol, which a bridge translates.
     if client.session.peer == Peer::ForeignNode {
         engine.clients.put_back(client);
@@ -154,6 +155,9 @@ pub(crate) fn data(
     client.session.last_interaction = engine.data.now.mono;
     subsystems.flush_writes(engine, Some(&mut client.session));
     close_if_over_limit(engine, subsystems, &mut client);
+    if client.has_input_ended {
+        half_close::cancel_endless_wait(engine, subsystems, &mut client.session);
+    }
     taken.closes = client.session.close_after_reply && client.output.is_empty();
     engine.clients.put_back(client);
     let limit = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes);
@@ -217,14 +221,12 @@ pub(crate) fn exchange(
     if matches!(client.session.round_stage, RoundStage::Gathered(_)) {
         return Exchange { consumed: taken.consumed, awaits_round: true, ..Exchange::default() };
     }
-    if !client.output.is_empty()
-        && !client.output.has_unsent()
-        && !is_replica
-        && !holds_output_back(subsystems, &client.session)
-    {
-        let count = client.output.move_to(output) as u64;
-        client.session.output_bytes += count;
-        engine.stats.output_bytes += count;
+    let count = subsystems.effects.gate.output_limit(client).unwrap_or(client.output.buffered_len());
+    if count > 0 && !client.output.has_unsent() && !is_replica {
+        client.output.move_first_to(count, output);
+        client.segments.advance(count);
+        client.session.output_bytes += count as u64;
+        engine.stats.output_bytes += count as u64;
         engine.stats.writes_processed += 1;
         engine.stats.io_thread_mut(client.session.io_thread).writes += 1;
         if counts_client_memory(engine) {
@@ -241,20 +243,9 @@ pub(crate) fn exchange(
         bytes_wanted: if is_incomplete { client.bytes_wanted() } else { 0 },
         closes: client.session.close_after_reply && client.output.is_empty(),
         is_replica,
-        lingering: lingering(engine, subsystems, client),
+        lingering: half_close::lingering(engine, subsystems, client),
         awaits_round: false,
     }
-}
-
-/// Whether the connection has to stay open after the end of its input. A client in a blocking command never
-/// lingers, because it might do so for ever.
-pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Client) -> Lingering {
-    let Client { session, output, .. } = client;
-    if !session.frontend.uses_proxy() || is_in_blocking_command(engine, session) {
-        return Lingering::No;
-    }
-    let is_done = session.proxy_bytes == 0 && output.is_empty() && may_execute(engine, subsystems, client);
-    if is_done { Lingering::ForWorkers } else { Lingering::Yes }
 }
 
 /// Removes a disconnected client from the engine and from every subsystem.
@@ -286,7 +277,7 @@ pub(crate) fn reads_ahead(engine: &Engine, id: ClientId) -> bool {
 }
 
 /// Whether the client is blocked in a command that may wait for ever, such as BLPOP or WAIT.
-fn is_in_blocking_command(engine: &Engine, session: &Session) -> bool {
+pub(super) fn is_in_blocking_command(engine: &Engine, session: &Session) -> bool {
     session.blocked.is_some()
         && session.last_command.is_some_and(|id| engine.table.row(id).command.flags.has(Flag::Blocking))
 }
@@ -296,9 +287,12 @@ pub(crate) fn bytes_wanted(engine: &Engine, id: ClientId) -> usize {
 }
 
 pub(crate) fn has_output(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
-    let Some(Client { session, output, .. }) = engine.clients.get(id) else { return false };
+    let Some(client) = engine.clients.get(id) else { return false };
     let has_stream = || subsystems.replication.output_slices(id, &mut [IoSlice::new(&[])]) > 0;
-    !holds_output_back(subsystems, session) && (output.has_slices() || session.is_replica() && has_stream())
+    match subsystems.effects.gate.output_limit(client) {
+        Some(limit) => limit > 0,
+        None => client.output.has_slices() || client.session.is_replica() && has_stream(),
+    }
 }
 
 #[inline]
@@ -309,8 +303,8 @@ pub(crate) fn output_slices<'a>(
     slices: &mut [IoSlice<'a>],
 ) -> usize {
     let Some(client) = engine.clients.get(id) else { return 0 };
-    if holds_output_back(subsystems, &client.session) {
-        return 0;
+    if let Some(limit) = subsystems.effects.gate.output_limit(client) {
+        return client.output.first_slices(limit, slices);
     }
     let filled = client.output.slices(slices);
     // All replicas share one copy of the stream, which follows whatever is in a replica's own buffer.
@@ -318,14 +312,6 @@ pub(crate) fn output_slices<'a>(
         return subsystems.replication.output_slices(id, slices);
     }
     filled
-}
-
-/// Whether the client's output must not leave yet.
-fn holds_output_back(subsystems: &Subsystems, session: &Session) -> bool {
-    subsystems.effects.gate.holds(session)
-        // While a script in a transaction is suspended, the reply to EXEC is incomplete. It is sent as a
-        // whole.
-        || session.blocked == Some(BlockedOn::Script)
 }
 
 /// Whether a limit applies to the memory of clients. If so, a client's figure has to be updated as soon as
@@ -352,6 +338,7 @@ pub(crate) fn output_written(
     if !is_replica || !is_stream {
         let was_behind = client.session.frontend.is_link() && client.is_behind();
         client.output.advance(count);
+        client.segments.advance(count);
         is_drained = client.output.is_empty();
         // The link's requests were stopped until it had read enough of its replies.
         if was_behind && !client.is_behind() {
@@ -694,13 +681,13 @@ fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
         "Replica id={} addr={} sent a command that has a reply, disconnecting it",
         client.session.id.0, client.session.peer_address
     ));
-    client.output.clear();
+    client.discard_output();
     client.session.close_after_reply = true;
 }
 
 /// Whether the session's next request may be executed now.
 #[inline(always)]
-fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
+pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
     let session = &client.session;
     session.blocked.is_none()
         && !client.is_behind()
@@ -712,7 +699,6 @@ fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Client) -> boo
             .as_ref()
             .is_none_or(|shutdown| shutdown.serves_reads() || session.is_served_to_the_end())
         && !subsystems.waiters.contains(session.id)
-        // The gate holds a client's output as a whole, so further requests could keep delaying earlier
-        // replies. But a batch goes on after a round, or each request of a pipeline would wait for the disk.
-        && (!subsystems.effects.gate.holds(session) || session.round_stage != RoundStage::Outside)
+        // A batch goes on after a round, or each heavy request of a pipeline could wait for the disk.
+        && (subsystems.effects.gate.has_room_for(client) || session.round_stage != RoundStage::Outside)
 }
