@@ -41,8 +41,14 @@ impl World {
 
     /// All sites have the result of a command, which is stable.
     fn after(sites: usize, command: Command) -> World {
+        World::of(sites).then(command)
+    }
+
+    /// Runs a command at the first site, and lets its result become stable.
+    fn then(self, command: Command) -> World {
+        let sites = self.sites.len();
         let mut next = Vec::new();
-        World::of(sites).steps_of(0, &[command], 0, &mut next);
+        self.steps_of(0, &[command], 0, &mut next);
         loop {
             let world = next.swap_remove(0);
             next.clear();
@@ -146,7 +152,7 @@ fn every_order_of_a_time_and_a_new_key_of_the_same_name() {
 #[test]
 fn every_order_of_a_kept_time_and_a_new_key_of_the_same_name() {
     let commands = [PutKeepingTime, Increment(STRING), Expire(Some(5)), Delete];
-    explore_from(World::after(2, Put(STRING)), 4, &commands, 0);
+    explore_from(World::after(2, Put(STRING)).then(Expire(Some(7))), 3, &commands, 0);
 }
 
 const ON_MEMBERS: &[Command] = &[
