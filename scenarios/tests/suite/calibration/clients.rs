@@ -156,6 +156,9 @@ fn add_too_many_orders_to_try(record: &mut RunRecord) {
         let read = history.invoke("r", "a", "counter:0", Action::Read, Mono(from));
         history.complete(read, Outcome::Done(Answer::Count(count)), Mono(from + 10));
     }
+    // A reply without a count leaves the order open, so that the checker has to search.
+    let increment = history.invoke("w", "a", "counter:0", Action::Increment, Mono(40));
+    history.complete(increment, Outcome::Done(Answer::Acknowledged), Mono(50));
     record.history = history.operations();
 }
 
