@@ -188,6 +188,14 @@ impl Backup {
         let of_files = self.datasets.iter().flat_map(Dataset::files).flat_map(|file| &file.pieces);
         of_files.chain(self.shards.iter().flat_map(|shard| &shard.pieces))
     }
+
+    /// The names of all files and folders that a restore takes from the index.
+    pub fn paths(&self) -> impl Iterator<Item = &String> {
+        let of_datasets = self.datasets.iter().flat_map(|dataset| {
+            dataset.files().map(|file| &file.name).chain(&dataset.manifest).chain([&dataset.folder])
+        });
+        of_datasets.chain(self.sharding.iter().map(|sharding| &sharding.snapshot))
+    }
 }
 
 impl Dataset {

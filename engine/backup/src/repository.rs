@@ -172,6 +172,10 @@ impl<'a, H: Host, T: Target> Repository<'a, H, T> {
                 backup.format
             )));
         }
+        // Whoever can write to an unencrypted target could otherwise make a restore replace any file.
+        if let Some(path) = backup.paths().find(|path| path.split('/').any(|part| part == "..")) {
+            return Err(damaged(&format!("its index names {path:?}, which leads out of the folder")));
+        }
         // Under a later name, an old index would pass for the newest state.
         let has_other_number =
             is_encrypted && sequence_in(&text).is_some_and(|sequence| sequence != name.sequence);

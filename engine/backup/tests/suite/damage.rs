@@ -289,3 +289,28 @@ fn a_key_file_may_begin_with_a_byte_order_mark() {
         assert!(all_are_whole(&machine).await);
     });
 }
+
+#[test]
+fn an_index_cannot_make_a_restore_write_outside_of_its_folder() {
+    on_machine(async |machine| {
+        two_backups(&machine).await;
+        let path = machine.files("target/backups").remove(1);
+        let stored = machine.read(&path).unwrap();
+        let text = zstd::decode_all(&stored[..]).unwrap_or(stored);
+        let mut index: serde_json::Value = serde_json::from_slice(&text).unwrap();
+        index["datasets"][0]["manifest"] = "../elsewhere/appendonly.aof.manifest".into();
+        let forged = index.to_string();
+
+        // The name of an index ends with the beginning of its hash.
+        let old_hash = path.rsplit('-').next().unwrap().split('.').next().unwrap();
+        let digest = ring::digest::digest(&ring::digest::SHA256, forged.as_bytes());
+        let hash: String = digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        machine.remove(&path);
+        machine.write(&path.replace(old_hash, &hash[..old_hash.len()]), forged.as_bytes());
+
+        let damaged = machine.verify().await.into_iter().find(|backup| backup.result.is_err()).unwrap();
+        let request = RestoreRequest::to(RestorePoint::Backup(damaged.name));
+        let refusal = machine.restore_as("r", &request).await.unwrap_err().to_string();
+        assert!(refusal.contains("leads out of the folder"), "{refusal}");
+    });
+}
