@@ -75,11 +75,8 @@ results! {
     deliveries(run): DeliveryReport = check_deliveries(&run.record.history, &run.final_data);
     pubsub(run): PubSubReport =
         check_pubsub(&run.record.history, &run.record.received_messages, &run.record.subscriptions);
-    outage(run): Option<Outage> = longest_outage(run.record.history.iter(), run.record.stopped);
-    write_outage(run): Option<Outage> = longest_outage(
-        run.record.history.iter().filter(|operation| operation.action != Action::Read),
-        run.record.stopped,
-    );
+    outage(run): Option<Outage> = outage_among(run, |_| true);
+    write_outage(run): Option<Outage> = outage_among(run, |operation| operation.action != Action::Read);
     lag(run): Lag = Lag::of(run.record);
     latencies(run): PhaseLatencies = PhaseLatencies::of(run.record);
     changes(run): SampleChanges = SampleChanges::between_samples(&run.record.samples, run.record.begin);
@@ -219,4 +216,24 @@ fn positions(samples: &[StateSample]) -> Vec<OffsetSample> {
         .collect();
     positions.sort_by_key(|position| position.at);
     positions
+}
+
+/// The longest outage among the chosen operations.
+///
+/// A client whose last operation was not served counts as waiting until the run stops. One with `until` has stopped
+/// asking long before, so its outage ends with its last operation.
+fn outage_among(run: &CheckedRun<'_>, is_chosen: fn(&&Operation) -> bool) -> Option<Outage> {
+    let RunRecord { history, stopped, .. } = run.record;
+    let groups = run.scenario.clients.iter().map(toml::Spanned::get_ref);
+    let early_leavers: Vec<String> =
+        groups.filter(|group| group.work.until.is_some()).flat_map(|group| group.machine_names()).collect();
+    let chosen = || history.iter().filter(is_chosen);
+    let of_leavers = early_leavers.iter().filter_map(|client| {
+        let own = || chosen().filter(|operation| operation.client == *client);
+        let left = own().map(|operation| operation.completed.unwrap_or(*stopped)).max()?;
+        longest_outage(own(), left)
+    });
+    let of_others =
+        longest_outage(chosen().filter(|operation| !early_leavers.contains(&operation.client)), *stopped);
+    of_leavers.chain(of_others).max_by_key(Outage::length)
 }

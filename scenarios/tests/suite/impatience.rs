@@ -132,3 +132,12 @@ fn settings_that_do_not_fit_together_are_refused() {
         assert!(error.message.contains(complaint), "{work}: {error}");
     }
 }
+
+#[test]
+fn the_outage_of_a_client_ends_when_it_stops_asking() {
+    let pause = "faults.duration = '8s'\nfault = [{ at = '1s', for = '1s', fault = 'pause', node = 'a' }]";
+    let workloads = ["kind = 'appends'", "kind = 'counters', timeout = '100ms', until = '1500ms'"];
+    let report = played(&format!("{SINGLE}\n{pause}"), &workloads.map(str::to_owned));
+    let outage = value(&report, "longest-outage");
+    assert!((0.9..1.2).contains(&outage), "{outage} in\n{report}");
+}
