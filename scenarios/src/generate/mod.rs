@@ -37,7 +37,7 @@ pub(crate) fn add_shared_draws(seed: u64, scenario: &mut Scenario) {
     threads::add(seed, scenario);
     if scenario.sites.is_empty() {
         features::add_newest_commands(seed, scenario);
-        busy::add(seed, scenario);
-        lasting::silence_a_client(seed, scenario);
     }
+    busy::add(seed, scenario);
+    lasting::silence_a_client(seed, scenario);
 }

@@ -1,6 +1,6 @@
 //! Scenarios generated from a seed.
 
-use squall_scenarios::catalog::{GENERATED_SCENARIOS, SITE_SWARM, Source, find_source};
+use squall_scenarios::catalog::{GENERATED_SCENARIOS, Source, find_source};
 use squall_scenarios::generate::swarm::{VARIANTS_MAX, family_of, with_variant};
 use squall_scenarios::generate::{
     cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, procedure_swarm, sentinel_swarm,
@@ -72,7 +72,7 @@ fn assert_draws(swarm: &Source, wanted: &[&str]) {
 
 #[test]
 fn swarms_draw_busy_servers_and_impatient_clients() {
-    for swarm in GENERATED_SCENARIOS.iter().filter(|swarm| swarm.name != SITE_SWARM) {
+    for swarm in GENERATED_SCENARIOS {
         assert_draws(&Source::Generated(swarm), &["cpu_speed", "preceded_by", "in_flight", "late-replies"]);
     }
 }
