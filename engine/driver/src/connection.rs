@@ -156,6 +156,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         let count = match socket::receive(&mut self.stream, cx, &mut scratch, READ_BYTES_MAX) {
             // A lingering client has closed only its sending side, and is still owed replies.
             Err(error) if socket::is_end_of_input(&error) && self.linger() => None,
+            Err(_) if self.outlasts_failed_read() && self.linger() => None,
             received => received?,
         };
         let count = count.ok_or(Interrupt::Idle)?;
@@ -202,6 +203,13 @@ impl<H: Host, S: Stream> Connection<H, S> {
             self.driver.turn(|node, now| node.client_input_ended(id, now));
         }
         lingers
+    }
+
+    /// Whether the connection stays for its remaining requests, although it has broken.
+    #[cold]
+    fn outlasts_failed_read(&self) -> bool {
+        let has_waiting_input = !self.accepts_input && !self.buffered_input.is_empty();
+        self.driver.inspect(|node| self.kind.has_requests_to_finish(node, has_waiting_input))
     }
 
     fn has_input_backlog(&self) -> bool {
@@ -262,7 +270,13 @@ impl<H: Host, S: Stream> Connection<H, S> {
             }
             let waited = !input.is_empty() && !self.kind.wants_input(&node);
             let sent = match sending {
-                SendWhen::Now => self.send_exclusively(cx, &mut node, now),
+                SendWhen::Now => match self.send_exclusively(cx, &mut node, now) {
+                    Err(_) if self.kind.has_requests_to_finish(&node, waited) => {
+                        NodeOutput { kind: self.kind, node: &mut node, now, is_drained: false }.discard();
+                        Ok(false)
+                    }
+                    sent => sent,
+                },
                 SendWhen::AfterOthers => Ok(self.schedule_send(cx, &node)),
             };
             driver.end_turn(&mut node, now);
@@ -380,6 +394,18 @@ impl ConnectionKind {
         }
     }
 
+    /// Whether requests have arrived that must run even if the connection breaks. Otherwise:
+    ///
+    /// 1. A client sends a pipeline of writes, and closes its socket.
+    /// 2. The first writes are answered while the others wait, as for room in the proxy's window.
+    /// 3. The client's kernel answers those replies with a reset, and the other writes are dropped. Redis would have
+    ///    executed all that it had read before it sent anything.
+    #[cold]
+    fn has_requests_to_finish(self, node: &Node, has_waiting_input: bool) -> bool {
+        let ConnectionKind::Client(id) = self else { return false };
+        (has_waiting_input || node.is_forwarding(id)) && node.lingering(id) != Lingering::No
+    }
+
     fn reads_ahead(self, node: &Node) -> bool {
         matches!(self, ConnectionKind::Client(id) if node.reads_ahead(id))
     }
@@ -407,6 +433,21 @@ struct NodeOutput<'n> {
     now: Now,
     /// The last reply of an ordinary client has been written.
     is_drained: bool,
+}
+
+impl NodeOutput<'_> {
+    /// Drops the output that is ready, because nobody can receive it any more.
+    #[cold]
+    fn discard(&mut self) {
+        loop {
+            let mut first = [IoSlice::new(&[])];
+            if self.slices(&mut first) == 0 {
+                return;
+            }
+            let count = first[0].len();
+            self.advance(count);
+        }
+    }
 }
 
 impl Unsent for NodeOutput<'_> {

@@ -47,6 +47,6 @@ fn link(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("ERR This server cannot take such a link"));
     }
     context.session.frontend = Frontend::Link(LinkState::default());
-    context.reply.ok();
+    context.reply.simple(forwarded::LINK_ACCEPTED);
     Ok(())
 }

@@ -32,6 +32,8 @@ pub(crate) struct Entry {
     pub unsent: Option<usize>,
     /// What the node has made of it.
     pub exchange: Exchange,
+    /// Whether the proxy has unanswered requests of the client afterwards.
+    pub is_forwarding: bool,
     pub output: Range<OutputPosition>,
 }
 
@@ -102,6 +104,7 @@ impl Entry {
             client,
             certificate: None,
             reports_end: false,
+            is_forwarding: false,
             input,
             unsent,
             exchange: Exchange::default(),

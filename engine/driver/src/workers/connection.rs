@@ -35,6 +35,8 @@ pub(super) struct Connection<S> {
     /// Whether the node wants input to be read, and to see how much waits, although it accepts none.
     reads_ahead: bool,
     lingering: Lingering,
+    /// Whether the proxy has unanswered requests of the client.
+    is_forwarding: bool,
     /// Whether the client has sent all that it will, and whether the node knows that.
     has_input_ended: bool,
     has_reported_end: bool,
@@ -77,6 +79,7 @@ impl<S: Stream> Connection<S> {
             accepts_input: true,
             reads_ahead: false,
             lingering,
+            is_forwarding: false,
             has_input_ended: false,
             has_reported_end: false,
             output: Output::new(),
@@ -160,6 +163,7 @@ impl<S: Stream> Connection<S> {
         self.accepts_input = entry.exchange.wants_input;
         self.reads_ahead = entry.exchange.reads_ahead;
         self.lingering = entry.exchange.lingering;
+        self.is_forwarding = entry.is_forwarding;
         self.closes |= entry.exchange.closes;
         if entry.output.is_empty() {
             return Ok(());
@@ -264,7 +268,7 @@ impl<S: Stream> Connection<S> {
     /// Whether requests have arrived that must run even if the connection breaks. A write behind a slow read
     /// would otherwise be lost when its client closes, whereas a single thread executes both before it sends.
     fn has_requests_to_finish(&self) -> bool {
-        self.is_input_due && self.lingering != Lingering::No
+        (self.is_input_due || self.is_submitted || self.is_forwarding) && self.lingering != Lingering::No
     }
 
     /// Reads once, to the end of the batch's input, and submits what it has read.

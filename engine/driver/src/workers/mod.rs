@@ -268,6 +268,7 @@ fn exchange(
         input => node.exchange(entry.client, entry.unsent, &input.bytes(shared)[taken..], output, now),
     };
     entry.exchange.consumed += taken;
+    entry.is_forwarding = entry.exchange.lingering == Lingering::Yes && node.is_forwarding(entry.client);
     entry.output = start..output.end();
     // The replication stream does not travel in batches, so only the command thread can send it.
     if entry.exchange.is_replica {

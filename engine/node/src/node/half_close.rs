@@ -4,8 +4,10 @@
 //! only this server has, for a disk, a thread or a group, must therefore not cost a client its requests or replies. Its
 //! connection *lingers* until they are done.
 
+use squall_commands::proxy::forwarded::BLOCKED_PUSH;
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, Session};
+use squall_resp::Output;
 
 use super::requests::{Lingering, is_in_blocking_command, may_execute};
 use super::subsystems::Subsystems;
@@ -20,9 +22,9 @@ pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Clien
         return Lingering::No;
     }
     if may_wait_for_ever(engine, subsystems, session) {
-        // A forwarded command can be cancelled only by closing its client.
-        let has_earlier_replies = !output.is_empty() && session.frontend.is_direct();
-        return if has_earlier_replies { Lingering::Yes } else { Lingering::No };
+        // A worker may still hold earlier replies. It learns from the node's answer to the end of the input when to close.
+        let may_have_earlier_replies = !output.is_empty() || session.io_thread != 0;
+        return if may_have_earlier_replies { Lingering::Yes } else { Lingering::No };
     }
     let is_done = session.proxy_bytes == 0
         && output.is_empty()
@@ -34,12 +36,29 @@ pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Clien
 /// for a disconnect: a blocking command, or CLIENT PAUSE.
 #[inline]
 fn may_wait_for_ever(engine: &Engine, subsystems: &Subsystems, session: &Session) -> bool {
+    if session.blocked == Some(BlockedOn::Proxy) {
+        return subsystems.proxy.may_wait_for_ever(engine, session);
+    }
     // XREAD is a blocking command, but may merely be waiting for the thread that writes its long reply.
     let is_slow_read = session.blocked == Some(BlockedOn::Pending { only_reads: true });
     let is_paused = session.is_postponed
         && session.frontend.is_direct()
         && subsystems.waiters.waits_for(session.id, Hold::Pause);
     is_paused || is_in_blocking_command(engine, session) && !is_slow_read
+}
+
+/// Tells the proxy at the other end of a link if its request has blocked. The proxy could not otherwise tell a
+/// request that it has to cancel at the end of its client's input from one whose reply is on its way.
+#[inline]
+pub(super) fn report_blocking(
+    engine: &Engine,
+    subsystems: &Subsystems,
+    session: &Session,
+    output: &mut Output,
+) {
+    if session.blocked.is_some() && may_wait_for_ever(engine, subsystems, session) {
+        output.extend(BLOCKED_PUSH);
+    }
 }
 
 /// Notes that a lingering client has sent all that it will.
@@ -54,9 +73,11 @@ pub(crate) fn input_ended(engine: &mut Engine, subsystems: &mut Subsystems, id: 
 /// only for its earlier replies. It may be gone altogether, so an element that its BLPOP took would be lost.
 #[cold]
 pub(super) fn cancel_endless_wait(engine: &mut Engine, subsystems: &mut Subsystems, session: &mut Session) {
-    if session.frontend.is_direct() && may_wait_for_ever(engine, subsystems, session) {
+    if may_wait_for_ever(engine, subsystems, session) {
         engine.data.blocked_clients.forget(session.id);
-        session.blocked.take_if(|blocked| *blocked == BlockedOn::Keys);
+        subsystems.proxy.forget(&mut subsystems.effects, session.id);
+        session.proxy_bytes = 0;
+        session.blocked.take_if(|blocked| matches!(blocked, BlockedOn::Keys | BlockedOn::Proxy));
         subsystems.waiters.forget(session.id);
         session.is_postponed = false;
         session.close_after_reply = true;

@@ -488,6 +488,11 @@ impl Node {
         client.map_or(Lingering::No, |client| half_close::lingering(&self.engine, &self.subsystems, client))
     }
 
+    /// Whether the proxy has unanswered requests of the client. It may still have to send them, or to send them again.
+    pub fn is_forwarding(&self, id: ClientId) -> bool {
+        self.engine.clients.get(id).is_some_and(|client| client.session.proxy_bytes > 0)
+    }
+
     /// Reports the end of the input of a client whose connection stays, because it is [`Node::lingering`].
     pub fn client_input_ended(&mut self, id: ClientId, now: Now) {
         self.input(now, |engine, subsystems| half_close::input_ended(engine, subsystems, id));

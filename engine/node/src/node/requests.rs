@@ -640,7 +640,9 @@ pub(super) fn dispatch(
         frontend if !frontend.is_rerouted() => postponed(engine.dispatch(session, output, args, subsystems)),
         Frontend::Link(_) => {
             let is_ending = subsystems.shutdown.is_some();
-            postponed(engine.dispatch_forwarded(session, output, args, subsystems, is_ending))
+            let dispatched = engine.dispatch_forwarded(session, output, args, subsystems, is_ending);
+            half_close::report_blocking(engine, subsystems, session, output);
+            postponed(dispatched)
         }
         _ => proxy::dispatch(engine, subsystems, session, args),
     };

@@ -58,6 +58,8 @@ pub(super) struct ShardLink {
     pub scripts: BTreeSet<ScriptDigest>,
     /// The server refuses requests until it is told to resume.
     pub is_refusing: bool,
+    /// The server has said that the last request has blocked.
+    pub has_blocked: bool,
     /// The server has said that it is shutting down, so the link must not resume.
     pub is_ending: bool,
     /// The server pushes messages that the holder must not miss.
@@ -102,6 +104,7 @@ impl ShardLink {
         if self.awaited.is_empty() {
             self.last_active = now;
         }
+        self.has_blocked = false;
         self.awaited.push_back(awaited);
     }
 
@@ -233,6 +236,7 @@ impl ShardLinks {
             context: None,
             scripts: BTreeSet::new(),
             is_refusing: false,
+            has_blocked: false,
             is_ending: false,
             is_listening: false,
             is_tracking: false,

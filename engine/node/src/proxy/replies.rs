@@ -1,7 +1,7 @@
 //! What comes back over links: replies, refusals and pushes. They go to their clients in order.
 
 use bytes::{Buf, Bytes, BytesMut};
-use squall_commands::proxy::forwarded::{ASK, BEHIND, ENDING, PRIMARY, UNBLOCKED};
+use squall_commands::proxy::forwarded::{ASK, BEHIND, BLOCKED_PUSH, ENDING, PRIMARY, UNBLOCKED};
 use squall_commands::release::confirm_release;
 use squall_commands::{BlockedOn, Client, Engine};
 use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
@@ -38,7 +38,10 @@ impl Proxy {
                 Ok(_) if link.peer.holds_requests() => return,
                 Ok(_) => {
                     link.peer.send_held(effects);
+                    // If the holder's input has ended, it must not wait for a word that this server never sends.
+                    let uninformed = link.holder.filter(|_| link.peer.hides_blocking);
                     self.links.note_login(id);
+                    self.deliver_to(engine, effects, uninformed.into_iter().collect());
                 }
                 // Links count as clients until they have logged in, so a burst of them fills the server for a
                 // moment. The requests are therefore tried again, instead of failing.
@@ -64,7 +67,10 @@ impl Proxy {
             let (len, awaited) = match link.framer.next_len(input) {
                 Ok(None) => break,
                 // A push answers no request. Any other frame answers the oldest one.
-                Ok(Some(len)) if input[0] == b'>' => (len, None),
+                Ok(Some(len)) if input[0] == b'>' => {
+                    link.has_blocked |= input.starts_with(BLOCKED_PUSH);
+                    (len, None)
+                }
                 Ok(Some(len)) if !link.awaited.is_empty() => (len, link.awaited.pop_front()),
                 _ => {
                     input.clear();
@@ -217,6 +223,9 @@ impl Proxy {
         let was_blocked = connection.session.blocked == Some(BlockedOn::Proxy);
         let sent = connection.output.len();
         let invalidations = self.take_done(engine, &mut client, &mut connection);
+        let is_cancelled =
+            connection.has_input_ended && self.has_blocked(engine, &client, &connection.session);
+        client.must_close |= is_cancelled;
         if client.queue.entries.is_empty() || client.must_close {
             client.queue.release(&mut connection.output);
         }
@@ -248,7 +257,7 @@ impl Proxy {
         engine.clients.put_back(connection);
         self.put_back(client);
         if closes {
-            engine.stats.proxy.closed += 1;
+            engine.stats.proxy.closed += u64::from(!is_cancelled);
             return self.forget(effects, id);
         }
         if has_news {

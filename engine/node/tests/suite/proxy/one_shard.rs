@@ -251,3 +251,17 @@ fn a_repeated_wait_does_not_vouch_for_a_lost_primary() {
     client.send(mesh, "WAIT 1 0; WAIT 1 0; SET k 1; WAIT 1 0");
     assert_eq!(client.receive(mesh, seconds(2)), "0; 0; OK; 1");
 }
+
+#[test]
+fn the_end_of_the_input_cancels_only_the_request_that_blocks_and_those_behind_it() {
+    let mesh = &mut replicated(&[]);
+    for at in [A, B] {
+        let client = &mut Plain::at(mesh, at);
+        client.send(mesh, "RPUSH jobs first; BLPOP jobs 0; BLPOP jobs 0; DEL jobs");
+        mesh.servers[at].node.client_input_ended(client.id, mesh.now);
+        assert_eq!(client.receive(mesh, Nanos::ZERO), "1; [jobs first]", "at {at}");
+        assert!(client.is_closed(mesh));
+        order(mesh, A, "RPUSH jobs second");
+        assert_eq!(order(mesh, A, "LPOP jobs"), "second");
+    }
+}
