@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! SHARED FETCH <digest>     ->   nil if this server has the same digest, else its settings
-//! SHARED MERGE <settings>   ->   OK, when they have their effect and are in the file
+//! SHARED MERGE <settings>   ->   OK, when they have their effect and are in the file, or after a second
 //! ```
 //! Any error counts as a server that is away, so Redis and older releases are skipped.
 
@@ -26,8 +26,12 @@ use crate::tasks::{self, Task};
 use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl};
 
 const COMPARISON_PERIOD: Nanos = Nanos::from_secs(1);
-/// How long the reply to a change waits for silent servers and for the disk.
+/// How long the reply to a change waits for silent servers.
 const WAIT_MAX: Nanos = Nanos::from_secs(1);
+/// A change that is not in this server's file after this time is answered with [`NOT_SAVED`].
+const SAVING_TIME_MAX: Nanos = Nanos::from_secs(5);
+const NOT_SAVED: &str = "MISCONF The change is in effect, but a restart may undo it: the disk is failing or too slow to \
+    save shared-settings-file. The server keeps trying";
 /// While so many changes wait for a silent server, further ones are left to the comparisons.
 const SENDINGS_MAX: usize = 64;
 
@@ -114,7 +118,8 @@ fn merge(context: &mut Context<'_>) -> CommandResult {
     context.engine.apply_shared_settings(context.node);
     // Libraries have been propagated as such.
     context.engine.data.propagation.suppress();
-    reply_when_done(context, Rc::default(), ok())
+    // The sender waits no longer than `WAIT_MAX`, and has the change in its own file.
+    reply_when_done(context, Rc::default(), false, ok())
 }
 
 fn list(context: &mut Context<'_>) -> CommandResult {
@@ -155,28 +160,45 @@ pub(super) fn share_and_reply(
     changes: Vec<(Name, Content)>,
     output: Output,
 ) -> CommandResult {
+    // Clients send a lost script again after NOSCRIPT, so a bad disk need not fail their SCRIPT LOAD.
+    let must_be_saved = changes.iter().any(|((kind, _), _)| !matches!(kind, Kind::Script | Kind::Flush));
     let unanswered = context.engine.share(changes, context.node);
-    reply_when_done(context, unanswered, output)
+    reply_when_done(context, unanswered, must_be_saved, output)
 }
 
-/// The reply leaves when the file has all changes, and no server is `unanswered`.
-fn reply_when_done(context: &mut Context<'_>, unanswered: Rc<Cell<usize>>, output: Output) -> CommandResult {
+/// The reply leaves when the file has all changes, and no server is `unanswered`. After `WAIT_MAX` it waits only
+/// for the file, and only with `must_be_saved`.
+fn reply_when_done(
+    context: &mut Context<'_>,
+    unanswered: Rc<Cell<usize>>,
+    must_be_saved: bool,
+    output: Output,
+) -> CommandResult {
     if !tasks::may_wait(context) || context.session.close_after_reply {
         context.reply.output().append(output);
         return Ok(());
     }
-    let (generation, end) = (context.engine.shared.generation, context.engine.data.now.mono + WAIT_MAX);
+    let generation = context.engine.shared.generation;
+    let began = context.engine.data.now.mono;
     tasks::start(context, move |task, reply| {
         // The first wait is over at once. The node begins to save in the turn of a timer.
-        let mut until = Mono(0);
+        let mut is_first_wait = true;
         loop {
-            let (now, saved) =
-                task.with_engine(|engine| (engine.data.now.mono, engine.shared.saved_generation));
-            if now >= end || unanswered.get() == 0 && saved >= generation {
+            let waited = task.with_engine(move |engine| engine.data.now.mono.since(began));
+            let is_saved = task.with_engine(move |engine| engine.shared.saved_generation >= generation);
+            // An OK before the file has the change would let a crash take an acknowledged change back. A server that
+            // may not write to its directory has been set up to keep nothing.
+            let awaits_file =
+                must_be_saved && !is_saved && !task.with_engine(|engine| engine.shared.is_read_only);
+            if is_saved && unanswered.get() == 0 || waited >= WAIT_MAX && !awaits_file {
                 reply.output().append(output);
                 return Ok(());
             }
-            task.wait(std::mem::replace(&mut until, end));
+            if waited >= SAVING_TIME_MAX {
+                return Err(CommandError::line(NOT_SAVED));
+            }
+            let deadline = began + if waited < WAIT_MAX { WAIT_MAX } else { SAVING_TIME_MAX };
+            task.wait(if std::mem::take(&mut is_first_wait) { Mono(0) } else { deadline });
         }
     })
 }

@@ -102,11 +102,14 @@ impl Subsystems {
                     None => return,
                     Some(Ok(())) => {
                         engine.shared.saved_generation = *generation;
+                        engine.shared.is_read_only = false;
                         self.has_told_of_shared_file = false;
                         engine.tasks.notify_all();
                         SharedFile::Idle
                     }
                     Some(Err(error)) => {
+                        engine.shared.is_read_only =
+                            matches!(error.kind, ErrorKind::ReadOnlyFilesystem | ErrorKind::PermissionDenied);
                         if !std::mem::replace(&mut self.has_told_of_shared_file, true) {
                             self.effects.warning(format!(
                                 "Can't save the shared settings in {path}: {}",

@@ -270,3 +270,30 @@ fn a_change_is_answered_as_soon_as_all_servers_have_saved_it() {
     assert_eq!(mesh.reply(A), Some(Value::Simple("OK".to_owned())));
     assert!(ask(mesh, C, "SHARED LIST").contains("maxmemory-samples"));
 }
+
+#[test]
+fn a_change_is_not_acknowledged_before_a_slow_disk_has_it() {
+    let mesh = &mut Mesh::of(1, &["--proxy-port", "6380"]);
+    mesh.proxy_client(A);
+    mesh.servers[A].hold_disk = true;
+    mesh.send(A, &["CONFIG", "SET", "maxmemory-samples", "9"]);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.reply(A), None);
+    mesh.servers[A].hold_disk = false;
+    mesh.run(Nanos::from_millis(10));
+    assert_eq!(mesh.reply(A), Some(Value::Simple("OK".to_owned())));
+    assert!(mesh.servers[A].disk.files.contains_key(FILE));
+}
+
+#[test]
+fn a_full_disk_fails_a_change_but_a_read_only_directory_does_not() {
+    let mesh = &mut Mesh::of(1, &["--proxy-port", "6380"]);
+    mesh.servers[A].disk.is_full = true;
+    assert!(matches!(share_words(mesh, A, &["SCRIPT", "LOAD", "return 1"]), Value::Bulk(_)));
+    mesh.proxy_client(A);
+    mesh.send(A, &["CONFIG", "SET", "maxmemory-samples", "9"]);
+    mesh.run(seconds(6));
+    assert!(matches!(mesh.reply(A), Some(Value::Error(error)) if error.starts_with("MISCONF")));
+    mesh.servers[A].disk.is_read_only = true;
+    assert!(share(mesh, A, "CONFIG SET maxmemory-samples 8").contains("OK"));
+}

@@ -26,6 +26,8 @@ pub struct SharedSettings {
     pub(crate) generation: u64,
     /// The file has this generation.
     pub saved_generation: u64,
+    /// The last attempt to save has found that the server may not write to its directory.
+    pub is_read_only: bool,
     pub(crate) exchanges: Exchanges,
 }
 
