@@ -241,8 +241,8 @@ impl Cluster {
         self.set_server_facts(None, |_| (0, 0));
         self.abandon_slot_migrations();
         self.become_empty_primary();
-        // The others know this node by the epoch of its former primary, and never lower a node's epoch. Only
-        // a higher one makes their tables agree with its own again.
+        // The others know this node by the epoch of its former primary. In a partial mesh most of them hear of
+        // it only through the manager's table, from which they take no lower epoch.
         self.take_next_epoch();
         self.save_if_due(false);
     }

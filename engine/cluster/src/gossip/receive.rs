@@ -200,6 +200,7 @@ impl Cluster {
         self.follow_primary_of_primary();
         // A replica's header repeats its primary's slots, which are no claim of its own.
         if header.primary.is_none() {
+            self.forget_borrowed_epoch(header);
             self.apply_claims(header);
             self.resolve_epoch_collision(header);
         }
@@ -312,6 +313,22 @@ impl Cluster {
             primary.migrate_to = true;
         }
         self.update_availability();
+    }
+
+    /// Lowers the epoch of a primary without slots to the one in its own header. Otherwise:
+    ///
+    /// 1. A1, whose own epoch is 2, replicates A. Its headers carry A's epoch 7, which this node stores.
+    /// 2. CLUSTER RESET or CLUSTER REPLICATE NO ONE makes A1 an empty primary, under its epoch 2.
+    /// 3. The two disagree about A1's epoch for ever. If A1 is given slots, this node defends them with epoch
+    ///    7 against claims to which A1 itself gives way.
+    ///
+    /// The epoch of an owner is never lowered, since a delayed header would then open its slots to old claims.
+    fn forget_borrowed_epoch(&mut self, header: &Header) {
+        let node = self.members.known_mut(header.sender);
+        if node.slots.is_empty() && header.config_epoch < node.config_epoch {
+            node.config_epoch = header.config_epoch;
+            self.durability.save_soon();
+        }
     }
 
     /// Passes the slots of a primary that has become a replica on to its new primary, as far as its header

@@ -264,3 +264,23 @@ fn a_handshake_tells_the_shard() {
         });
     }
 }
+
+#[test]
+fn a_replica_that_becomes_an_empty_primary_is_known_by_its_own_epoch() {
+    const PRIMARY: usize = 0;
+    const REPLICA: usize = 3;
+    let known_epoch =
+        |world: &World| world.cluster(1).member(world.node_id(REPLICA)).map(|node| node.config_epoch);
+    let own_epoch = |world: &World| Some(world.cluster(REPLICA).myself().config_epoch);
+    for is_reset in [false, true] {
+        let mut world = World::with_formed_cluster(1, 3, 1);
+        world.run_command(PRIMARY, |cluster, now| cluster.bump_epoch(now));
+        world.run_ms(5_000);
+        assert!(known_epoch(&world) > own_epoch(&world), "a replica announces the epoch of its primary");
+        world.run_command(REPLICA, |cluster, now| match is_reset {
+            true => cluster.reset(false, true, now).unwrap(),
+            false => cluster.replicate_no_one(now).unwrap(),
+        });
+        world.run_until("the epochs agree", 10_000, |world| known_epoch(world) == own_epoch(world));
+    }
+}
