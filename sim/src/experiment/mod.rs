@@ -163,6 +163,10 @@ impl Experiment {
     }
 
     /// Runs all seeds until one fails. The body returns what is wrong.
+    ///
+    /// # Panics
+    ///
+    /// If the range of seeds is empty, or a variable of the environment is not understood.
     #[allow(clippy::disallowed_methods, reason = "the length of a hunt is real time")]
     pub fn run<B, F>(self, body: B) -> Result<Passed, Box<Found>>
     where
@@ -173,6 +177,7 @@ impl Experiment {
         let begun = Instant::now();
         let first = *experiment.seeds.start();
         let last = *experiment.seeds.end();
+        assert!(first <= last, "the seeds {first}..{last} would test nothing; name the lower seed first");
         let mut passed = Passed { seeds: 0, simulated: Nanos::ZERO };
         let mut cases = Vec::new();
         let mut last_progress = begun;

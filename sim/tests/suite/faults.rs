@@ -10,9 +10,9 @@ use squall_net::{Address, Endpoint, Host, Listener};
 use squall_resp::{Limits, Output, Parsed, Protocol, Reply, RequestParser, Value};
 use squall_sim::checkers::{Linearizability, linearizable_keys, lost_writes, stale_reads};
 use squall_sim::{
-    Client, Fault, FaultInjector, FaultPlan, FaultStep, FinalData, History, Operation, Outcome, Process,
-    RandomPlanOptions, Run, SimHost, SimStream, Size, Span, Workload, WorkloadClient, WorkloadKind, World,
-    WorldOptions, parse_appended, run,
+    Client, Experiment, Fault, FaultInjector, FaultPlan, FaultStep, FinalData, History, Operation, Outcome,
+    Process, RandomPlanOptions, Run, SimHost, SimStream, Size, Span, Workload, WorkloadClient, WorkloadKind,
+    World, WorldOptions, parse_appended, run,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -223,4 +223,10 @@ fn a_plan_with_unknown_machines_is_rejected() {
     });
     let [unknown, everyone] = outcome.unwrap().outcome;
     assert!(unknown.contains("`b`") && everyone.contains("one side only"), "{unknown} {everyone}");
+}
+
+#[test]
+#[should_panic(expected = "the seeds 5000..1 would test nothing")]
+fn an_experiment_without_seeds_does_not_pass() {
+    Experiment::new("backwards").seeds(std::ops::RangeInclusive::new(5_000, 1)).check(|_| async { Ok(()) });
 }
