@@ -122,8 +122,25 @@ impl<W: Testbed> FaultInjector<W> {
         if let Some(place) = place {
             let (_, undo) = self.active.borrow_mut().remove(place);
             self.record_end(number);
-            undo(&self.world);
+            match self.remaining_fault_of_same_device(number) {
+                // That fault already has a function that undoes it.
+                Some(remaining) => drop(remaining.apply(&self.world).expect("it has been applied before")),
+                None => undo(&self.world),
+            }
         }
+    }
+
+    /// The latest active fault of the same disk or clock as the fault that has `ended`. A disk has only one state and a
+    /// clock only one drift, so undoing the ended fault would heal the remaining one too.
+    fn remaining_fault_of_same_device(&self, ended: usize) -> Option<Fault> {
+        let injected = self.injected.borrow();
+        let is_of_same_device = |other: &&Fault| match (&injected[ended].fault, *other) {
+            (Fault::Disk { node, .. }, Fault::Disk { node: other, .. })
+            | (Fault::ClockDrift { node, .. }, Fault::ClockDrift { node: other, .. }) => node == other,
+            _ => false,
+        };
+        let active = self.active.borrow();
+        active.iter().rev().map(|(number, _)| &injected[*number].fault).find(is_of_same_device).cloned()
     }
 }
 
