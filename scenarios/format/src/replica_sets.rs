@@ -45,7 +45,10 @@ impl Scenario {
     /// Finds clients that would use one key at two independent primaries, and what to do about it. The checkers would
     /// take the two for one value.
     pub(crate) fn shared_keys_fault(&self) -> Option<(&Spanned<ClientGroup>, String)> {
-        if !self.has_independent_primaries() {
+        // Servers with `shards` can form a cluster without `[cluster]`. To clients each is a primary that has all keys.
+        let share_their_keys =
+            self.server.contains_key("shards") && self.server.contains_key("cluster-seeds");
+        if share_their_keys || !self.has_independent_primaries() {
             return None;
         }
         let mut homes = BTreeMap::new();

@@ -61,8 +61,7 @@ fn seeds_of_a_family_share_their_cluster() {
 /// The first seeds of the swarm are valid files, and each of these texts is in one of them.
 fn assert_draws(swarm: &Source, wanted: &[&str]) {
     let texts: Vec<String> = (1..=60).map(|seed| swarm.scenario_for(seed).text).collect();
-    // The reader of files takes the servers of a cluster with `shards` for independent primaries, and refuses their clients.
-    for text in texts.iter().filter(|text| !text.contains("cluster-enabled")) {
+    for text in &texts {
         Scenario::read("swarm.toml", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
     }
     for word in wanted {
