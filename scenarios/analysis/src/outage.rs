@@ -29,22 +29,29 @@ impl Outage {
 
 /// The longest time from the start of an operation until its client was served. After operations that were not served,
 /// it counts from the first of them. A client that pauses, or holds a lock, misses nothing.
-pub fn longest_outage<'a>(history: impl Iterator<Item = &'a Operation>, stopped: Mono) -> Option<Outage> {
-    let mut waiting: BTreeMap<&str, Mono> = BTreeMap::new();
+///
+/// If a client is never served again, `gave_up_at` gets its last operation and tells when its outage ended.
+pub fn longest_outage<'a>(
+    history: impl Iterator<Item = &'a Operation>,
+    gave_up_at: impl Fn(&Operation) -> Mono,
+) -> Option<Outage> {
+    // For each client that is not being served: since when, and its latest operation.
+    let mut waiting: BTreeMap<&str, (Mono, &Operation)> = BTreeMap::new();
     let mut outages = Vec::new();
     for operation in history {
         let client = operation.client.as_str();
-        let unserved_since = waiting.remove(client);
+        let unserved_since = waiting.remove(client).map(|(since, _)| since);
         let from = unserved_since.unwrap_or(operation.invoked);
         match operation.completed.filter(|_| operation.is_served()) {
             Some(to) if unserved_since.is_some() || !waits_for_elements(operation) => {
                 outages.push((client, from, to));
             }
             Some(_) => {}
-            None => drop(waiting.insert(client, from)),
+            None => drop(waiting.insert(client, (from, operation))),
         }
     }
-    outages.extend(waiting.into_iter().map(|(client, from)| (client, from, stopped.max(from))));
+    outages
+        .extend(waiting.into_iter().map(|(client, (from, last))| (client, from, gave_up_at(last).max(from))));
     // `max_by_key` returns the last of equal outages, so the reversal makes it the first.
     let longest = outages.into_iter().rev().max_by_key(|(_, from, to)| to.since(*from));
     longest.map(|(client, from, to)| Outage { client: client.to_owned(), from, to })

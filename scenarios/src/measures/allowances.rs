@@ -44,10 +44,10 @@ fn resent_operations(run: &CheckedRun<'_>) -> usize {
             + sessions.non_monotonic.len()
             + sessions.missing_own_write.len()
     };
-    let history = record.history_by_session();
+    let history = run.history_by_session();
     let mut sent_once = history.to_vec();
     sent_once.iter_mut().for_each(|operation| operation.sends = 1);
-    violations(&sent_once).saturating_sub(violations(&history))
+    violations(&sent_once).saturating_sub(violations(history))
 }
 
 /// A pop removes a job even if its reply is lost.

@@ -1,6 +1,7 @@
 //! A run with the results of its checkers. Each checker runs when its result is first needed, because a hunt needs only
 //! a few of them.
 
+use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
@@ -36,6 +37,8 @@ pub(crate) struct CheckedRun<'a> {
     pub(crate) record: &'a RunRecord,
     /// The final data; empty if it could not be read.
     pub(super) final_data: FinalData,
+    /// The history by session, if it differs from the run's history.
+    split_history: OnceCell<Option<Vec<Operation>>>,
     pub(crate) results: Results,
 }
 
@@ -61,12 +64,12 @@ results! {
     losses(run): LostWrites = lost_writes(&run.record.history, &run.final_data);
     lost(run): Losses = Losses::of(run.record, &run.final_data, run.losses(), &run.transactions().lost);
     transactions(run): TransactionReport =
-        check_transactions(&run.record.history_by_session(), &run.record.transactions, &run.record.final_lists);
+        check_transactions(run.history_by_session(), &run.record.transactions, &run.record.final_lists);
     fencing(run): FencingReport = check_fencing(&run.record.history);
     rate_limits(run): RateLimitReport = check_rate_limits(&run.record.history);
     reads(run): StaleReads = stale_reads(&run.record.history);
     linearizability(run): BTreeMap<String, Linearizability> = linearizable_keys(&run.record.history);
-    sessions(run): SessionViolations = check_sessions(&run.record.history_by_session());
+    sessions(run): SessionViolations = check_sessions(run.history_by_session());
     reordered_requests(run): Vec<OpId> =
         reordered_requests(&run.record.history, &run.record.dispatches, &run.final_data);
     liveness(run): Option<Liveness> = Liveness::check(run.scenario, run.record);
@@ -91,7 +94,22 @@ results! {
 impl<'a> CheckedRun<'a> {
     pub(crate) fn new(scenario: &'a Scenario, record: &'a RunRecord) -> CheckedRun<'a> {
         let final_data = record.final_data.clone().unwrap_or_default();
-        CheckedRun { scenario, record, final_data, results: Results::default() }
+        CheckedRun {
+            scenario,
+            record,
+            final_data,
+            split_history: OnceCell::new(),
+            results: Results::default(),
+        }
+    }
+
+    /// [`RunRecord::history_by_session`], computed once for all checkers.
+    pub(super) fn history_by_session(&self) -> &[Operation] {
+        let split = self.split_history.get_or_init(|| match self.record.history_by_session() {
+            Cow::Owned(history) => Some(history),
+            Cow::Borrowed(_) => None,
+        });
+        split.as_ref().unwrap_or(&self.record.history)
     }
 
     pub(crate) fn operations(&self, which: fn(&Operation) -> bool) -> Amount {
@@ -227,13 +245,8 @@ fn outage_among(run: &CheckedRun<'_>, is_chosen: fn(&&Operation) -> bool) -> Opt
     let groups = run.scenario.clients.iter().map(toml::Spanned::get_ref);
     let early_leavers: Vec<String> =
         groups.filter(|group| group.work.until.is_some()).flat_map(|group| group.machine_names()).collect();
-    let chosen = || history.iter().filter(is_chosen);
-    let of_leavers = early_leavers.iter().filter_map(|client| {
-        let own = || chosen().filter(|operation| operation.client == *client);
-        let left = own().map(|operation| operation.completed.unwrap_or(*stopped)).max()?;
-        longest_outage(own(), left)
-    });
-    let of_others =
-        longest_outage(chosen().filter(|operation| !early_leavers.contains(&operation.client)), *stopped);
-    of_leavers.chain(of_others).max_by_key(Outage::length)
+    let gave_up_at = |last: &Operation| {
+        last.completed.filter(|_| early_leavers.contains(&last.client)).unwrap_or(*stopped)
+    };
+    longest_outage(history.iter().filter(is_chosen), gave_up_at)
 }

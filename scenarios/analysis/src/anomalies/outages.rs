@@ -304,7 +304,7 @@ fn outage<'a>(lane: &[Attempt<'a>], only_writes: bool) -> Option<(Outage, Vec<At
         }
     }
     let last = counted.iter().map(|attempt| attempt.to).max()?;
-    Some((longest_outage(history.iter(), last)?, counted))
+    Some((longest_outage(history.iter(), |_| last)?, counted))
 }
 
 fn step(calls: &Calls<'_>, program: usize, attempt: &Attempt<'_>, remark: &str) -> Step {
