@@ -506,6 +506,7 @@ impl Course {
 
     /// A restarted process takes the role of its configuration, so the operator sets all roles again in the end.
     fn settle_roles(&mut self) {
+        // All faults and stalled jobs have ended 3 s after `lasting_ms`, and the recovery is judged from 3.5 s on.
         let at = Span::from_millis(self.lasting_ms + 3_400);
         let primary = if self.has_promotion() { "b" } else { "a" };
         promote_and_repoint(&mut self.orders, at, primary, self.names.iter().collect());

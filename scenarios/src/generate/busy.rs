@@ -30,7 +30,8 @@ const ITERATIONS_MAX: u64 = 6_000_000;
 /// adds to the cost of a seed.
 const BURST_SHARE: f64 = 0.2;
 const BURST_OPERATIONS: [f64; 2] = [32.0, 500.0];
-/// An overload counts as metastable only if the set-up has carried its own clients before. This time shows that.
+/// When early bursts and heavy requests begin. An overload counts as metastable only if the set-up has carried its own
+/// clients before, so these get some time alone.
 const EARLY_MS: u64 = 300;
 /// Clients with larger values are not copied. Their scenario has sized its links and buffers for them.
 const COPIED_VALUE_BYTES_MAX: u64 = 2 << 10;
@@ -116,6 +117,7 @@ fn heavy_request(rng: &mut ChaCha8Rng, scenario: &Scenario, speed: f64) -> Optio
     // The key takes the script to the node that serves the operation.
     work.preceded_by = [command, &stalling_script(stall_ms, speed), "1", "{key}"].map(str::to_owned).into();
     work.retries = 0;
+    // At two operations a second, half a second has room for one.
     work.rate = 2.0;
     limit_in_time(rng, scenario, &mut work, 500);
     Some(work)

@@ -40,7 +40,8 @@ pub fn draw(seed: u64) -> Scenario {
     faults.extend(disks(&mut variant, spec, lasting));
     faults.retain(|step| !breaks_promise(&step.fault) && !matches!(step.fault, Fault::ChangeAddress { .. }));
     if chance(&mut seeded_rng(seed, "cluster group swarm losses", 0), 0.2) {
-        // One member of a group returns without its files, and no other ends.
+        // One member returns without its files. No other process ends and no other disk fails, so the two other members
+        // of its group still have each committed write.
         faults.retain(|step| {
             !matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::Disk { .. })
         });
@@ -53,7 +54,8 @@ pub fn draw(seed: u64) -> Scenario {
     operator.extend(slot_migration_orders(&mut variant, spec, lasting));
     operator.extend(cancelled_slot_transfer(&mut variant, spec, lasting));
     let mut zeros = vec!["lost-writes", "withdrawn-reads"];
-    // Replicas may be behind.
+    // A group promises linearizable reads only at its primary. A client with `replica_reads` may rightly get an old
+    // value, and this measure judges all operations of a key together, so it cannot leave those reads out.
     if !clients.iter().any(|group| group.work.replica_reads) {
         zeros.push("non-linearizable-keys");
     }

@@ -9,10 +9,12 @@ use squall_sim::{Fault, FaultStep, Span};
 use super::lasting::{set, start_afresh};
 use super::swarm::{expect_zero, pick, unspanned};
 
-/// Writes have been acknowledged for several times as long before the cut, so an emptied shard exceeds this.
+/// The longest period whose writes a cut may lose. Replicas lag by milliseconds, or by a retransmission. Clients have
+/// written for several seconds before the cut, so a shard that is emptied exceeds this limit.
 pub(super) const LOST_WINDOW_MAX: &str = "2s";
 const DOWNTIME_MAX_MS: u64 = 3_000;
-/// By then the others have long stopped speaking of a failure.
+/// How much later some machines return. It is twice the longest ordinary downtime, so the empty machines run without
+/// them for at least three seconds, in which they must not take over.
 const LATE_MS: u64 = 6_000;
 
 /// The machines of `wiped` lose their disks, and some of `others` their power. Roles are resolved before that.
@@ -64,17 +66,22 @@ fn at_most(measure: &str, bound: Bound) -> Expectation {
     Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(bound) }
 }
 
-/// A cluster that is run by hand. Plain replicas need the votes of most primaries, so those keep their disks.
+/// Replaces the faults of a cluster without a manager by a power cut in which some primaries lose their disks.
 pub(super) fn in_cluster(rng: &mut ChaCha8Rng, scenario: &mut Scenario, spec: ClusterSpec) {
     start_afresh(scenario, 1_000);
     set(scenario, "appendfsync", Setting::Text("always".to_owned()));
     let nodes = spec.member_names();
+    // A group elects its primary by itself. A plain replica needs the votes of a majority of the primaries, and a wiped
+    // primary has no vote, so fewer than half of them are wiped. The primaries come first in `nodes`.
     let most = if spec.groups { spec.primaries } else { (spec.primaries - 1) / 2 };
     let wiped = &nodes[..1 + below(rng, most.into()) as usize];
+    // By then the clients have written for three times `LOST_WINDOW_MAX`.
     let at = 6_000 + below(rng, 1_000);
     let mut steps = power_cut(rng, at, wiped, &nodes);
     let delay = delay_returns(rng, &mut steps);
     scenario.faults.extend(steps.into_iter().map(unspanned));
+    // The run goes on after the last return for longer than the highest `cluster-node-timeout` of 4 s. Before that, the
+    // nodes could agree only because they have not noticed the loss yet.
     scenario.fault_phase.duration = Span::from_millis(at + DOWNTIME_MAX_MS + delay + 6_000);
     scenario.expectations.push(unspanned(loss_limit(spec)));
 }
@@ -82,7 +89,11 @@ pub(super) fn in_cluster(rng: &mut ChaCha8Rng, scenario: &mut Scenario, spec: Cl
 /// The primary returns empty. Either replicas and sentinels restart with it, or the first failover has found no replica.
 /// Sometimes it fails again before the replicas with the data are back.
 pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
-    // Two clients write twice a second: those before the cut are far more, and so are those of two `failover-timeout`s.
+    // The two clients of `start_afresh` make 4 writes a second together, so the limit stands for 25 s of writes. An
+    // empty primary rightly loses what it accepts until it is replaced. That takes up to 15 s, for which the replicas
+    // with the data are away below, and then a failover. The limit lies under the losses of two bugs:
+    // - If the replicas copy an empty server, the 200 writes of the 50 s before the cut are lost.
+    // - If the sentinels try again only after twice a `failover-timeout` of 60 s, up to 480 writes are lost.
     const LOST_WRITES_MAX: u64 = 100;
     start_afresh(scenario, 1_000);
     let servers: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
@@ -90,21 +101,26 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     group.config.insert("failover-timeout".to_owned(), Setting::Number(*pick(rng, &[5_000, 60_000])));
     let sentinels: Vec<String> = group.machine_names().collect();
     let at = 50_000 + below(rng, 1_000);
+    // The primary is always wiped, and the last replica never.
     let wiped = &servers[..1 + below(rng, servers.len() as u64 - 1) as usize];
     let mut faults = match chance(rng, 0.7) {
         true => power_cut(rng, at, wiped, &[servers.clone(), sentinels].concat()),
         false => {
             let at = Span::from_millis(at);
+            // The sentinels reach no server for at least twice the highest `down-after-milliseconds`.
             let lasting = Some(Span::from_millis(6_000 + below(rng, 6_000)));
             let loss = Fault::PowerLoss { node: servers[0].clone(), empty_disk: true };
             [loss, Fault::Isolate { nodes: sentinels }].map(|fault| FaultStep { at, lasting, fault }).to_vec()
         }
     };
+    // The longest of the faults above ends after 12 s, and the sentinels need up to 3 s to notice a change.
     let mut end = at + 15_000;
     if wiped.len() > 1 && chance(rng, 0.7) {
         // The first primary crashes again after all wiped machines are back, and while the intact replicas are still
         // down. The sentinels then have only empty replicas to choose from.
         let second_crash_at = at + DOWNTIME_MAX_MS + 1_000 + below(rng, 3_000);
+        // The second crash comes at most 7 s after the cut, so the intact replicas stay away for another 5 s. That is
+        // longer than the sentinels need to declare the primary down.
         let downtime_ms = 12_000 + below(rng, 3_000);
         let step = |at, lasting, node: &String| FaultStep {
             at: Span::from_millis(at),

@@ -1,6 +1,6 @@
 //! Generates a random scenario with a group from each seed: three or five members that elect their primary, their
 //! configuration, links and clients, faults, and hand-overs by an operator. Seeds have the same structure as in
-//! [`super::swarm`]. A group may lose nothing, so every seed expects that.
+//! [`super::swarm`]. A group must lose nothing, and every seed expects that unless all members lose their data at once.
 
 use std::collections::BTreeMap;
 
@@ -55,6 +55,8 @@ pub fn draw(seed: u64) -> Scenario {
     }
     faults.sort_by_key(|step| step.at);
     let mut zeros = vec!["memory-limit-violations"];
+    // The faults of `losses` take committed writes from all members. That also makes later reads stale, withdraws
+    // earlier ones, and brings back jobs that were delivered, so none of these measures has a bound then.
     if !may_lose {
         zeros.extend([
             "lost-writes",
@@ -64,7 +66,8 @@ pub fn draw(seed: u64) -> Scenario {
             "withdrawn-reads",
         ]);
     }
-    // Replicas may be behind.
+    // A group promises linearizable reads only at its primary. A client with `replica_reads` may rightly get an old
+    // value, and this measure judges all operations of a key together, so it cannot leave those reads out.
     if !may_lose && !clients.iter().any(|group| group.work.replica_reads) {
         zeros.push("non-linearizable-keys");
     }
@@ -147,8 +150,11 @@ fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
     groups
 }
 
-/// Any number of faults that take nothing from a member that its configuration keeps. Without synced logs, one machine
-/// may fail, and without logs one process; and one disk may be lost where nothing else is.
+/// Draws faults after which a majority of the members still has each committed write.
+///
+/// With `appendfsync always`, any number of members may crash or lose power. A log that is synced less often survives
+/// any number of crashes, but only one member may lose power or have a faulty disk. Without a log, only one process may
+/// end. One member may also lose its whole disk, if no other fault ends a process or affects a disk.
 fn faults(
     rng: &mut ChaCha8Rng,
     seed: u64,
@@ -210,7 +216,7 @@ fn losses(
         let at = below(rng, millis / 2);
         faults.push(ends(rng, &node, at));
     }
-    // Each member that has ended alone is back by then.
+    // The single failures begin in the first half of the run and last at most 2.1 s, so they are over by then.
     let at = millis / 2 + 2_500;
     faults.extend(names.iter().map(|node| ends(rng, node, at)));
     let saves = names.iter().filter(|_| chance(rng, 0.5)).map(|node| {

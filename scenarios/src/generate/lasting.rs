@@ -82,7 +82,7 @@ pub(super) fn silence_a_client(seed: u64, scenario: &mut Scenario) {
 
 /// A primary vanishes or is cut off for good, under the scenario's own clients and configuration.
 fn lost_primary(seed: u64, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
-    // By then some writes are so old that no failover may lose them.
+    // The writes of the first second are then older than `EVERY_SECOND_MS`, so losing all data breaks that bound.
     let at_ms = EVERY_SECOND_MS + 1_000 + below(variant, 2_000);
     if !own_setup::replace_course_by_lost_primary(scenario, seed, at_ms) {
         return;
@@ -99,20 +99,25 @@ fn lost_primary(seed: u64, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
 /// Primaries fail for good while everything is slow. Each has to be replaced.
 fn slow_failover(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let disk = *pick(family, &[150, 400, 1_000]);
+    // A write may wait for several disk operations in a row, at its primary and at replicas. The timeout of the clients
+    // leaves room for twenty, because the run recovers only when a write is acknowledged.
     start_afresh(scenario, 2_000 + 20 * disk);
     let mut primaries = vec![scenario.first_primary().name.clone()];
     if let Some(spec) = scenario.cluster {
         // With another factor, replicas stop standing after some node timeouts.
         set(scenario, "cluster-replica-validity-factor", Setting::Number(0));
         primaries = spec.member_names();
+        // Fewer than half of the primaries fail, so the others are a majority that can elect their successors.
         primaries.truncate(1 + below(variant, u64::from(spec.primaries - 1) / 2) as usize);
     }
     for sentinels in &mut scenario.sentinels {
-        // No election may take longer than this.
+        // A sentinel abandons a failover after this time. Each epoch, vote and change of role has to reach a slow disk
+        // first, so the usual 5 s are extended by the time of forty disk operations.
         let timeout = Setting::Number(5_000 + 40 * disk as i64);
         sentinels.get_mut().config.insert("failover-timeout".to_owned(), timeout);
     }
-    // A connection and its first reply take two round trips.
+    // A new connection and its first reply take four one-way trips, and a stall at each end can delay them. With an
+    // eighth of the timeout for each of these six delays, a slow node still answers in time.
     let eighth = detection_timeout_ms(scenario) / 8;
     slow_down(variant, scenario, Slowness { disk, link: eighth, stall: eighth });
     let at = Span::from_millis(2_000 + below(variant, 1_000));
@@ -133,6 +138,7 @@ fn slow_failover(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &m
 
 /// Sites have no parameter for timeouts, so their links may be of any speed. All connections have to be opened again.
 fn slow_sites(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    // The timeout of the clients covers two round trips at the highest latency that is drawn below.
     start_afresh(scenario, 10_000);
     let (last, others) = scenario.sites.split_last().expect("there are sites");
     let (near, far): (Vec<_>, _) =
@@ -156,13 +162,14 @@ fn rolling_restart(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: 
     set(scenario, "repl-diskless-sync-delay", Setting::Number(*pick(family, &[0, 2, 5])));
     let shards = scenario.cluster.map_or(1, |spec| usize::from(spec.primaries));
     let all = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
+    // A cluster lists its nodes as a1, a2, ..., b1, b2, ..., so this selects those of the first shard.
     let mut waiting: Vec<String> = all.step_by(shards).collect();
     let nodes =
         (1..=waiting.len() as u64).rev().map(|left| waiting.remove(below(variant, left) as usize)).collect();
     let at = Span::from_millis(2_000 + below(variant, 1_000));
     scenario.operator.push(unspanned(OperatorStep { at, order: Order::RollingRestart { nodes } }));
     scenario.expectations.push(unspanned(expect_zero("unfinished-orders")));
-    // Sentinels may replace a primary that has just returned.
+    // Sentinels may replace a primary that has just returned, which loses the writes that it has accepted since.
     if scenario.sentinels.is_empty() {
         scenario.expectations.push(unspanned(expect_zero("lost-writes")));
     }
@@ -175,10 +182,12 @@ fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let node = if is_primary { scenario.nodes.first() } else { scenario.nodes.last() };
     let node = node.expect("a scenario has nodes").get_ref().name.clone();
     let at = 2_000 + below(variant, 1_000);
+    // The downtime is below the shortest timeout of these set-ups, a `down-after-milliseconds` of 500.
     let lasting = Some(Span::from_millis(1 + below(variant, 300)));
     let fault = Fault::PowerLoss { node, empty_disk: true };
     scenario.faults.push(unspanned(FaultStep { at: Span::from_millis(at), lasting, fault }));
-    // Until its next ping, nobody knows that the process is another one.
+    // The others notice the empty process only at their next ping, and until then they seem to agree. So the recovery
+    // is judged only after a whole timeout, and 2 s for the downtime and the failover.
     scenario.fault_phase.duration = Span::from_millis(at + 2_000 + detection_timeout_ms(scenario));
     expect_at_least(scenario, "promotions", u64::from(is_primary));
     // Outside a cluster, the empty primary takes writes until it is replaced.

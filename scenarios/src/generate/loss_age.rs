@@ -9,7 +9,8 @@ use squall_sim::{DiskFault, Fault};
 use super::swarm::unspanned;
 use crate::measures::subject::Subject;
 
-/// With a sync or a snapshot each second: that second, the one in which the last began, and one for replicas and disks.
+/// The age of the oldest write that may be lost with a sync or a snapshot each second. A write that just misses one
+/// waits a second for the next, which gets another second to finish. The third second is for replicas that lag.
 pub(super) const EVERY_SECOND_MS: u64 = 3_000;
 
 pub(super) fn oldest_lost_write(at_most_ms: u64) -> Expectation {
@@ -35,19 +36,21 @@ fn keeps_old_writes(scenario: &Scenario) -> bool {
     };
     let faults = || scenario.faults.iter().map(|step| &step.get_ref().fault);
     let loses_power = faults().any(|fault| matches!(fault, Fault::PowerLoss { .. }));
-    // The simulated kernel writes nothing back by itself.
+    // The simulated kernel writes nothing back by itself, so a power loss can take all of a log that is never synced.
     let is_logged = is("appendonly", "yes") && !(is("appendfsync", "no") && loses_power);
     let is_saved = !is("appendonly", "yes") && is("save", "1 1");
     let destroys_files = |fault: &Fault| match fault {
         Fault::PowerLoss { empty_disk, .. } => *empty_disk,
         Fault::FlipBit { .. } => true,
         Fault::Disk { state, .. } => {
+            // A disk that is slow, full or failing keeps what it has synced. No bound is claimed under any other
+            // setting.
             let DiskFault { latency, capacity, read_only, fails, .. } = state.clone();
             *state != DiskFault { latency, capacity, read_only, fails, ..DiskFault::default() }
         }
         _ => false,
     };
-    // Such an operator may promote a server that has long been without its primary.
+    // An operator who chooses another primary may choose one that has long been cut off, and lacks old writes.
     let first = &scenario.first_primary().name;
     let chooses_primary = scenario.operator.iter().any(|step| match &step.get_ref().order {
         Order::Promote { node } => node != first,

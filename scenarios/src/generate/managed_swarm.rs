@@ -18,8 +18,9 @@ use super::swarm::{cache_clients, expect_zero, family_of, links, pick, unspanned
 use super::templates::ClusterDraft;
 
 const LASTING_MS: u64 = 16_000;
-/// The founders have started by then, and have formed the cluster by the second time.
+/// All founders have started by this time.
 const STARTED_MS: u64 = 2_500;
+/// The founders have formed the cluster by this time, 5.5 s after the last partition of `starts` has healed.
 const FORMED_MS: u64 = 9_000;
 const ZONES: usize = 3;
 
@@ -63,9 +64,13 @@ pub fn draw(seed: u64) -> Scenario {
     let (trouble, without) = trouble(course, seed, spec, &nodes, &zones);
     let is_calm = trouble.is_empty() && is_founded_calmly;
     let mut zeros = Vec::new();
+    // Groups never lose a write. Plain replicas may lose some in a failover, but not in the handovers and moves that
+    // the manager plans, and without faults there is nothing else.
     if groups || is_calm && spec.formed == ClusterFormation::ByItself {
         zeros.push("lost-writes");
     }
+    // A group promises linearizable reads only at its primary. A client with `replica_reads` may rightly get an old
+    // value, and this measure judges all operations of a key together, so it cannot leave those reads out.
     if groups && !clients.iter().any(|group| group.work.replica_reads) {
         zeros.push("non-linearizable-keys");
     }
@@ -277,11 +282,13 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
         true => (nodes.to_vec(), if spec.groups { 1 } else { spec.replicas.into() }),
         false => (roles.collect(), 1 + below(rng, spec.primaries.into()) as usize),
     };
-    // All nodes have started by then.
+    // The last spare starts 4 s before `LASTING_MS`, so all nodes have run for half a second by then.
     let at = LASTING_MS - 3_500 + below(rng, 2_000);
     let mut wiped = machines[..wiped].to_vec();
     let (mut steps, limit) = match (chance(rng, 0.3), spec.groups) {
         (false, _) => (power_cut(rng, at, &wiped, &machines), loss_limit(spec)),
+        // The successor loses its disk up to 4 s after the primary has left, and may have the only copy of the writes
+        // of that time.
         (true, false) => (successor_returns_empty(rng, at), lost_window_limit("4s")),
         // A group that loses most of its disks may lose its last writes.
         (true, true) => {
@@ -289,9 +296,10 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
             (power_cut(rng, at, &wiped, &machines), lost_window_limit(LOST_WINDOW_MAX))
         }
     };
+    // Without a delay, the longest of these faults is an absence of 6 s.
     draft.lasting = Span::from_millis(at + 6_000 + delay_returns(rng, &mut steps));
     draft.faults.extend(steps);
-    // A node forgets with its disk that it was drained.
+    // A node forgets with its disk that it was drained. So only those drains are kept that have had a second to spread.
     draft.operator.retain(|step| step.at.0.as_millis() + 1_000 < at);
     draft.expectations = vec![limit];
 }

@@ -23,6 +23,7 @@ use crate::nodes::roles::slots_of_shard;
 
 /// When the operator saves, where nothing else does.
 const SAVED_MS: u64 = 5_000;
+/// When the move begins. The saves have had a second to finish.
 const MOVED_MS: u64 = 6_000;
 /// How many of the first slots of the first shard an operator moves. Some writers have their keys there.
 const MOVED_SLOTS: u16 = 4;
@@ -109,11 +110,13 @@ pub fn draw(seed: u64) -> Scenario {
     // An operator's move takes milliseconds, and a drain seconds. Either may be long over.
     let windows: &[u64] = if is_managed { &[500, 2_000, 6_000] } else { &[15, 60, 250, 1_500] };
     let within = *pick(course, windows);
+    // New nodes start just after the old ones have been told to leave.
     let arrival = delay + MOVED_MS + 100;
     if persistence == Persistence::ManualSnapshots {
         // A node that has neither save points nor a snapshot is configured to keep nothing.
         operator.extend(new_nodes.iter().map(|node| send(arrival + 1, node, &["SAVE"])));
     }
+    // New nodes get 50 ms to start and to save before the power can fail.
     let cut = if has_new_nodes { arrival + 50 } else { delay + MOVED_MS } + below(course, within);
     let is_owner_replaced = replicas > 0 && chance(course, 0.3);
     let mut faults = if is_owner_replaced {
@@ -125,9 +128,12 @@ pub fn draw(seed: u64) -> Scenario {
     let last_cut = faults.iter().map(|step| step.at.0.as_millis()).max().unwrap_or(cut);
     let lasting = last_cut + if is_owner_replaced { REPLACED_AFTER_MS } else { 2_000 };
     let limit_ms = match persistence {
+        // All writes since the operator's save may be lost. The margin of 100 ms is for those that had not reached a
+        // replica yet when that replica saved.
         RareSnapshots | ManualSnapshots | Log("no") => cut - delay - SAVED_MS + 100,
         FrequentSnapshots | Log("everysec") => EVERY_SECOND_MS,
-        // A replica may be elected that lacks the last moments.
+        // With `appendfsync always` a primary loses nothing, but a replica may be elected that lacks its last writes.
+        // Half a second covers a lag of one retransmission.
         Log(_) => 500,
     };
     let mut expectations = vec![oldest_lost_write(limit_ms)];
@@ -296,6 +302,7 @@ fn absence(node: &str, until_ms: u64) -> FaultStep {
 /// All nodes lose their power at once, and return in any order. Sometimes that happens again while they recover.
 fn power_cuts(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String], may_repeat: bool) -> Vec<FaultStep> {
     let downtime_max = *pick(rng, &[10, 1_000, 4_000]);
+    // The second cut comes only when all nodes are back from the first.
     let again = (may_repeat && chance(rng, 0.2)).then(|| at_ms + downtime_max + 1 + below(rng, 4_000));
     let mut steps = Vec::new();
     for at in [at_ms].into_iter().chain(again) {

@@ -78,7 +78,8 @@ fn sentinels(rng: &mut ChaCha8Rng) -> SentinelGroup {
     SentinelGroup { count, config, ..SentinelGroup::default() }
 }
 
-/// Files and clocks of the servers stay as they are: what a server then serves is another question.
+/// Draws faults of the network, of processes and of clocks, for servers and sentinels. Disks and addresses stay as they
+/// are. Servers that return empty are drawn by [`lasting`], with expectations of their own.
 fn faults(
     rng: &mut ChaCha8Rng,
     seed: u64,

@@ -16,7 +16,7 @@ use squall_sim::{
 use super::loss_age;
 use super::swarm::{self, expect_zero, pick, unspanned};
 
-/// Of the faults at a single server.
+/// The duration of the faults in the seeds with a single server. It holds three restarts that are 3.5 s apart.
 const LASTING_MS: u64 = 12_000;
 
 /// Generates the scenario of a seed.
@@ -149,6 +149,7 @@ fn cluster(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
         1 => Fault::PowerLoss { node, empty_disk: true },
         _ => crash(rng, node, true),
     };
+    // The server is away for 12 s. Clients that had to wait for its return would exceed the outage of 10 s.
     let faults = vec![step(1_000 + below(rng, 2_000), 12_000, fault)];
     Scenario {
         server,

@@ -427,6 +427,7 @@ pub(super) fn disk_faults(rng: &mut ChaCha8Rng, names: &[String], lasting: Span)
                 // later.
                 step(at, 0, Fault::FlipBit { node: node.clone(), path, offset });
                 step(at + 1, 100, Fault::Crash { node: node.clone() });
+                // By then the server has had more than two seconds in which it could have served damaged data.
                 step(at + 2_500, 500, Fault::PowerLoss { node, empty_disk: true });
             }
         }
@@ -566,12 +567,14 @@ fn expectations(
     operator: &[OperatorStep],
 ) -> Vec<Expectation> {
     let primary = &nodes[0].name;
+    // Whether the first primary certainly keeps its role through an order.
     let leads_on = |step: &OperatorStep| match &step.order {
         Order::Promote { node } => node == primary,
         Order::Replicate { node, .. } => node != primary,
         Order::SendOnce { words, .. } => words[0] != "FAILOVER",
         _ => false,
     };
+    // The first primary keeps all writes if its process never ends, or if it finds them all in its log.
     let keeps_all = !faults.iter().any(|step| ends_process_of(step, primary))
         || recovers_from_log(server, faults, primary);
     let mut expected = vec![expect_zero("memory-limit-violations")];

@@ -60,10 +60,13 @@ impl ClusterChecks {
         let names: BTreeMap<&str, &str> =
             views.iter().chain(rest).map(|one| (one.view.myself.as_str(), one.node.as_str())).collect();
         let name = |id: &str| names.get(id).map_or_else(|| id.to_owned(), |name| (*name).to_owned());
+        // A node that knows only itself is outside the cluster, like a spare that nobody has met or a node after
+        // CLUSTER RESET. Its final view has no owners, and must not count as a conflict with those of the members.
         let met: Vec<ObservedView> =
             rest.iter().filter(|observed| observed.view.members.len() > 1).cloned().collect();
         let owners = owner_conflicts(&met);
-        // Claims of nodes outside the cluster do not count.
+        // A node that was no member at the start may have chosen slots and an epoch before it knew the cluster. Its
+        // conflicts are therefore no violations, and are counted as an excuse below.
         let is_member = |one: &&ObservedView| record.initial_members.contains(&one.view.myself);
         let claims: Vec<ObservedView> = views.iter().filter(is_member).cloned().collect();
         let conflicting_claims = epoch_conflicts(&claims);
@@ -73,10 +76,13 @@ impl ClusterChecks {
             let of_all_nodes = epoch_conflicts(&views).len();
             excuses.grant(Excuse::LaterMember, of_all_nodes.saturating_sub(conflicting_claims.len()));
         }
+        // Suspicions that only the time for reconnecting explains are counted as an excuse.
         let suspected = false_suspicions(&views, record, RECONNECTION);
         let suspected_at_once = false_suspicions(&views, record, Nanos::ZERO);
         excuses.grant(Excuse::Reconnecting, suspected_at_once.difference(&suspected).count());
         let harmful_steps = managed_checks::violations(record, &mut excuses);
+        // A cycle of replicas is wrong at any time. A chain of them is normal while news of a failover spreads, so it
+        // is wrong only in the final views.
         let round =
             replication_cycles(&views).into_iter().chain(replicas_of_replicas(&met)).map(|(node, _)| node);
         let round: BTreeSet<String> = round.collect();

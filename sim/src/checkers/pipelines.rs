@@ -43,19 +43,26 @@ impl Evidence<'_> {
         place.filter(|_| operation.is_acknowledged() && operation.sends == 1)
     }
 
+    /// Whether the replies or the final data prove that `second` did not take effect after `first`, which was sent just
+    /// before it. The value of a register is the number of the operation that wrote it.
     fn is_reordered(&self, first: &Operation, second: &Operation) -> bool {
         let (Outcome::Done(one), Outcome::Done(other)) = (&first.outcome, &second.outcome) else {
             return false;
         };
         match (*one, *other) {
+            // A counter only grows. So the second reply is at least the first, plus one if it counts its own increment.
             (Answer::Count(one), Answer::Count(other)) => {
                 other < one + i64::from(second.action == Action::Increment)
             }
+            // Of two reads, the second must not find an older value. Nothing is older than a missing key.
             (Answer::Value(one), Answer::Value(other)) => one.is_some_and(|one| self.is_older(other, one)),
+            // A read behind a write must not find a value from before that write.
             (_, Answer::Value(read)) => self.is_older(read, first.id.0),
+            // A read in front of a write must find neither that write nor a later one.
             (Answer::Value(read), _) => {
                 read.is_some_and(|read| read == second.id.0 || self.is_older(Some(second.id.0), read))
             }
+            // Two appends show their order only in the final data. A missing one is for the check of lost writes.
             _ => {
                 let positions = self.final_positions.get(&first.id).zip(self.final_positions.get(&second.id));
                 positions.is_some_and(|(one, other)| other < one)
@@ -65,11 +72,15 @@ impl Evidence<'_> {
 
     /// Whether the value of a register was certainly written before the write with the number `than`.
     fn is_older(&self, value: Option<u64>, than: u64) -> bool {
+        // `None` is the missing key, which precedes all writes because no client deletes a register.
         let Some(value) = value else { return true };
+        // Operations are numbered from 1, in the order of the history.
         let write = |number: u64| self.history.get(usize::try_from(number).ok()?.checked_sub(1)?);
         let Some((one, other)) = write(value).zip(write(than)) else { return false };
         match self.place_of(one).zip(self.place_of(other)) {
             Some((one, other)) if one.connection == other.connection => one.position < other.position,
+            // Otherwise only time orders them. A write that was unanswered or sent twice may take effect at any later
+            // time.
             _ => one.is_acknowledged() && one.sends == 1 && one.completed < Some(other.invoked),
         }
     }

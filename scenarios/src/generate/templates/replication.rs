@@ -67,6 +67,7 @@ pub(super) fn large_datasets(
             false => step(at, 200 + below(variant, 800), Fault::Pause { node }),
         });
     }
+    // Each lost disk needs one full sync, and each break may cause or interrupt one more.
     let resyncs = at_most("full-resyncs", Bound::Count(losses + breaks));
     Draft { server, clients, is_flat: true, faults, expectations: vec![resyncs], ..Draft::default() }
 }
@@ -175,7 +176,8 @@ pub(super) fn empty_primary_restart(
         is_flat: true,
         faults,
         operator,
-        // Writes that the empty primary acknowledged until then are lost, but no earlier ones.
+        // The writes that the empty primary acknowledges in the 1.5 s until the promotion are lost, and the limit is
+        // twice that. Losing the dataset would take those of more than 5 s, two thirds of the shortest run.
         expectations: vec![at_most("lost-window", Bound::Text("3s".to_owned()))],
     }
 }
@@ -253,6 +255,7 @@ pub(super) fn confirmed_writes(
 /// Clients that wait for all replicas, and others whose writes keep the replicas busy.
 fn confirmed(rng: &mut ChaCha8Rng, names: &[String], on_disks: bool) -> Vec<ClientGroup> {
     let timeout = if on_disks { 3_000 } else { 800 };
+    // WAIT ends 100 ms before the client would give up, so that the client still gets its count.
     let within = Span::from_millis(timeout - 100);
     let asking = |in_script| {
         let wait = WriteConfirmation { replicas: names.len() as u64 - 1, within, on_disks, in_script };

@@ -9,6 +9,13 @@ use super::super::{at_most, client_group};
 use super::{ClusterDraft, appending, bus_delay, power_loss};
 use crate::generate::swarm::{expect_zero, pick};
 
+/// The longest outage by a failover with delayed messages. A primary is suspected after up to one and a half node
+/// timeouts, and the rest of four timeouts is for the delayed reports and the election. After a lost election, a
+/// candidate also waits for up to 1.5 s, whatever the node timeout.
+fn failover_outage_max_ms(node_timeout_ms: u64) -> u64 {
+    4 * node_timeout_ms + 1_500
+}
+
 /// Less than half of the primaries lose power at once, and some bus messages are delayed. Each shard soon has one new
 /// primary with all acknowledged writes, because a primary sends each write to its replicas before its reply.
 pub(super) fn primaries_lose_power(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
@@ -43,8 +50,9 @@ pub(super) fn primaries_lose_power(family: &mut ChaCha8Rng, variant: &mut ChaCha
                 let slow = bus_delay(std::slice::from_ref(voter), &others, &beats, Some(delay));
                 draft.add_fault(at - 1_000, 5 * timeout, slow);
             }
-            // Voters send their epoch to a candidate, which then wins the second election at the latest, unless
-            // another shard's candidate uses up the votes of that epoch.
+            // The cluster starts with one epoch for each primary. Voters send their epoch to a candidate, which then
+            // wins its second election at the latest, so each failed shard uses two more. Each but the first may need a
+            // third, if another shard's candidate has used up the votes of that epoch.
             let epoch = Bound::Count(u64::from(primaries + 2 * count + count - 1));
             draft.expectations.push(at_most("epoch", epoch));
         }
@@ -52,8 +60,7 @@ pub(super) fn primaries_lose_power(family: &mut ChaCha8Rng, variant: &mut ChaCha
     }
     draft.lasting = Span::from_millis(at + 6 * timeout);
     draft.expect_exactly("promotions", u64::from(count));
-    // After a lost election, a candidate waits for 1 to 1.5 seconds, whatever the node timeout.
-    draft.expect_at_most("longest-outage", 4 * timeout + 1_500);
+    draft.expect_at_most("longest-outage", failover_outage_max_ms(timeout));
     draft.expectations.push(expect_zero("lost-writes"));
     draft
 }
@@ -73,7 +80,7 @@ pub(super) fn competing_replicas(family: &mut ChaCha8Rng, variant: &mut ChaCha8R
     draft.add_fault(at + timeout / 4, 4 * timeout, bus_delay(&candidates, &everybody, &beats, Some(delay)));
     draft.lasting = Span::from_millis(at + 6 * timeout);
     draft.expect_exactly("promotions", 1);
-    draft.expect_at_most("longest-outage", 4 * timeout + 1_500);
+    draft.expect_at_most("longest-outage", failover_outage_max_ms(timeout));
     draft.expectations.push(expect_zero("lost-writes"));
     draft
 }
@@ -149,6 +156,7 @@ pub(super) fn primary_without_replicas(family: &mut ChaCha8Rng, variant: &mut Ch
     draft.add_fault(primary_fails_at, end - primary_fails_at, power_loss(&format!("a{shard}")));
     draft.lasting = Span::from_millis(end + 1_000);
     draft.expect_exactly("promotions", 1);
+    // The moved replica is in sync by then, so only writes that were on their way to it may be lost.
     draft.expect_at_most("lost-window", 100);
     draft
 }

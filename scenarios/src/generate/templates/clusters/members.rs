@@ -10,6 +10,10 @@ use super::super::{client_group, coin_flip, disk};
 use super::{ClusterDraft, NODE_TIMEOUT, bus_delay, command, crash, fail_over_to, power_loss};
 use crate::generate::swarm::expect_zero;
 
+/// The longest outage by a manual failover. It leaves room for a client's timeout and a retry, but not for a failover
+/// that hangs, which pauses the writes for 5 s.
+const HANDOVER_OUTAGE_MAX_MS: u64 = 1_500;
+
 /// Nodes are restarted in turn, as for an upgrade; a primary hands over first. Clients hardly notice.
 pub(super) fn rolling_restarts(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> ClusterDraft {
     let mut draft = ClusterDraft::new(family, 3, 1);
@@ -32,7 +36,7 @@ pub(super) fn rolling_restarts(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng
     draft.lasting = Span::from_millis(at + 1_000);
     draft.expect_exactly("promotions", u64::from(count));
     draft.expectations.push(expect_zero("lost-writes"));
-    draft.expect_at_most("longest-outage", 1_500);
+    draft.expect_at_most("longest-outage", HANDOVER_OUTAGE_MAX_MS);
     draft
 }
 
@@ -49,7 +53,7 @@ pub(super) fn unwritable_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng
     draft.lasting = Span::from_millis(at + 6_000);
     draft.expect_exactly("restarts", 0);
     draft.expect_exactly("promotions", 1);
-    draft.expect_at_most("longest-outage", 1_500);
+    draft.expect_at_most("longest-outage", HANDOVER_OUTAGE_MAX_MS);
     draft.expectations.push(expect_zero("lost-writes"));
     draft
 }
@@ -156,7 +160,7 @@ pub(super) fn source_nat(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -> C
     draft.lasting = Span::from_millis(lasting + 3_000);
     draft.expect_exactly("promotions", 1);
     draft.expectations.push(expect_zero("lost-writes"));
-    draft.expect_at_most("longest-outage", 1_500);
+    draft.expect_at_most("longest-outage", HANDOVER_OUTAGE_MAX_MS);
     draft
 }
 
