@@ -13,7 +13,7 @@ use squall_net::{Address, Host};
 use squall_resp::{Value, decode, encode_command};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::history::{CONNECTION_CLOSED, TIMED_OUT};
+use crate::history::{CONNECTION_CLOSED, PRECEDING_COMMAND_FAILED, TIMED_OUT};
 use crate::host::SimHost;
 use crate::session::{Session, size_of_reply};
 use crate::testbed::{Testbed, TestbedHost};
@@ -186,7 +186,7 @@ impl<H: Host> Client<H> {
             Value::Error(error)
                 if !is_refused && (error.starts_with("ERR") || error.starts_with("WRONGTYPE")) =>
             {
-                Err(CallError::Unanswered(format!("preceded_by has failed: {error}")))
+                Err(CallError::Unanswered(format!("{PRECEDING_COMMAND_FAILED}{error}")))
             }
             reply => {
                 session.extra_bytes.set(size_of_reply(&reply));

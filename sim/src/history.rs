@@ -24,6 +24,8 @@ pub(crate) const LIMIT_MARK: &str = ":limit-";
 /// The reasons for a missing reply.
 pub(crate) const TIMED_OUT: &str = "timeout";
 pub(crate) const CONNECTION_CLOSED: &str = "the connection was closed";
+/// The server's error follows this text.
+pub(crate) const PRECEDING_COMMAND_FAILED: &str = "preceded_by has failed: ";
 
 /// An operation of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -418,6 +420,12 @@ impl Operation {
     /// Whether the client gave up waiting for the reply.
     pub fn has_timed_out(&self) -> bool {
         matches!(&self.outcome, Outcome::Unknown(reason) | Outcome::Refused(reason) if reason == TIMED_OUT)
+    }
+
+    /// The error with which the server has answered the command of `preceded_by`, if it has.
+    pub fn error_of_preceding_command(&self) -> Option<&str> {
+        let (Outcome::Unknown(reason) | Outcome::Refused(reason)) = &self.outcome else { return None };
+        reason.strip_prefix(PRECEDING_COMMAND_FAILED)
     }
 
     /// Whether the server closed or reset a simulated connection in place of a reply.

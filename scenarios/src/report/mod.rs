@@ -28,7 +28,7 @@ use squall_scenario_format::amount::{Amount, Seconds, Unit};
 use squall_scenario_format::file::{Bound, Compatible, Expectation, Scenario};
 use squall_scenario_format::programs::shell_word;
 use squall_sim::checkers::{Divergence, ImpossibleOffset};
-use squall_sim::{Fault, OpId, Run, Span};
+use squall_sim::{Fault, OpId, Operation, Run, Span};
 
 use crate::measures::harm::{Harm, list_harm};
 use crate::measures::judged_share::{decisive_tallies, shortfall};
@@ -174,6 +174,7 @@ impl Report {
         let silent = measures.unexpected_silence(scenario).into_iter();
         failures
             .extend(silent.map(|anomaly| Failure::new(anomaly.title.clone(), anomaly.operations.clone())));
+        failures.extend(failed_preceding_commands(scenario, record));
         failures.extend(invariant_violations(&measures));
         failures.extend(record.replica_differences.iter().map(|found| {
             Failure::without_proof(format!(
@@ -463,6 +464,23 @@ fn invariant_violations(measures: &Measures) -> Vec<Failure> {
         if let Some(violation) = measure.must_be_zero.filter(|_| amount != Amount::Count(0)) {
             failures
                 .push(Failure::new(format!("{amount} {violation}"), measures.proof(measure.name).to_vec()));
+        }
+    }
+    failures
+}
+
+/// Failures for the groups of clients whose `preceded_by` has mostly got an error. Their load was not the intended one,
+/// and no checker can judge their operations. An occasional error may come from an order, such as SCRIPT KILL.
+fn failed_preceding_commands(scenario: &Scenario, record: &RunRecord) -> Vec<Failure> {
+    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
+    let mut failures = Vec::new();
+    for group in groups.filter(|group| !group.work.preceded_by.is_empty()) {
+        let clients: Vec<String> = group.machine_names().collect();
+        let operations = || record.history.iter().filter(|operation| clients.contains(&operation.client));
+        let errors: Vec<&str> = operations().filter_map(Operation::error_of_preceding_command).collect();
+        if errors.len() > operations().filter(|operation| operation.is_served()).count() {
+            let text = format!("preceded_by of the clients `{}` has failed: {}", group.name, errors[0]);
+            failures.push(Failure::without_proof(text));
         }
     }
     failures

@@ -26,13 +26,17 @@ fn text_of(setup: &str, workloads: &[String]) -> String {
     format!("links.latency = '2ms'\nserver.repl-diskless-sync-delay = 0\n{setup}\nclients = [{clients}]")
 }
 
-fn played(setup: &str, workloads: &[String]) -> Report {
+fn report_of(setup: &str, workloads: &[String]) -> Report {
     let text = text_of(setup, workloads);
     let scenario =
         Scenario::read("impatience", &text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
     let options = RunOptions { seed: 1, ..RunOptions::default() };
-    let report = play("impatience", &scenario, options).unwrap_or_else(|failure| panic!("{failure}"));
-    assert!(report.passed(), "{report}\n{text}");
+    play("impatience", &scenario, options).unwrap_or_else(|failure| panic!("{failure}"))
+}
+
+fn played(setup: &str, workloads: &[String]) -> Report {
+    let report = report_of(setup, workloads);
+    assert!(report.passed(), "{report}\n{}", text_of(setup, workloads));
     report
 }
 
@@ -140,4 +144,52 @@ fn the_outage_of_a_client_ends_when_it_stops_asking() {
     let report = played(&format!("{SINGLE}\n{pause}"), &workloads.map(str::to_owned));
     let outage = value(&report, "longest-outage");
     assert!((0.9..1.2).contains(&outage), "{outage} in\n{report}");
+}
+
+#[test]
+fn a_preceding_command_that_the_server_refuses_fails_the_run() {
+    for (words, error) in
+        [("'KEYZ', '*'", "ERR unknown"), ("'KEYS'", "ERR wrong"), ("'LLEN', '{key}'", "WRONGTYPE")]
+    {
+        let workloads =
+            [format!("kind = 'appends', preceded_by = [{words}]"), "kind = 'counters'".to_owned()];
+        let report = report_of(&format!("{SINGLE}\nfaults.duration = '1s'"), &workloads);
+        assert!(!report.passed(), "{report}");
+        assert!(report.to_string().contains(&format!("of the clients `k` has failed: {error}")), "{report}");
+    }
+}
+
+#[test]
+fn replies_behind_a_blocking_command_are_not_judged() {
+    for (words, blocks) in [
+        ("'BLPOP', 'none', '0.5'", true),
+        ("'CLIENT', 'PAUSE', '300'", true),
+        ("'XREAD', 'BLOCK', '500', 'STREAMS', 'none', '0'", true),
+        ("'XREAD', 'STREAMS', 'none', '0'", false),
+    ] {
+        let workloads =
+            [format!("kind = 'appends', preceded_by = [{words}]"), "kind = 'counters'".to_owned()];
+        let report = played(&format!("{SINGLE}\nfaults.duration = '1s'"), &workloads);
+        assert_eq!(value(&report, "late-replies"), 0.0, "{report}");
+        assert_eq!(report.to_string().contains("preceded_by"), blocks, "{report}");
+    }
+}
+
+#[test]
+fn a_disk_stays_stalled_when_another_of_its_faults_ends() {
+    // The stall lasts from 2 s to 6 s. The other fault ends at 3 s, and begins before or during the stall.
+    for (times, outage) in [("at = '1s', for = '2s'", 4.0), ("at = '2500ms', for = '500ms'", 3.0)] {
+        let setup = format!(
+            "{SINGLE}
+             server.appendonly = true
+             server.appendfsync = 'always'
+             faults.duration = '7s'
+             fault = [
+                 {{ at = '2s', for = '4s', fault = 'disk', node = 'a', state.stalled = true }},
+                 {{ {times}, fault = 'disk', node = 'a', state.latency = '1ms' }},
+             ]"
+        );
+        let report = played(&setup, &["kind = 'appends', rate = 20".to_owned()]);
+        assert!((value(&report, "longest-outage") - outage).abs() < 0.2, "{report}");
+    }
 }

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use squall_clock::{Mono, Nanos};
-use squall_commands::Flag;
-use squall_commands::table::{CommandLookup, CommandTable};
-use squall_resp::OwnedArgs;
 use squall_scenario_format::file::{Order, Scenario, Setting};
 use squall_scenario_format::sentinel_group::DOWN_AFTER_MS;
 use squall_sim::{Fault, InjectedFault};
 
+use super::commands::{only_adds_load, stops_the_server};
 use super::periods::Periods;
 use crate::nodes::convergence::disagreement;
 use crate::run::run_record::RunRecord;
@@ -39,6 +37,8 @@ pub(super) fn why_never_calm(scenario: &Scenario, record: &RunRecord) -> Option<
         Some("the times at which real processes were busy are not known")
     } else if losses.chain([scenario.links.loss]).any(|loss| loss > 0.0) {
         Some("links that lose segments can delay a reply for any time")
+    } else if scenario.clients.iter().any(|group| stops_the_server(&group.get_ref().work.preceded_by)) {
+        Some("the command of a preceded_by stops the server")
     } else {
         None
     }
@@ -62,6 +62,7 @@ fn end_of_effects(fault: &InjectedFault, record: &RunRecord) -> Mono {
     match fault.fault {
         // A silent connection or a damaged file does its harm whenever it is used next.
         Fault::Blackhole { .. } | Fault::FlipBit { .. } => record.recovered.unwrap_or(NEVER),
+        // The machine's kernel goes on answering during these faults, so no connection is left waiting to retransmit.
         Fault::Crash { .. }
         | Fault::Pause { .. }
         | Fault::CpuStall { .. }
@@ -88,38 +89,23 @@ fn orders(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> {
         };
         periods.push(completed.began..end);
     }
+    // Orders run one after the other. The first that has not completed may have had effects from its time on.
     if let Some(unfinished) = scenario.operator.get(record.completed_orders.len()) {
         periods.push(record.begin + unfinished.get_ref().at.0..NEVER);
     }
     periods
 }
 
-/// Whether a command only makes a node work. That is load, which must not cost a primary its role.
-fn only_adds_load(words: &[String]) -> bool {
-    let args = OwnedArgs::from_slices(&Vec::from_iter(words.iter().map(String::as_bytes)));
-    if words.is_empty() {
-        return false;
-    }
-    let CommandLookup::Row(row) = CommandTable::shared().find(args.as_args()) else { return false };
-    match row.full_name.as_str() {
-        "eval" | "fcall" | "bgsave" | "bgrewriteaof" => true,
-        // It holds its keys until another server has answered.
-        "migrate" => false,
-        name if name.starts_with("debug") => {
-            words.get(1).is_some_and(|word| word.eq_ignore_ascii_case("populate"))
-        }
-        _ => row.command.flags.has(Flag::Write) || row.command.flags.has(Flag::ReadOnly),
-    }
-}
-
 /// A cluster that runs itself hands roles and slots over without an order, and the backup of a cluster pauses writes.
 fn planned_changes(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> {
     let mut periods = Vec::new();
     if scenario.forms_by_itself() {
+        // An empty period is enough, since each one is extended until the nodes agree.
         periods.push(record.begin..record.begin);
     }
     for sample in &record.samples {
         if sample.state.managed.as_ref().is_some_and(|managed| managed.pending.is_some()) {
+            // The plan may have begun at any time since the previous sample.
             periods.push(Mono(sample.at.0.saturating_sub(scenario.observe.every.0.0))..sample.at);
         }
     }
@@ -153,7 +139,8 @@ fn tolerated_stall(scenario: &Scenario) -> Option<Nanos> {
         }
     }
     for group in &scenario.sentinels {
-        // The links and the wait for the next PING use up a part of that time.
+        // A sentinel's wait for a PONG also includes the links and the requests ahead of its PING. Half of the time is
+        // set aside for those.
         limits_ms
             .push(number(group.get_ref().config.get("down-after-milliseconds")).unwrap_or(DOWN_AFTER_MS) / 2);
     }
@@ -179,6 +166,8 @@ fn with_recoveries(
     periods.sort_by_key(|period| period.end);
     let mut agreed = Mono(0);
     for period in &mut periods {
+        // The periods are in order, so the agreement found for the previous one also serves this one if it is late
+        // enough.
         if agreed < period.end + SETTLING_TIME {
             agreed = first_agreement(scenario, record, period.end + SETTLING_TIME);
         }

@@ -11,6 +11,7 @@ pub(super) fn judge(record: &RunRecord, disturbances: &Disturbances, found: &mut
     for sample in record.samples.iter().filter(|_| record.elects_primaries) {
         let Some(before) = previous.insert(&sample.node, sample) else { continue };
         let is_promoted = sample.at > record.begin && sample.state.is_primary && !before.state.is_primary;
+        // The promotion happened after the earlier sample was requested, and before the later one was answered.
         let window = before.at..sample.answered;
         if !is_promoted || disturbances.injected.touches(window.clone()) {
             continue;

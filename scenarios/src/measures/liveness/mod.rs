@@ -5,6 +5,7 @@
 //! follows the last disturbance.
 
 mod calm;
+mod commands;
 mod elections;
 mod overload;
 mod periods;
@@ -63,9 +64,6 @@ impl Liveness {
         replies::judge(scenario, record, &disturbances, &mut found);
         elections::judge(record, &disturbances, &mut found);
         overload::judge(scenario, record, &mut found);
-        if found.unjudged_replies > 0 && found.unjudged_replies == record.history.len() as u64 {
-            found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
-        }
         Some(found)
     }
 }

@@ -35,11 +35,14 @@ pub(super) fn judge(scenario: &Scenario, record: &RunRecord, found: &mut Livenes
     let is_overloaded = |number: &u64| load.is_overloaded(start_of(*number)..start_of(number + 1));
     let Some(last) = (0..window_count).rev().find(is_overloaded) else { return };
     found.overload_after_trigger = start_of(last + 1).since(trigger.end);
-    // The very last window may look better than it was, because the load ends while its operations still wait.
+    // The set-up has recovered if at least two windows follow the last overloaded one. One is not enough: the very last
+    // window may look better than it was, because the load ends while its operations still wait.
     if last + 2 < window_count {
         return;
     }
     let before = record.begin..trigger.start;
+    // Clients that begin with the trigger or later, and never stop, raise the load for good. An overload may then be a
+    // plain lack of capacity.
     let has_more_load = scenario.clients.iter().map(|group| &group.get_ref().work).any(|work| {
         work.until.is_none() && work.from.is_some_and(|from| record.begin + from.0 >= trigger.start)
     });
@@ -71,6 +74,8 @@ impl<'a> SteadyLoad<'a> {
         let mut timeouts = BTreeMap::new();
         for group in scenario.clients.iter().map(toml::Spanned::get_ref) {
             let until = group.work.until.map_or(record.stopped, |until| record.begin + until.0);
+            // Steady clients are those that outlast the trigger. Once the first of them stops, the load is a lighter
+            // one.
             if until > trigger_end {
                 load.end = load.end.min(until);
                 timeouts.extend(group.machine_names().map(|name| (name, group.work.timeout.0)));
@@ -90,7 +95,8 @@ impl<'a> SteadyLoad<'a> {
         self.operations.get(position(window.start)..position(window.end)).unwrap_or_default()
     }
 
-    /// Clients that fail at idle nodes suffer an outage, and a saturated node that serves them in time is only busy.
+    /// Whether a node is saturated, and at most half of the operations are served in time. Both are needed: clients
+    /// that fail at idle nodes suffer an outage, and a saturated node that serves them in time is only busy.
     fn is_overloaded(&self, window: Range<Mono>) -> bool {
         let operations = self.within(window.clone());
         let timely = operations.iter().filter(|(_, is_timely)| *is_timely).count();
@@ -110,6 +116,8 @@ impl<'a> SteadyLoad<'a> {
         let before = self.record.begin..trigger.start;
         let utilisation = self.utilisation(before.clone());
         let busy_before = utilisation * before.end.since(before.start).0 as f64;
+        // The mean computing time of an operation. The steady load goes on taking its share of the core, so only the
+        // rest works off the queue.
         let cost = busy_before / self.within(before).len() as f64;
         let queued =
             self.record.history.iter().filter(|operation| trigger.contains(&self.record.due_at(operation)));

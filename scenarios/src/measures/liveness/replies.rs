@@ -4,7 +4,7 @@
 //! The rest must fit into an allowance for the links and the disks. That needs no estimate of a node's capacity: an
 //! overloaded node is never idle, so its replies are slow but not late.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use squall_analysis::outage::waits_for_elements;
@@ -14,15 +14,19 @@ use squall_sim::{Action, Latency, Operation, Outcome, WorkKind, WorkSpec};
 
 use super::Liveness;
 use super::calm::Disturbances;
+use super::commands::may_block;
 use super::periods::Periods;
 use crate::run::run_record::RunRecord;
 
-/// The allowance for healthy disks, whose sync takes half a millisecond, and for one tick of a server's timer.
+/// The allowance for one tick of a server's timer, which is 100 ms at the default `hz`, and 20 ms for healthy disks,
+/// whose sync takes half a millisecond.
 const DISKS_AND_TIMERS: Nanos = Nanos::from_millis(120);
-/// The one-way trips of the longest path: connecting, logging in, a redirect or a proxy, and two rounds of replication.
+/// The one-way trips of the longest path. Connecting, logging in and the request itself take a round trip each. A
+/// redirect or a proxy repeats these three, and replication adds two, which makes eight round trips.
 const TRIPS_MAX: u64 = 16;
-/// A client that looks for the primary connects to each node of its list, asks it, and then pauses.
+/// A client that looks for the primary connects to each node of its list and asks it, which takes two round trips.
 const TRIPS_PER_NODE: u64 = 4;
+/// The client then pauses for this time before it tries the next node.
 const PAUSE_PER_NODE: Nanos = Nanos::from_millis(20);
 /// The bytes of a request and its reply, apart from values.
 const OVERHEAD_BYTES: u64 = 200;
@@ -39,7 +43,16 @@ pub(super) fn judge(
 ) {
     let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
     let workloads: BTreeMap<String, &WorkSpec> =
-        groups.flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect();
+        groups.clone().flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect();
+    // A blocked command also holds up all requests behind it on its connection, for a time that depends on the data.
+    let mut blocking_clients = BTreeSet::new();
+    for group in groups.filter(|group| may_block(&group.work.preceded_by)) {
+        blocking_clients.extend(group.machine_names());
+        let name = &group.name;
+        found
+            .not_judged
+            .push(format!("late replies to the clients `{name}`, because their preceded_by may block"));
+    }
     let busy = Periods::union(record.busy.nodes().flat_map(|node| record.busy.periods(node)).cloned());
     let links = SlowestLink::of(scenario);
     let traffic = Traffic::of(record, &workloads);
@@ -53,12 +66,14 @@ pub(super) fn judge(
         let free_at = session_free_at.insert((&operation.client, dispatch.session), end);
         let start = operation.invoked.max(free_at.unwrap_or_default());
 
-        // A client learns only from its next request that a fault has broken a connection or replaced a node.
+        // A client learns only from its next request that a fault has broken a connection or replaced a node. So an
+        // operation is judged only if all time since the previous use of its connection was calm. A client has one
+        // connection to each node, or one for each session in a pool, and separate ones for `read_from`.
         let owner = if workload.pool { dispatch.session } else { 0 };
         let is_reader = !workload.read_from.is_empty() && operation.action == Action::Read;
         let connection = (&operation.client, owner, is_reader, &operation.node);
         let tried_at = connections.entry(connection).or_default().add(start..end, operation.is_served());
-        if disturbances.all.touches(tried_at..end) {
+        if disturbances.all.touches(tried_at..end) || blocking_clients.contains(&operation.client) {
             found.unjudged_replies += 1;
             continue;
         }
@@ -66,13 +81,21 @@ pub(super) fn judge(
         let attempts = Nanos(links.allowance(workload, operation).0.saturating_mul(operation.sends.into()));
         let transfer = links.transfer_time(traffic.bytes_within(start..end));
         let explained = busy.time_within(start..end) + attempts + transfer + dispatch.backed_off;
+        // In calm time a server has no reason to close a connection in place of a reply. That reply never comes, so it
+        // counts as late however soon the connection ended.
         if end.since(start) > explained || operation.was_disconnected() {
             found.late_replies.push(operation.id);
         } else if operation.has_timed_out() {
+            // The client's timeout was shorter than the bound, so the reply might still have come in time.
             found.early_timeouts += 1;
         } else if operation.outcome == Outcome::Pending {
+            // The run ended before the reply was overdue.
             found.unjudged_replies += 1;
         }
+    }
+    let has_others = record.history.iter().any(|operation| !blocking_clients.contains(&operation.client));
+    if has_others && found.unjudged_replies == record.history.len() as u64 {
+        found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
     }
 }
 
@@ -128,16 +151,21 @@ impl SlowestLink {
 
     /// How long one attempt of a small operation may take at idle nodes.
     fn allowance(&self, workload: &WorkSpec, operation: &Operation) -> Nanos {
+        // Every proxy serves any key, and a cluster client is redirected. Only other clients try one node after
+        // another.
         let walks_its_list = !workload.proxy && workload.cluster != Some(true);
         let listed = workload.write_to.len().max(workload.read_from.len()) as u64;
         let other_nodes = if walks_its_list { listed.saturating_sub(1) } else { 0 };
         let travel = Nanos(self.latency.0.saturating_mul(TRIPS_MAX + TRIPS_PER_NODE * other_nodes));
-        // The client itself has asked the server to wait for these times.
+        // The client itself asks the server to wait: for replicas with WAIT, and for an element with a blocking read.
+        // It gives such a read half of its own timeout, so that an empty reply arrives before it gives up.
         let for_replicas = workload.wait.map_or(Nanos::ZERO, |wait| wait.within.0);
         let for_elements = Nanos(if waits_for_elements(operation) { workload.timeout.0.0 / 2 } else { 0 });
         DISKS_AND_TIMERS + travel + Nanos(PAUSE_PER_NODE.0 * other_nodes) + for_replicas + for_elements
     }
 
+    /// How long the links need for `bytes` of all clients. In the worst case these all queue at the narrowest link,
+    /// ahead of the judged operation, and do so again at each hop.
     fn transfer_time(&self, bytes: u64) -> Nanos {
         Nanos((TRANSFERS_MAX * bytes as f64 * 1e9 / self.bytes_per_second) as u64)
     }
@@ -148,6 +176,7 @@ fn high_latency(latency: &Latency) -> Nanos {
     match latency {
         Latency::Fixed(span) => span.0,
         Latency::Uniform(uniform) => uniform.max.0,
+        // This is three standard deviations above the median, which one trip in 740 exceeds.
         Latency::LogNormal(tail) => Nanos((tail.median.0.0 as f64 * libm::exp(3.0 * tail.sigma)) as u64),
         Latency::Bursts(bursts) => high_latency(&bursts.usual).max(high_latency(&bursts.burst)),
     }
