@@ -68,6 +68,7 @@ pub fn draw(seed: u64) -> Scenario {
     }
     // A group promises linearizable reads only at its primary. A client with `replica_reads` may rightly get an old
     // value, and this measure judges all operations of a key together, so it cannot leave those reads out.
+    // `stale-reads` holds even then, because it judges registers, and only counters are read at replicas.
     if !may_lose && !clients.iter().any(|group| group.work.replica_reads) {
         zeros.push("non-linearizable-keys");
     }
