@@ -103,7 +103,8 @@ impl Recorded {
         let terms_as_primary = self.nodes.values().flat_map(terms).filter(|term| term[0].is_primary);
         let with_older = terms_as_primary.filter(|term| term[0].at <= held_by && holds(term, older));
         let Some(former) = with_older.max_by_key(|term| term[0].at) else { return false };
-        let mut changes = self.nodes.values().flat_map(|node| terms(node).zip(terms(node).skip(1)));
+        let standing = self.nodes.values().filter(|node| !has_returned_to(former, node, newer, held_by));
+        let mut changes = standing.flat_map(|node| terms(node).zip(terms(node).skip(1)));
         changes.any(|(before, after)| {
             let is_promotion = before[0].start == after[0].start && after[0].is_primary;
             // Only data that the former primary has written itself proves that the replica has followed it.
@@ -111,6 +112,17 @@ impl Recorded {
             is_promotion && has_followed && holds(after, newer) && !holds(former, newer)
         })
     }
+}
+
+/// Whether `node` has given up the data `own`, and followed the primary of the term `former` again by the time `by`.
+/// That undoes its promotion. The proof is data of that primary which the node had never held before, since a mere
+/// restart can bring back older data.
+fn has_returned_to(former: &[HeldState], node: &NodeHistory, own: Digest, by: Mono) -> bool {
+    let Some(last_held) = node.states.iter().rposition(|state| state.digest == own) else { return false };
+    let (earlier, later) = node.states.split_at(last_held + 1);
+    let is_among = |states: &[HeldState], digest| states.iter().any(|state| state.digest == digest);
+    let mut as_replica = later.iter().filter(|state| !state.is_primary && state.at <= by);
+    as_replica.any(|state| is_among(former, state.digest) && !is_among(earlier, state.digest))
 }
 
 /// Splits the states of a node into terms, in each of which one process has one role.

@@ -54,3 +54,26 @@ fn the_seeds_of_the_swarm_can_be_written_to_files_and_restore_many_seconds() {
     let seconds: usize = (1..=10).map(|seed| verdict_of(&backup_swarm::draw(seed), seed).seconds).sum();
     assert!(seconds >= 20, "{seconds} seconds were restored");
 }
+
+#[test]
+fn a_primary_is_current_again_once_its_promoted_replica_has_returned_to_it() {
+    let text = r#"
+node = [{ name = "a" }, { name = "b", replica_of = "a" }]
+server = { appendonly = true, repl-diskless-sync-delay = 0 }
+clients = [{ work = { kind = "appends", rate = 2, write_to = ["a"] } }]
+operator = [
+    { at = "1s", do = "promote", node = "b" },
+    { at = "1100ms", do = "send", node = "b", words = ["SET", "successor", "b"] },
+    { at = "2s", do = "replicate", node = "b", of = "a" },
+]
+fault = [{ at = "4s", for = "3s", fault = "crash", node = "a" }]
+backup = [
+    { at = "1300ms", do = "back-up", node = "b" },
+    { at = "5s", do = "back-up", node = "b" },
+    { at = "6s", do = "back-up", node = "a", keep = "1" },
+]
+"#;
+    let scenario = Scenario::read("test.toml", text, &AllMeasures).expect("it is valid");
+    let verdict = verdict_of(&scenario, 1);
+    assert!(verdict.successes == 3 && verdict.violations.is_empty(), "{verdict:?}");
+}
