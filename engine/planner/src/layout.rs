@@ -108,10 +108,15 @@ impl<'v> Layout<'v> {
         });
         // A shard without slots is not worth repairing, and a group that is down to one member cannot grow.
         let is_sound = |shard: &&usize| {
-            let Shard { is_group, members, .. } = &view.shards[**shard];
+            let Shard { is_group, members, primary, .. } = &view.shards[**shard];
+            // Outside a group, an election needs slots. As a replica, the founder could never take the first ones.
+            let traps_founder = !is_group
+                && view.founder.is_some_and(|founder| founder != *primary && members.contains(&founder));
             let is_whole = self.members(**shard).all(|(_, node)| node.stays() || node.is_unlisted);
-            self.has_slots(**shard) || is_whole && (!is_group || members.len() >= copies)
+            self.has_slots(**shard) || is_whole && !traps_founder && (!is_group || members.len() >= copies)
         };
+        // A drain can dissolve the founder's shard. If the other shards then used up all nodes, it would never get another.
+        allowed -= usize::from(self.is_founder_free());
         self.staying = shards.iter().filter(is_sound).take(allowed).copied().collect();
         self.staying.sort_unstable();
         self.leaving =
@@ -172,6 +177,11 @@ impl<'v> Layout<'v> {
         self.plan.warnings.clear();
         self.wait(reason);
         true
+    }
+
+    /// Whether the cluster is new, and its founder has yet to get a shard.
+    pub fn is_founder_free(&self) -> bool {
+        self.view.founder.is_some_and(|founder| self.free[self.zones[founder]].contains(&founder))
     }
 
     /// The founder takes all slots, once its shard has its copies. A single claim cannot conflict with another.

@@ -114,7 +114,8 @@ impl Layout<'_> {
             // A new member raises a group's majority before it votes, so a silent one has to be forgotten first.
             let lacks_votes =
                 self.view.policy.has_groups && self.members(shard).any(|(_, node)| !node.is_present());
-            if lacking == 0 || lacks_votes || !self.is_available(shard) {
+            // The founder's shard is formed first, or the founder itself could be added here as a replica.
+            if lacking == 0 || lacks_votes || !self.is_available(shard) || self.is_founder_free() {
                 continue;
             }
             let name = &self.primary(shard).name;

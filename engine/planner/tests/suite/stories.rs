@@ -204,3 +204,19 @@ fn a_huge_key_gets_a_shard_to_itself() {
     assert_eq!(model.serving().map(|shard| shard.slots.len()).min(), Some(1));
     assert!(model.moved_weight < 1 << 20 && model.serving().map(Shard::bytes).max() == Some(1 << 30));
 }
+
+#[test]
+fn a_founder_that_has_lost_its_shard_still_takes_the_first_slots() {
+    // Node 0 is the founder. It is left over, or would complete another shard, or has become a replica.
+    let layouts: [&[&[usize]]; 3] =
+        [&[&[0], &[1, 2, 3], &[4, 5, 6]], &[&[0], &[1, 2], &[3, 4, 5]], &[&[1, 2, 0], &[3, 4, 5]]];
+    for layout in layouts {
+        let mut model = Model::new(1, 3, false, 240);
+        (0..layout.concat().len()).for_each(|node| model.start_node(node % 3));
+        let shard =
+            |members: &&[usize]| Shard { primary: members[0], members: members.to_vec(), ..Shard::default() };
+        model.view.shards = layout.iter().map(shard).collect();
+        model.settle();
+        assert_eq!(model.serving().count(), 2, "{}", model.describe());
+    }
+}
