@@ -132,6 +132,20 @@ impl Cluster {
         }
     }
 
+    /// Turns to the group's leader if the others have forgotten this node's primary, and its address belongs to another
+    /// node by now. Otherwise:
+    ///
+    /// 1. A1 replaces A, and A2 follows it. A1 loses its directory before A has heard its claim.
+    /// 2. A leads the group again. By its table it still has the slots, so it stands in no election, and forgets A1.
+    /// 3. A2 does not forget its own primary, and keeps A1 as the owner of the slots for ever.
+    pub(crate) fn leave_forgotten_primary(&mut self, forgotten: NodeId) {
+        let Some(group) = self.group else { return };
+        if self.members.my_primary().is_some_and(|node| node.id == forgotten && node.host.is_empty()) {
+            self.members.known_mut(forgotten).leads_group = false;
+            self.follow_leader(group.shard);
+        }
+    }
+
     /// Follows the leader of a group without slots. Such a group needs one primary too, because its first
     /// slots are sent there.
     fn follow_leader(&mut self, shard: ShardId) {

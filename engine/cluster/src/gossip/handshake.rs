@@ -257,6 +257,7 @@ impl Cluster {
     pub(crate) fn handle_forgotten(&mut self, id: NodeId, seconds: u64) {
         const FORGET_SECONDS_MAX: u64 = 3_600;
         let until = self.now.mono + Nanos::from_secs(seconds.min(FORGET_SECONDS_MAX));
+        self.leave_forgotten_primary(id);
         // As with the command itself, a node forgets neither itself nor the primary that it replicates.
         let is_needed = id == self.my_id() || self.members.me().primary == Some(id);
         if seconds == 0 || is_needed || self.members.joined(id).is_none() {
