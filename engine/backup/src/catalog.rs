@@ -116,6 +116,18 @@ impl Catalog {
         self.entries.iter().filter_map(|(name, summary)| Some((name, summary.as_ref().ok()?)))
     }
 
+    /// The backups whose indexes are damaged or archived, in order.
+    pub fn unreadable(&self) -> impl DoubleEndedIterator<Item = (&IndexName, &BackupError)> {
+        self.entries.iter().filter_map(|(name, summary)| Some((name, summary.as_ref().err()?)))
+    }
+
+    /// The unreadable backups that had a newer state than `stale` when that was made. Those with later numbers count
+    /// too, because a continuous backup may have replaced the index that `stale` has seen.
+    pub fn unreadable_ahead_of(&self, stale: &Summary) -> Vec<(&IndexName, &BackupError)> {
+        let Some(ahead) = stale.standing.behind else { return Vec::new() };
+        self.unreadable().filter(|(name, _)| name.sequence >= ahead).collect()
+    }
+
     pub fn standings(&self) -> Vec<&Standing> {
         self.summaries().map(|(_, summary)| &summary.standing).collect()
     }

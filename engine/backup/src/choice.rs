@@ -122,9 +122,15 @@ fn alternatives(catalog: &Catalog, request: &RestoreRequest) -> Alternatives {
     let order = Order::of(catalog.summaries());
     let candidates =
         order.heads.iter().copied().chain(order.contenders()).chain(catalog.summaries().next_back());
+    // An old index that is unreadable must not stop every restore. But nothing proves that its state was older, so the
+    // operator is told. Only the last one is named, since a bucket may have archived thousands.
+    let unreadable = catalog.unreadable().next_back().zip(order.newest());
+    let unreadable = unreadable
+        .map(|((name, _), (newest, _))| (name.text.clone(), Reason::UnreadableIndex.beside(newest)));
     candidates
         .filter_map(|(name, _)| Some((name.text.clone(), order.passed_over.get(name)?.clone())))
         .filter(|(_, why)| !matches!(why.reason, Reason::FewerWrites | Reason::NoDataset))
+        .chain(unreadable)
         .collect()
 }
 
@@ -178,6 +184,12 @@ fn candidates<'a>(
             // The backup of a cluster has no log, so it stands for the time up to the next one.
             if last.is_none() && is_for_cluster {
                 last = Order::of(covering().filter(|(_, it)| it.made < *second)).newest();
+                // The next one may have an unreadable index. Going back beyond it would silently lose writes.
+                let is_between =
+                    |name: &IndexName| last.is_some_and(|(last, _)| last < name) && name.is_made_by(*second);
+                if let Some((_, damage)) = catalog.unreadable().find(|(name, _)| is_between(name)) {
+                    return Err(with_advice(damage));
+                }
             }
             last.map(|(name, _)| whole(name)).ok_or_else(|| refusal(catalog, &ancestry, *second))
         }
@@ -186,13 +198,21 @@ fn candidates<'a>(
 
 fn newest(catalog: &Catalog, timeline: Option<u32>) -> Result<&IndexName> {
     let is_wanted = |it: &Summary| timeline.is_none_or(|number| it.standing.timeline.number == number);
-    let newest =
-        Order::of(catalog.summaries().filter(|(_, it)| is_wanted(it))).newest().map(|(name, _)| name);
+    let Some((name, summary)) = Order::of(catalog.summaries().filter(|(_, it)| is_wanted(it))).newest()
+    else {
+        return Err(catalog.unreadable().next().map_or_else(no_backup, |(_, damage)| with_advice(damage)));
+    };
     // A later backup whose index cannot be read may have the newest state.
-    let mut later = catalog.entries.iter().filter(|(name, _)| Some(*name) > newest);
-    match later.find_map(|(_, summary)| summary.as_ref().err()) {
-        Some(damage) => Err(with_advice(damage)),
-        None => newest.ok_or_else(no_backup),
+    if let Some((_, damage)) = catalog.unreadable().find(|(other, _)| *other > name) {
+        return Err(with_advice(damage));
+    }
+    // So may an earlier one, if this backup was stale when it was made. An operator who asks for a timeline that has
+    // been left does not want the newer state of a later timeline, though.
+    let wants_left_timeline =
+        timeline.zip(summary.standing.replaced_on).is_some_and(|(wanted, later)| wanted < later);
+    match catalog.unreadable_ahead_of(summary).first() {
+        Some((_, damage)) if !wants_left_timeline => Err(with_advice(damage)),
+        _ => Ok(name),
     }
 }
 
@@ -290,8 +310,8 @@ fn refusal(catalog: &Catalog, ancestry: &Ancestry, second: u64) -> BackupError {
     if let Some((name, _)) = Order::of(earlier).newest() {
         why += &format!(". The last backup before it is restored with --restore-to {}", name.text);
     }
-    match catalog.entries.values().find_map(|summary| summary.as_ref().err()) {
-        Some(damage) => BackupError::Damaged(format!("{why}. {damage}")),
+    match catalog.unreadable().next() {
+        Some((_, damage)) => BackupError::Damaged(format!("{why}. {damage}")),
         None => BackupError::NotThere(why),
     }
 }

@@ -52,7 +52,7 @@ impl Needs {
             .refresh_with(repository, |_, backup| ids.extend(backup.pieces().map(|piece| piece.id.clone())))
             .await?;
         // Without its index, it is unknown which pieces a backup needs.
-        match catalog.entries.iter().find_map(|(name, summary)| Some((name, summary.as_ref().err()?))) {
+        match catalog.unreadable().next() {
             Some((name, damage)) => Err(BackupError::Damaged(format!(
                 "{damage}. No piece is removed while {} is there",
                 name.path()

@@ -15,7 +15,7 @@ use crate::copy::{Copier, begins_with, is_same_base};
 use crate::error::{BackupError, Result};
 use crate::index::{Backup, Dataset, FORMAT, Sharding, Span, StoredFile, log_through};
 use crate::names::IndexName;
-use crate::order::{Order, PassedOver, replacing_timeline};
+use crate::order::{Order, PassedOver, replacing_timeline, sequence_ahead_of};
 use crate::origin::{Origin, group_of};
 use crate::pace::Pace;
 use crate::repository::Repository;
@@ -180,11 +180,13 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
             backup.standing.earlier_ids.extend(shards[0].header.id_without_offset.clone());
         }
         backup.standing.inherit_ids(&self.catalog.standings());
-        // The last two fields come from comparing this backup's summary with those of the earlier backups.
+        // The remaining fields come from comparing this backup's summary with those of the earlier backups.
         let mut summary = Summary::of(&backup);
         summary.standing.last_change = Some(self.last_change(&summary, sequence));
-        summary.standing.replaced_on =
-            self.catalog.newest().and_then(|(_, newest)| replacing_timeline(&summary, newest));
+        if let Some((name, newest)) = self.catalog.newest() {
+            summary.standing.replaced_on = replacing_timeline(&summary, newest);
+            summary.standing.behind = sequence_ahead_of(&summary, (name, newest));
+        }
         backup.standing = summary.standing.clone();
 
         let Some(name) = self.uploader.publish(&backup, sequence).await? else { return Ok(None) };

@@ -70,6 +70,11 @@ impl IndexName {
         self.text.starts_with(&time_in_name(made))
     }
 
+    /// Whether the time in the name is this second or an earlier one. Such times have a fixed width, so they sort as text.
+    pub fn is_made_by(&self, second: u64) -> bool {
+        self.has_time(second) || self.text < time_in_name(second)
+    }
+
     pub fn path(&self) -> String {
         format!("{INDEXES}/{}", self.text)
     }

@@ -62,6 +62,8 @@ pub enum Reason {
     FewerWrites,
     ReplacedHistory,
     UnknownOrder,
+    /// Its index is damaged or archived, so its state is unknown.
+    UnreadableIndex,
 }
 
 impl<'a> Order<'a> {
@@ -156,7 +158,7 @@ impl<'a> Order<'a> {
 }
 
 impl Reason {
-    fn beside(self, other: &IndexName) -> PassedOver {
+    pub(crate) fn beside(self, other: &IndexName) -> PassedOver {
         PassedOver { reason: self, other: other.text.clone() }
     }
 }
@@ -170,6 +172,9 @@ impl fmt::Display for PassedOver {
             Reason::FewerWrites => write!(f, "behind {other}, which has later writes of the same history"),
             Reason::ReplacedHistory => {
                 write!(f, "behind {other}, whose history has replaced this one in a failover or a restart")
+            }
+            Reason::UnreadableIndex => {
+                write!(f, "in an unknown order with {other}, because its index cannot be read")
             }
             Reason::UnknownOrder => write!(
                 f,
@@ -193,6 +198,23 @@ pub(crate) fn replacing_timeline(new: &Summary, newest: &Summary) -> Option<u32>
     let is_replaced =
         matches!(why_not_newer(new, newest), Some(Reason::ReplacedHistory | Reason::EarlierTimeline));
     is_replaced.then_some(newest.standing.timeline.number)
+}
+
+/// The value of [`Standing::behind`] for a new backup, given the newest one whose index can be read.
+pub(crate) fn sequence_ahead_of(new: &Summary, (name, newest): Entry<'_>) -> Option<u64> {
+    let own = &new.standing;
+    let other = &newest.standing;
+    let leads = why_not_newer(new, newest)
+        .is_none_or(|reason| reason == Reason::UnknownOrder && seems_newer(own, other));
+    if !leads {
+        return Some(name.sequence);
+    }
+    // `newest` may itself be stale, and lead only because a better index cannot be read. Another backup of the same
+    // state is then just as stale.
+    let has_same_state = own.timeline.number == other.timeline.number
+        && own.position == other.position
+        && (own.position.is_some() || own.last_change == other.last_change);
+    other.behind.filter(|_| has_same_state)
 }
 
 /// Why `later`, which has the higher sequence number, does not succeed `earlier`. `None` if it is known to succeed

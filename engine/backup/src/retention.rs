@@ -127,7 +127,11 @@ async fn old_backups<H: Host, T: Target>(
     // Any of the heads and contenders may have the only copy of the newest writes.
     let contenders = order.contenders();
     let protected = keep.of(&order.leading).iter().chain(&order.heads).chain(&contenders);
-    let protected: BTreeSet<&IndexName> = protected.map(|(name, _)| *name).collect();
+    let mut protected: BTreeSet<&IndexName> = protected.map(|(name, _)| *name).collect();
+    // If only stale backups can be read, the newest state is behind an index that its owner may yet retrieve.
+    if let Some((_, newest)) = order.newest() {
+        protected.extend(catalog.unreadable_ahead_of(newest).into_iter().map(|(name, _)| name));
+    }
     // An index that cannot be read could change which backups lead.
     for (name, summary) in catalog.entries.range(*first_recent..) {
         if let Err(damage) = summary {

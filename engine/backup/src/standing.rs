@@ -61,6 +61,10 @@ pub struct Standing {
     /// The id of its server's group. A restored group has a new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// If it did not have the newest state when it was made: the sequence number of the backup that did. This still
+    /// marks it as stale when the index of that backup can no longer be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind: Option<u64>,
 }
 
 /// The sequence numbers of two successive backups of one server, between which its files have changed.
@@ -266,6 +270,7 @@ impl Standing {
             last_change: None,
             replaced_on: None,
             group: None,
+            behind: None,
         }
     }
 

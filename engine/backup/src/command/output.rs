@@ -254,7 +254,9 @@ fn state_text(restored: &Restored, request: &RestoreRequest) -> String {
 /// The backups and flushes that the operator may have meant instead.
 fn other_choices(restored: &Restored) {
     for (name, passed_over) in &restored.alternatives {
-        say(&format!("Passed over: backup {name}, which --restore-to takes. It is {passed_over}."));
+        let advice =
+            if passed_over.reason == Reason::UnreadableIndex { "" } else { ", which --restore-to takes" };
+        say(&format!("Passed over: backup {name}{advice}. It is {passed_over}."));
     }
     let Some(Flushes { all, chosen }) = restored.flushes.as_ref().filter(|it| it.all.len() > 1) else {
         return;

@@ -1,6 +1,6 @@
 //! Several servers share a target. Ancestry decides which backup has the newest state, and which ones retention keeps.
 
-use squall_backup::{Keep, Made, Reason, Source, back_up, remove_old};
+use squall_backup::{BackupError, Keep, Made, Reason, Source, back_up, remove_old};
 
 use crate::log::{Log, command, load};
 use crate::machine::{Machine, on_machine};
@@ -389,4 +389,34 @@ fn the_first_backup_of_a_restored_directory_stays_behind_a_later_state_of_its_da
             }
         });
     }
+}
+
+#[test]
+fn a_stale_backup_does_not_take_the_place_of_an_earlier_one_whose_index_is_unreadable() {
+    on_machine(async |machine| {
+        let primary = Server::start(&machine, "primary");
+        let replica = Server::start(&machine, "replica");
+        primary.write(&id("a"), 500);
+        replica.write(&id("a"), 100);
+        let best = primary.back_up(false).await.name;
+        replica.back_up(false).await;
+        let path = format!("target/backups/{best}");
+        let index = machine.read(&path).unwrap();
+        machine.write(&path, b"damaged");
+        for _ in 0..2 {
+            let refusal = machine.restore("r", None).await.unwrap_err();
+            assert!(matches!(&refusal, BackupError::Damaged(why) if why.contains(&best)), "{refusal}");
+            let made = replica.back_up(false).await;
+            remove_old(&machine.repository(machine.target()), Keep::Count(1), &made).await.unwrap_err();
+        }
+        machine.write(&path, &index);
+        assert_eq!(last_restored_write(&machine).await, 500);
+
+        // Once the replica has gone on, its order with the damaged backup is unknown.
+        machine.write(&path, b"damaged");
+        replica.write(&id("a"), 600);
+        replica.back_up(false).await;
+        let restored = machine.restore("other", None).await.unwrap();
+        assert_eq!(restored.alternatives[&best].reason, Reason::UnreadableIndex);
+    });
 }
