@@ -1,4 +1,8 @@
 //! The backups of a target, and which of them has the newest state. Other processes may add and remove backups at any time.
+//!
+//! A restore begins a new *timeline* (see `standing`), which gets its number with the first backup of the restored
+//! directory. That backup *adopts* earlier backups of other servers that already had the restored data: they count
+//! as being on its timeline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,16 +80,20 @@ impl Catalog {
         let Some(branch) = &own.timeline.branch else { return Vec::new() };
         let has_restored_data = |summary: &Summary| {
             let other = &summary.standing;
+            // The other server has, or has had, the replication id under which the restored server writes.
             let shares_history =
                 own.position.as_ref().is_some_and(|(id, _)| other.ids().any(|its| its == id));
+            // A shard's member that still has an id of the restored backup is left over from before the restore.
             let has_new_history = other.ids().next().is_some_and(|id| !branch.inherited_ids.contains(id));
             let shares_shard = first.origin.shard.is_some() && first.origin.shard == summary.origin.shard;
-            // Unlike a group's id, these two may be older than the restore. Adopting a backup from before it would bring
-            // back the writes that it has undone.
-            let is_related = shares_history || shares_shard && has_new_history;
-            other.shares_group_with(own) || is_related && summary.made >= branch.began
+            // A restored group has a new id, which is proof enough. A replication id or a shard id may be older
+            // than the restore, so the time has to confirm it. Adopting a backup from before the restore would
+            // bring back the writes that it has undone.
+            let is_related = shares_history || (shares_shard && has_new_history);
+            other.shares_group_with(own) || (is_related && summary.made >= branch.began)
         };
         let related = self.summaries().filter(|(_, summary)| has_restored_data(summary));
+        // A backup that another one succeeds cannot have the newest state, so it need not be adopted.
         Order::of(related).heads.iter().map(|(name, _)| name.text.clone()).collect()
     }
 
@@ -100,6 +108,7 @@ impl Catalog {
             for adopted in &own.adopted {
                 timelines.entry(adopted.clone()).or_insert_with(|| own.clone());
             }
+            // An adoption never moves a backup to an earlier timeline, where it would lose against staler ones.
             if let Some(timeline) = timelines.remove(&name.text).filter(|it| it.number > own.number) {
                 *own = timeline;
             }

@@ -4,6 +4,9 @@
 //! be in the logs of several servers and timelines, and `with_second` ranks those. If the best of them lacks a
 //! piece, the next one is taken. A damaged newest state is refused instead, since an older backup would silently
 //! lose writes.
+//!
+//! A *timeline* is the course of a dataset from one restore on (see `standing`). A *head* is a backup that no other
+//! one is known to succeed, and a *contender* is one of a replaced server that clients may still use (see `order`).
 
 use std::collections::BTreeMap;
 
@@ -66,6 +69,7 @@ pub(crate) struct Chosen {
 
 struct Candidate<'a> {
     name: &'a IndexName,
+    /// As in [`Chosen`].
     second: Option<(u64, bool)>,
 }
 
@@ -178,8 +182,8 @@ fn candidates<'a>(
                 return Ok(found);
             }
             let covering = || catalog.summaries().filter(|(_, it)| ancestry.covers(it, *second));
-            // No log covers the second. It then selects the backup that was made in it, even if another one has a
-            // higher number.
+            // No log covers the second. It then selects a backup that was made in it, so that the time in a
+            // backup's name can be used to restore it.
             let mut last = Order::of(covering().filter(|(_, it)| it.made == *second)).newest();
             // The backup of a cluster has no log, so it stands for the time up to the next one.
             if last.is_none() && is_for_cluster {
@@ -196,6 +200,7 @@ fn candidates<'a>(
     }
 }
 
+/// The backup with the newest state, on one timeline or on all.
 fn newest(catalog: &Catalog, timeline: Option<u32>) -> Result<&IndexName> {
     let is_wanted = |it: &Summary| timeline.is_none_or(|number| it.standing.timeline.number == number);
     let Some((name, summary)) = Order::of(catalog.summaries().filter(|(_, it)| is_wanted(it))).newest()
@@ -231,8 +236,9 @@ fn with_second<'a>(
         let Some((_, until)) = span_around(spans, second) else { continue };
         // A timeline that was abandoned, such as that of a rehearsal, must not hide the past of the latest one.
         let is_in_force = of_latest.covers(summary, second);
-        // Of two servers that were primaries at once, the one that has stayed primary has the writes that were kept.
-        // Earlier releases took a silent log for a complete one, so their backups come last.
+        // After that, the later timeline wins, and then the log whose run as a primary lasts longer: of two servers
+        // that were primaries at once, the one that has stayed primary has the writes that were kept. Releases
+        // before 0.3.0 took a silent log for a complete one, so their backups get no rank and come last.
         let rank = (!summary.is_of_earlier_release).then_some((
             is_in_force,
             summary.standing.timeline.number,
@@ -259,7 +265,8 @@ impl Ancestry {
         let mut branch = find(number).ok_or_else(missing)?.branch.as_ref();
         let mut until = u64::MAX;
         let mut limits = BTreeMap::from([(number, until)]);
-        // Walks up to the first timeline. An ancestor counts only up to the earliest fork on the way.
+        // An ancestor counts only up to the earliest fork on the way to it. The filter ends the walk if the indexes
+        // name a cycle of parents.
         while let Some(fork) = branch.filter(|fork| !limits.contains_key(&fork.parent)) {
             until = until.min(fork.shared_until);
             limits.insert(fork.parent, until);

@@ -1,4 +1,8 @@
 //! Copies a file in pieces, and checks on the way that a server could load it. A piece that the target has is not sent again.
+//!
+//! A *base* is a snapshot, and a *log file* holds the commands after it. A log can *end* only between two commands
+//! and outside a transaction. `LogReader::whole` is the last such offset, and a piece that ends at one has
+//! `Piece::log`.
 
 use bytes::{Bytes, BytesMut};
 use squall_net::{DiskFile, Host};
@@ -58,6 +62,7 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
         while offset < source.bytes {
             let chunk = transfer.read(source, offset).await?;
             offset += chunk.len() as u64;
+            // The file is shorter than it was, or damaged. `finish` reports either below.
             if chunk.is_empty() || !check.take(kind, &chunk) {
                 break;
             }
@@ -133,6 +138,7 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
             return Ok(Vec::new());
         }
         let mut pieces = known.pieces.clone();
+        // Copying resumes at a single offset, so all that follows a lost piece is read again.
         pieces.truncate(pieces.iter().take_while(|piece| self.uploader.has_all([*piece])).count());
         // Frequent backups would leave countless tiny pieces, so the last ones are merged with the new bytes. If
         // each small piece is more than twice as large as all that follow it, there are few of them, and each byte

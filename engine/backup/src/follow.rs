@@ -36,7 +36,8 @@ const PIECES_PER_SECOND: u64 = 2_500;
 const ROUND_PERIOD_MAX: Nanos = Nanos::from_secs(10);
 /// A log without new writes is shipped at this interval, for the seconds that it has noted.
 const IDLE_PERIOD: Nanos = Nanos::from_secs(30);
-/// If a log has grown by more, it is shipped without a look at the new bytes.
+/// An idle server adds only time notes and offsets to its log, far less than this in one `IDLE_PERIOD`. A log that
+/// has grown by more is shipped without a look at the new bytes.
 const IDLE_BYTES_MAX: u64 = 4096;
 const RETENTION_PERIOD: Nanos = Nanos::from_secs(600);
 /// While the target is full, retention runs at this interval.
@@ -268,6 +269,7 @@ impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
         }
     }
 
+    /// Makes one backup. With `may_idle`, it makes none if the log has no new command.
     async fn round(&mut self, source: &Source, may_idle: bool) -> Result<Outcome> {
         let repository = self.session.uploader.repository;
         let began = repository.host.now().mono;
@@ -362,6 +364,7 @@ impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
         let name = self.session.previous.as_ref().map(|(name, _)| (name.clone(), made.summary.made));
         let Some((last, last_made)) = std::mem::replace(&mut self.last, name) else { return };
         let is_checkpoint = last_made / CHECKPOINT_SECONDS != made.summary.made / CHECKPOINT_SECONDS;
+        // The last backup may go only if the new one can restore every second that it can.
         if made.supersedes.as_ref() == Some(&last)
             && !is_checkpoint
             && let Err(error) = self.session.uploader.repository.remove(&last.path()).await

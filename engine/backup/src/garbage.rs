@@ -16,6 +16,9 @@
 //!
 //! A full target may have no room for the record. The collector then announces and removes a single piece, which makes
 //! room for a longer record.
+//!
+//! A *record* is such an object in `removals`, and a *mark* is an object in `damaged`. An *unfinished* object is a
+//! file that a folder has not yet renamed to its final name.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -79,6 +82,8 @@ pub(crate) async fn collect<H: Host, T: Target>(
     let objects = repository.list(PIECES, is_piece_or_unfinished).await?;
     let unfinished_indexes = repository.list(INDEXES, is_unfinished_index).await?;
     let mut leases = Leases::read(repository).await?;
+    // The uploads of a backup that is under way are spared. The caller's own session has none, and with
+    // `--exclusive` every lease is left over from a dead process.
     leases.backups.retain(|session| Some(session.as_str()) != own_session && !repository.is_exclusive);
     // A restore may still be reading the pieces of a backup whose index has been removed.
     if leases.has_restore {
@@ -93,11 +98,14 @@ pub(crate) async fn collect<H: Host, T: Target>(
         garbage = remove_garbage(repository, garbage, &mut needs).await?;
     }
     // Removing a record without writing another one could change the listing of `removals` back to an earlier one.
-    if !garbage.keys().all(|name| name.ends_with(UNFINISHED)) {
+    // Unfinished files are removed without a record.
+    let has_written_record = garbage.keys().any(|name| !name.ends_with(UNFINISHED));
+    if has_written_record {
         let is_left = |name: &String| objects.contains_key(name) && !garbage.contains_key(name);
         let mut obsolete = Vec::new();
         for (record, bytes) in &records {
-            // The collector of a record that is not empty may still be at work, so its pieces must stay announced.
+            // An empty record is finished. The collector of any other may still be at work, so its record has to
+            // stay until all the pieces that it names are gone.
             if *bytes == 0 || !announced_in(repository, record).await?.iter().any(is_left) {
                 obsolete.push(record);
             }

@@ -1,4 +1,8 @@
 //! What a backup consists of. Its index holds this as JSON.
+//!
+//! A *base* is a snapshot, and the *increments* after it are the files of its *log*. With `aof-timestamp-enabled`,
+//! the log has notes of the time. A *run* is a stretch in which the server has written these without a break and in
+//! one role. Only the seconds of a run can be restored.
 
 use serde::{Deserialize, Serialize};
 use squall_node::check::{LogHistory, LogProgress, LogStop, LogTimes};
@@ -72,7 +76,8 @@ pub struct Dataset {
     pub manifest: Option<String>,
     pub base: Option<StoredFile>,
     pub increments: Vec<StoredFile>,
-    /// Everything that was written up to the end of this second is in the log, even if no later second is noted there.
+    /// Everything that was written up to the end of this second is in the log, even if no later second is noted
+    /// there. It is zero unless a rewrite has ended the log at a known time.
     pub complete_until: u64,
 }
 
@@ -99,26 +104,32 @@ pub struct Piece {
     pub log: Option<Log>,
 }
 
-/// `LogProgress`, as it is stored.
+/// A summary of a log from its start up to some place in it: the stored form of [`LogProgress`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Log {
+    /// The number of commands other than SELECT, MULTI and EXEC.
     pub commands: u64,
+    /// The latest second of the last run.
     pub newest: u64,
+    /// The first second of the current run. None if the time of the last command is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
+    /// The earlier runs, except those of a replica.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub closed: Vec<Span>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub closed_as_replica: Vec<Span>,
+    /// The server's role in the last run. None if the log does not say, like those of Redis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_primary: Option<bool>,
+    /// The number of FLUSHALL and FLUSHDB commands.
     #[serde(default)]
     pub flushes: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<History>,
 }
 
-/// `LogHistory`, as it is stored.
+/// The replication id and offset that a log has reached: the stored form of [`LogHistory`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct History {
     pub id: Option<String>,
@@ -176,6 +187,7 @@ impl Backup {
             times.closed.first().map(|span| span.0).or(open)
         };
         let of_shards: Option<Vec<u64>> = self.by_shard().map(|all| all.iter().find_map(begin)).collect();
+        // A restore needs the second in every shard, so the shard that begins last decides.
         of_shards?.into_iter().max()
     }
 

@@ -26,6 +26,7 @@ pub(crate) struct StoredCopy {
     pub bytes: u64,
     /// The size that it was written with. None for a piece of an earlier release, which is not compressed.
     pub encoded_bytes: Option<u64>,
+    /// Whether a reader has left a mark for this copy in the folder `damaged`.
     is_damaged: bool,
 }
 
@@ -43,6 +44,7 @@ impl Defect {
     pub fn shown_by(error: &io::Error) -> Option<Defect> {
         match error.kind() {
             ErrorKind::NotFound => Some(Defect::Missing),
+            // An object store reports in this way that the object is larger than its listing said.
             ErrorKind::InvalidData => Some(Defect::Damaged),
             _ => (StorageFault::of(error) == StorageFault::Archived).then_some(Defect::Archived),
         }
@@ -86,6 +88,7 @@ impl StoredCopy {
         )
     }
 
+    /// Whether the listing shows nothing wrong with this copy. Only reading it can prove its content.
     fn is_intact(&self, piece: &Piece) -> bool {
         !self.is_damaged && self.bytes == self.encoded_bytes.unwrap_or(piece.bytes)
     }

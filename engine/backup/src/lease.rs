@@ -19,7 +19,8 @@ use crate::repository::{REQUESTS_AT_A_TIME, Repository};
 use crate::target::Target;
 
 const RENEWAL_PERIOD: Nanos = Nanos::from_secs(300);
-/// A lease whose time is further from now belongs to a process that was killed, or has a wrong clock.
+/// A lease whose time differs from now by more than this belongs to a process that was killed, or has a wrong
+/// clock. It spans many renewals, so that a few failed ones do no harm.
 const LIFETIME_SECONDS: u64 = 3_600;
 /// The time that a process spends on tidying up after its work. A lease that stays behind keeps collectors waiting for a
 /// whole lifetime.
@@ -121,6 +122,7 @@ impl Leases {
         let mut leases = Leases::default();
         let mut sessions = Vec::new();
         for name in repository.list(LEASES, is_session_or_unfinished).await?.into_keys() {
+            // A half-written lease may be removed. If its process lives, `Folder::put` writes it again.
             if name.ends_with(UNFINISHED) {
                 leases.expired.insert(name);
             } else {
@@ -138,6 +140,7 @@ impl Leases {
             }
             let Some(content) = content? else { continue };
             let content = String::from_utf8_lossy(&content);
+            // An object with other content is not Squall's, so it is neither obeyed nor removed.
             let Some((purpose @ (BACKUP | RESTORE), time)) = content.split_once(' ') else { continue };
             let Ok(time) = time.parse::<u64>() else { continue };
             if repository.host.now().unix_seconds().abs_diff(time) > LIFETIME_SECONDS {

@@ -3,6 +3,8 @@
 //! A backup builds on a *previous* one. If the base is still the same, only the new end of the log is copied. After
 //! a rewrite, the backup also completes the previous log from the increments that the server has *kept*, so that
 //! the seconds up to the rewrite can be restored.
+//!
+//! `standing` explains *timelines* and their *branches*, and `order` how they decide which backup is the newest.
 
 use std::rc::Rc;
 
@@ -27,7 +29,8 @@ use crate::upload::Uploader;
 
 /// A backup begins again if another process removes its pieces. Its own lease protects those of the next attempt.
 pub(crate) const ATTEMPTS_MAX: usize = 3;
-/// A longer increment has checksums, which tell it from that of another server with the same name and times.
+/// An increment of up to this size may hold only its opening notes, which can be equal on two servers. A longer one
+/// has checksums, which tell it from that of another server with the same name and times.
 const DISTINCT_INCREMENT_BYTES: u64 = 128;
 /// Enough for the first line of an increment, which has the time at which it began.
 const FIRST_LINE_BYTES: usize = 32;
@@ -149,6 +152,7 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         backup.sharding = (layout.count > 1)
             .then(|| Sharding { layout: layout.to_string(), snapshot: source.snapshot.clone() });
         let previous = self.previous.as_ref().map(|(_, previous)| previous);
+        // After a resharding, a folder of the same name holds other keys.
         let previous = previous.filter(|previous| previous.sharding == backup.sharding);
         // A previous backup with two datasets for a shard has seconds from before a rewrite. This backup does not
         // carry those over, and so cannot supersede it.
@@ -162,6 +166,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         }
         backup.standing = Standing::of(source, &shards, &backup, branch.as_ref());
         backup.standing.group = group_of(disk, source).await;
+        // A restored server puts the time of the restore into its replication ids, and so passes it to its
+        // replicas.
         let latest_id = backup.standing.ids().next().or(shards[0].header.id_without_offset.as_ref());
         let restored_at = latest_id.map_or(0, |id| restore_time_in(id));
         backup.standing.timeline = backup.standing.timeline_among(
@@ -174,8 +180,12 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         if source.begins_timeline {
             backup.standing.timeline = self.next_timeline(&backup);
         } else if backup.standing.has_begun_timeline() && self.catalog.lacks_timeline_of(&backup) {
+            // This is the first backup of a restored directory. Other servers may have been backed up with its data
+            // already.
             backup.standing.timeline.adopted = self.catalog.adopted_by(&backup);
         }
+        // A promoted server without replicas counts no offset. Its id still shows the promotion, which ranks this
+        // backup above those of its former primary.
         if backup.standing.ids().next().is_none() {
             backup.standing.earlier_ids.extend(shards[0].header.id_without_offset.clone());
         }
@@ -192,6 +202,8 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         let Some(name) = self.uploader.publish(&backup, sequence).await? else { return Ok(None) };
         let mut made =
             Made::of(&name, &backup, summary, &mut self.catalog, self.uploader.written_bytes.take());
+        // A backup of another timeline has other data for the same seconds, so this one neither continues nor
+        // replaces it.
         if let Some((previous_name, previous)) = self.previous.replace((name, backup))
             && previous.standing.timeline == made.summary.standing.timeline
         {
@@ -254,10 +266,12 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         if self.previous.is_some() {
             return Ok(());
         }
+        // Encrypted and plain backups name their pieces differently, and so cannot share any.
         let alike = || self.catalog.summaries().filter(|(_, it)| it.is_encrypted == repository.key.is_some());
         let own = alike().rfind(|(_, summary)| summary.standing.server == source.server);
         let Some((name, _)) = own.or_else(|| alike().next_back()) else { return Ok(()) };
         self.previous = match repository.load(name).await {
+            // The previous backup only saves work. Without it, all files are read again.
             Err(BackupError::Damaged(_)) => None,
             loaded => loaded?.map(|backup| (name.clone(), backup)),
         };
@@ -297,6 +311,7 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         let known =
             old.filter(|_| has_old_base && previous.is_some_and(|previous| previous.format == FORMAT));
         let mut copied = CopiedShard { datasets: Vec::new(), extends_previous: known.is_some() };
+        // If a loss of power has cut the log, the previous backup has writes that this one lacks, and has to stay.
         for file in known.iter().flat_map(|known| &known.increments) {
             copied.extends_previous &= position_of(file, &files.increments).await?.is_some();
         }
@@ -426,7 +441,9 @@ async fn complete_until<F: DiskFile>(replaced: &Dataset, files: &SourceFiles<F>)
     let Some(began) = log_began_at(&next.read(0, FIRST_LINE_BYTES).await?) else { return Ok(0) };
     // A server that notes its role also notes the time while it is idle. Without these notes it was not running.
     let log = replaced.log();
+    // A log without roles, such as that of Redis, is silent while idle, so its silence has to be trusted.
     let is_unbroken = log.is_primary.is_none() || began <= log.newest + SILENCE_SECONDS_MAX;
+    // The second in which the next log began may have writes in both logs.
     Ok(if is_unbroken { began.saturating_sub(1) } else { 0 })
 }
 

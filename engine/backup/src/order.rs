@@ -51,16 +51,20 @@ pub struct PassedOver {
     pub other: String,
 }
 
+/// How a backup compares with the one that is preferred to it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Reason {
+    /// A restore or `--new-timeline` has left its timeline.
     EarlierTimeline,
     /// Its server is a replica that has never been synchronised.
     NoDataset,
     /// It has an earlier state of the same history.
     FewerWrites,
+    /// Its server was replaced in a failover or a restart.
     ReplacedHistory,
+    /// Neither history is known to have replaced the other.
     UnknownOrder,
     /// Its index is damaged or archived, so its state is unknown.
     UnreadableIndex,
@@ -102,6 +106,8 @@ impl<'a> Order<'a> {
         let last_of_server: BTreeMap<&str, &IndexName> =
             self.all.iter().map(|(name, summary)| (&summary.standing.server[..], *name)).collect();
         for (name, summary) in self.all.iter().copied() {
+            // This is the last backup of its server, and was made after the current timeline had replaced its
+            // state.
             let has_gone_on = summary.standing.replaced_on == Some(newest.standing.timeline.number)
                 && last_of_server[&summary.standing.server[..]] == name;
             if has_gone_on || may_be_in_use(&summary.standing, &newest.standing) {
@@ -229,7 +235,8 @@ fn why_not_newer(later: &Summary, earlier: &Summary) -> Option<Reason> {
     if own.is_blank {
         return (!earlier.origin.dataset_ids.is_empty()).then_some(Reason::NoDataset);
     }
-    // The backups of earlier releases name no history, so only their order of making is known.
+    // Any dataset succeeds an empty replica. Backups from before release 0.3.0 name no history, so only their order
+    // of making is known.
     if other.is_blank || earlier.is_of_earlier_release {
         return None;
     }
@@ -281,6 +288,7 @@ fn compare_histories(later: &Summary, earlier: &Summary) -> Option<Reason> {
 /// Whether the history of `own` goes on, although the server of `other` has left it without a promotion. A replica does so
 /// when it restarts with the configuration of a primary. Its backup must not hide those of the real primary for good.
 fn has_outlived_restart(own: &Standing, other: &Standing) -> bool {
+    // A promotion or a restore would have raised the rank, and would show that the history was left on purpose.
     let has_same_rank = own.rank().is_some() && own.rank() == other.rank();
     let changes = own.last_change.zip(other.last_change);
     let has_changed_since = changes.is_some_and(|(own, other)| other.precedes(own));
@@ -294,6 +302,7 @@ fn replaces(one: &Standing, other: &Standing) -> bool {
     // restored server whose files do not show the restore, since its data may be from before a failover on purpose.
     let Some((own_rank, other_rank)) = one.rank().zip(other.rank()) else { return has_left };
     let (restored_at, _) = other_rank;
+    // The id has no time of a restore, or only that of an earlier restore than the one that began its timeline.
     let hides_restore =
         other.has_begun_timeline() && (restored_at == 0 || restored_at < other.timeline.restored_at);
     has_left || (own_rank > other_rank && !hides_restore && !has_missed_promotion(one, other))
@@ -313,6 +322,7 @@ fn has_missed_promotion(one: &Standing, other: &Standing) -> bool {
     let has_same_restore = one.rank().is_some_and(|(own, _)| own == restored_at);
     // Without an id from before its promotion, `other` may be an ancestor that has only restarted under a new id.
     let shows_its_promotion = !ids_after(other, promotions - 1).is_empty();
+    // `one` has passed through the same number of promotions, but under other ids, so the two have forked.
     let ancestors = ids_after(one, promotions);
     let has_other_ancestor = !ancestors.is_empty() && ancestors.is_disjoint(&ids_after(other, promotions));
     has_same_restore && shows_its_promotion && has_other_ancestor
@@ -323,6 +333,8 @@ fn has_missed_promotion(one: &Standing, other: &Standing) -> bool {
 fn is_renamed(later: &Summary, earlier: &Summary) -> bool {
     let own = &later.standing;
     let other = &earlier.standing;
+    // A server with replicas would count an offset. The state of one server does not go back, so an earlier time or
+    // a shorter log shows a second server.
     let is_alike = own.position.is_none() && other.position.is_none() && own.restore == other.restore;
     is_alike && own.written >= other.written && !has_shorter_log(later, earlier)
 }
@@ -342,5 +354,6 @@ fn seems_newer(own: &Standing, other: &Standing) -> bool {
     let has_changed_since = changes.is_some_and(|(own, other)| other.precedes(own));
     // A backup without any replication id is usually from before its server had replicas.
     let has_got_replicas = own.position.is_some() && other.ids().next().is_none();
+    // Any sign of life suffices. The clocks of the two servers are the last resort, since they may differ.
     has_changed_since || own.is_live_primary || has_got_replicas || own.written >= other.written
 }

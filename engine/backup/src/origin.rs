@@ -53,6 +53,8 @@ impl Origin {
             origin.dataset_ids.extend_from_slice(&files.header.dataset_ids);
         }
         origin.dataset_ids.dedup();
+        // A server with several shards that is in a cluster is refused by `Source`, so only a single one can have
+        // slots.
         if shards.len() == 1
             && let Ok(file) = disk.open(&source.path_of(&source.nodes_conf), OpenMode::Read).await
             && let Ok(text) = file.read(0, NODES_CONF_BYTES_MAX).await

@@ -74,6 +74,7 @@ async fn read_copy<H: Host, T: Target>(
     // One byte more, so that a longer piece is noticed.
     let content = match repository.target.get(&copy.path(), copy.bytes + 1).await {
         Ok(stored) => {
+            // Releases before 0.3.0 stored pieces as they were, without compression or encryption.
             let is_encoded = copy.encoded_bytes.is_some();
             let key = key.cloned();
             let Piece { id, bytes, .. } = piece.clone();

@@ -148,6 +148,7 @@ impl<'a, H: Host, T: Target> Repository<'a, H, T> {
         let damaged = |what: &str| BackupError::Damaged(format!("backup {}: {what}", name.text));
         let refused =
             |what: &str| BackupError::Refused(format!("{}: backup {} {what}", self.name(), name.text));
+        // The name ends with a hash of the stored bytes.
         if !name.fits(stored) {
             return Err(damaged("its index is not the one that was written"));
         }
@@ -176,7 +177,8 @@ impl<'a, H: Host, T: Target> Repository<'a, H, T> {
         if let Some(path) = backup.paths().find(|path| path.split('/').any(|part| part == "..")) {
             return Err(damaged(&format!("its index names {path:?}, which leads out of the folder")));
         }
-        // Under a later name, an old index would pass for the newest state.
+        // Under a later name, an old index would pass for the newest state. Only an encrypted index holds its
+        // number, since whoever can rename a plain one can also rewrite it. Those of release 0.3.0 hold none.
         let has_other_number =
             is_encrypted && sequence_in(&text).is_some_and(|sequence| sequence != name.sequence);
         if has_other_number || !name.has_time(backup.made) {

@@ -1,4 +1,7 @@
 //! Removes old backups, and then the pieces that no backup needs.
+//!
+//! `order` defines the terms. In short, a backup *leads* if it had the newest state when it was made, a *head* has
+//! no known successor, and a *contender* is of a replaced server that clients may still use.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -16,7 +19,8 @@ use crate::repository::Repository;
 use crate::survey::survey;
 use crate::target::Target;
 
-/// Retention by age keeps at least this many backups, however old they seem.
+/// Retention by age keeps at least this many backups, however old they seem. Ages rest on clocks, and with fewer
+/// backups a single jump of the clock would be the median gap of `count_within`.
 const KEPT_BY_AGE_MIN: usize = 3;
 const DAY_SECONDS: u64 = 24 * 3600;
 
@@ -71,6 +75,7 @@ async fn last_confirmed<H: Host, T: Target>(repository: &Repository<'_, H, T>) -
     let mut names = names_in(repository).await?;
     let records = repository.list(REMOVALS, is_session).await?;
     let announced = announced(repository, &records).await?;
+    // With `--exclusive`, no process is left that could withdraw its backup.
     if announced.is_empty() || repository.is_exclusive {
         return Ok(names.pop_last());
     }
@@ -182,6 +187,7 @@ fn count_within(times: &[u64], seconds: u64) -> usize {
     let mut earliest = *last;
     let mut gaps = Vec::new();
     for time in earlier.iter().rev() {
+        // A clock that was set back gives a gap of zero, and the time that it repeats is counted only once.
         gaps.push(earliest.saturating_sub(*time));
         earliest = earliest.min(*time);
     }
@@ -193,5 +199,6 @@ fn count_within(times: &[u64], seconds: u64) -> usize {
         *age += gap.min(&gap_max);
         Some(*age)
     });
+    // The last backup itself has no gap, and always counts.
     1 + ages.take_while(|age| *age <= seconds).count()
 }

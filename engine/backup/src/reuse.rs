@@ -22,6 +22,8 @@ pub(crate) struct ReusablePieces {
     inventory: RefCell<Inventory>,
     /// The names of the copies that were written or probed, each with the value of `confirmations` at that time.
     readable: RefCell<BTreeMap<String, u64>>,
+    /// Counts the successful writes and probes. It serves as a clock that tells which copy was confirmed longest
+    /// ago.
     confirmations: Cell<u64>,
     /// The names of the copies whose probes have failed. A later listing must not bring them back.
     unreadable: RefCell<BTreeSet<String>>,

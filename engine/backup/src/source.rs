@@ -4,6 +4,9 @@
 //! A directory can hold an append-only file and a snapshot, and `appendonly` can be changed while the server runs. So the
 //! configuration does not tell which of them is in use. A server ends a log that it gives up with a line that says so, and
 //! one that starts without using its log leaves a note beside it.
+//!
+//! The *manifest* names the files of a log: a *base*, which is a snapshot, and *increments* with the later writes.
+//! A *rewrite* replaces them by a new base, and the server may *keep* the replaced increments for backups.
 
 use std::io::ErrorKind;
 
@@ -181,13 +184,15 @@ impl Source {
                 return Ok(None);
             };
             let unused = read_small_file(host.disk(), &unused_note(&path)).await?;
+            // The server has started without this very log; see `note_whether_log_is_used`.
             if unused.is_some_and(|note| note == hash(&text)) {
                 return Ok(None);
             }
             let manifest =
                 Manifest::parse(&text).map_err(|error| BackupError::Failed(format!("{path}: {error}")))?;
             let files = self.open_files_of(host.disk(), &manifest, opened_at).await?;
-            // Once a rewrite is published, the server no longer completes the increments that it has replaced.
+            // An unchanged manifest proves that no rewrite has ended meanwhile. After one, the server no longer
+            // completes the increments that it has replaced, so they could lack acknowledged writes.
             if files.is_some() && read_small_file(host.disk(), &path).await? == Some(text) {
                 return Ok(files);
             }
@@ -207,6 +212,7 @@ impl Source {
                 return;
             }
             let bytes = self.log_bytes(disk).await;
+            // No base is being written, so there is nothing to wait for.
             if bytes == 0 {
                 return;
             }
@@ -320,6 +326,7 @@ async fn ended_at<F: DiskFile>(log: &SourceFiles<F>) -> Result<Option<u64>> {
     if log.increments.is_empty() {
         return Ok(Some(log.header.created));
     }
+    // An empty increment may have been prepared for a rewrite, so the closing line is in the last one with content.
     match log.increments.iter().rfind(|increment| increment.bytes > 0) {
         Some(last) => Ok(log_ended_at(&last.tail().await?)),
         None => Ok(None),

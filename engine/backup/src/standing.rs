@@ -23,7 +23,8 @@ use crate::source::{Source, SourceFiles, read_small_file};
 pub const BRANCH_FILE: &str = "restored-from";
 /// The number of replaced replication ids that a backup remembers.
 const EARLIER_IDS_MAX: usize = 16;
-/// The timeline of a restore that a later one has overtaken before its first backup.
+/// The timeline of a restore that a later one has overtaken before its first backup. Ordinary timelines count from
+/// 1, so its backups come behind all others.
 const OVERTAKEN_TIMELINE: u32 = 0;
 /// The replication id of a group begins with the term in this many hexadecimal digits. The beginning of the group's
 /// id follows.
@@ -131,6 +132,8 @@ impl Change {
 }
 
 impl Timeline {
+    /// The timeline with the highest number. Backups of replicas may lack its branch, so a copy with one is
+    /// preferred.
     fn latest(backups: &[&Standing]) -> Timeline {
         let timelines = backups.iter().map(|backup| &backup.timeline);
         timelines
@@ -148,6 +151,7 @@ impl Timeline {
     /// The timeline that comes after all those of these backups.
     pub(crate) fn after(backups: &[&Standing], branch: Option<Branch>, restored_at: u64) -> Timeline {
         let latest = Timeline::latest(backups);
+        // The parent may be unknown here, if the restore was taken from another target.
         let parent = branch.as_ref().map_or(0, |branch| branch.parent);
         let number = latest.number.max(parent) + 1;
         Timeline {
@@ -190,6 +194,7 @@ impl Timeline {
         Timeline::after(backups, Some(branch), restored_at)
     }
 
+    /// The number of the timeline that each restore has begun, up to this timeline, by the id of the restore.
     fn restores(&self) -> BTreeMap<String, u32> {
         let mut restores = self.earlier_restores.clone();
         restores.extend(self.branch.iter().map(|branch| (branch.id.clone(), self.number)));
@@ -216,7 +221,8 @@ impl Branch {
         self.inherited_ids.first() == Some(id) && self.inherited_offset.is_some_and(|end| offset > end)
     }
 
-    /// The time that the restored server puts into its replication ids. It is later than that of the restored data.
+    /// The time that the restored server puts into its replication ids. Even with a slow clock it is at least a
+    /// second after any restore that the data has seen before, so that the new history outranks the old one.
     fn restored_at(&self) -> u64 {
         self.inherited_ids.iter().map(|id| restore_time_in(id) + 1).fold(self.began, u64::max)
     }
@@ -254,7 +260,8 @@ impl Standing {
             .filter(|(id, offset)| is_own(id) || branch.is_some_and(|it| it.is_continued_at(id, *offset)));
         earlier_ids.retain(|id| is_own(id) && position.as_ref().is_none_or(|(current, _)| current != id));
         earlier_ids.dedup();
-        // The server and this process read the same clock, so it does not matter whether that is right.
+        // A running server notes the time at least every `SILENCE_SECONDS_MAX`. It reads the same clock as this
+        // process, so it does not matter whether that clock is right.
         let is_live = log.since.is_some() && shards[0].opened_at.abs_diff(log.newest) <= SILENCE_SECONDS_MAX;
         Standing {
             timeline: Timeline::default(),
@@ -297,6 +304,7 @@ impl Standing {
         // Restored files without an id of their own are from before the first term.
         let Some(id) = self.ids().next() else { return self.restore.as_ref().map(|_| 0) };
         let (term, of_group) = id.split_at_checked(TERM_DIGITS)?;
+        // An id from before the server joined this group holds no term of it.
         u64::from_str_radix(term, 16).ok().filter(|_| group.starts_with(of_group))
     }
 
@@ -309,6 +317,8 @@ impl Standing {
     /// replication id, and retention will remove the backups that have seen the failover.
     pub(crate) fn inherit_ids(&mut self, others: &[&Standing]) {
         let alike = || others.iter().filter(|other| other.timeline.number == self.timeline.number);
+        // Two backups know this one's past: the last one of its directory, and the last one that ended under one of
+        // its ids.
         let of_server = alike().rfind(|other| other.server == self.server && other.restore == self.restore);
         let of_history = self.ids().find_map(|id| alike().rfind(|other| other.ids().next() == Some(id)));
         let mut ids: Vec<String> = Vec::new();
@@ -337,23 +347,28 @@ impl Standing {
         // another one, and provide the newest state, as soon as retention had removed its backups.
         let begun = self.restore.as_ref().and_then(|id| latest.restores().remove(id));
         let is_first_backup = begun.is_none() && others.iter().all(|other| other.restore != self.restore);
+        // The server's replication id still descends from the restore that has filled its directory.
         let has_restored_history = branch.as_ref().is_some_and(|branch| branch.restored_at() == restored_at);
         // The timelines of release 0.3.0 have the time only in their branches.
         let known_until = latest.branch.iter().map(|branch| branch.began).fold(latest.restored_at, u64::max);
         if let Some(branch) = branch.filter(|_| is_first_backup) {
+            // With `--new-dataset` the operator has declared this data the newest, so no other restore overtakes
+            // it.
             if is_other_dataset {
                 let restored_at = branch.restored_at();
                 return Timeline::after(others, Some(branch), restored_at);
             }
             return Timeline::of_branch(others, branch, now);
         }
-        // The id names a restore that no timeline knows: this is a replica of a restored server that has no backup
-        // yet.
+        // Another dataset cannot be compared with the earlier backups, and needs a timeline of its own. So does an
+        // id that names a restore which no timeline knows: this is a replica of a restored server that has no
+        // backup yet.
         if is_other_dataset || restored_at > known_until {
             return Timeline::after(others, None, restored_at);
         }
         // The backup joins an existing timeline. The evidence comes from the earlier backups of its directory,
-        // `own`, and from the backups that share its history, `by_history`.
+        // `own`, and from the backups that share its history, `by_history`. The id of a restore identifies a
+        // directory even if its machine was renamed.
         let is_same_directory = |other: &&&Standing| {
             other.restore == self.restore && (self.restore.is_some() || other.server == self.server)
         };

@@ -20,6 +20,7 @@ pub struct Summary {
     pub standing: Standing,
     pub is_of_cluster: bool,
     pub is_encrypted: bool,
+    /// Whether it is from before release 0.3.0, and so has an empty `standing`.
     pub(crate) is_of_earlier_release: bool,
     /// Tells the base of its first shard from others.
     pub(crate) base_mark: Option<String>,

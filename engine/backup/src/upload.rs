@@ -1,4 +1,7 @@
 //! Sends pieces to a target, several at a time, and publishes the index that names them.
+//!
+//! A *collector* is a process that removes unneeded pieces, and announces them in `removals` first. `garbage`
+//! explains why that makes a published backup safe. The *inventory* is the listing of the stored pieces.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -123,6 +126,7 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
         }
     }
 
+    /// Whether each piece of the backup has a copy that can be read, and that no collector has announced.
     async fn confirm(&self, backup: &Backup) -> Result<bool> {
         self.update_inventory().await?;
         self.reusable.can_read_all(self.repository, backup).await

@@ -31,7 +31,7 @@ pub(super) fn check_no_loss(shards: &[ShardDataset], earlier: &Origin, target: &
     let is_one_missing = !earlier.dataset_ids.iter().all(is_present);
     let is_unknown = |shard: &&ShardDataset| {
         let ids = &shard.header.dataset_ids;
-        // Redis writes no ids.
+        // Redis writes no ids. If either side has none, nothing can be compared, and the backup is allowed.
         !ids.is_empty()
             && !earlier.dataset_ids.is_empty()
             && !ids.iter().any(|id| earlier.dataset_ids.contains(id))

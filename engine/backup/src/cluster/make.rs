@@ -4,6 +4,9 @@
 //! the backup without those that were acknowledged before it began. The primaries have to agree on the owners of all slots
 //! before and after that: a slot's keys are those of its owner, and of a node that imports it key by key. Otherwise the
 //! attempt is given up, and repeated.
+//!
+//! In a migration key by key, the *target* of a slot is the node that imports it. Elsewhere the target is the place
+//! where backups are kept.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,6 +112,8 @@ async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
         backup.standing.shards = downloads.iter().map(|download| download.position.clone()).collect();
         let newest = catalog.newest().map(|(_, summary)| &summary.origin);
         let is_other_dataset = Cell::new(false);
+        // `--new-dataset` allows both another cluster and a shard that has lost its data. Either begins a new
+        // timeline, since its offsets cannot be compared with those of the earlier backups.
         let accept = |origin: &Origin, shards: &[ShardDataset]| {
             let is_other_cluster = origin.replaces(newest, repository.name(), is_new_dataset)?;
             let checked = newest.map_or(Ok(()), |earlier| check_no_loss(shards, earlier, repository.name()));
@@ -122,6 +127,7 @@ async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
             continue;
         }
         backup.standing.written = backup.made;
+        // A cluster is restored by commands, which leave no branch file and no time in its replication ids.
         backup.standing.timeline = backup.standing.timeline_among(
             &catalog.standings(),
             None,
@@ -304,6 +310,7 @@ async fn connect<D: Dialer>(dialer: &D) -> Result<BTreeMap<String, Node<D::Socke
 }
 
 impl<S> Node<S> {
+    /// Why this node should not be paused now. A busy node could not begin its snapshot before the pause runs out.
     fn obstacle(&self) -> Option<Obstacle> {
         let is_set = |field| self.info.get(field) == "1";
         let why = if is_set("rdb_bgsave_in_progress") || is_set("aof_rewrite_in_progress") {
@@ -332,10 +339,13 @@ async fn pause_and_begin<S: Socket>(
         let is_right = |((id, view), before): ((&String, &View), &View)| {
             // The address may lead to another node by now, or the node may have become a replica.
             let is_same_primary = view.myself == *id && view.primaries.contains_key(id);
-            // The keys that have already moved would be missing without a snapshot of their target.
+            // The keys that have already moved would be missing without a snapshot of their target. A target that
+            // is no longer a known primary cannot be asked for one, and must not prevent all backups.
             let has_all_targets =
                 view.targets.iter().all(|(_, id)| nodes.contains_key(id) || !view.primaries.contains_key(id));
-            is_same_primary && view.importing == before.importing && has_all_targets
+            // The index notes the imported slots, so they have to be those that the snapshot was begun with.
+            let has_same_imports = view.importing == before.importing;
+            is_same_primary && has_same_imports && has_all_targets
         };
         // Each slot needs one undisputed owner among these nodes, because a restore takes a slot's keys from its
         // owner.
@@ -372,7 +382,7 @@ async fn begin_snapshot<S: Socket>(node: &mut Node<S>) -> Result<ShardPosition> 
     })
 }
 
-/// The next line that is not empty.
+/// The next line that is not empty. A primary sends empty lines as keepalives while it writes the snapshot.
 async fn next_line<S: Socket>(link: &mut Link<S>) -> Result<String> {
     loop {
         match link.input.iter().position(|byte| *byte == b'\n') {

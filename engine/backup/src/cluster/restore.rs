@@ -1,4 +1,7 @@
 //! Fills a running cluster without keys, or a single server, from the backup of a cluster.
+//!
+//! A slot is *open* if it was moving key by key when the backup was made. Its keys are then in the snapshots of two
+//! shards, its owner and its importer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +25,7 @@ use crate::target::Target;
 
 /// So much of a snapshot is sent before the replies are read.
 const BATCH_BYTES: usize = 256 << 10;
-/// How long keys are sent again whose slots are moving, or have no primary.
+/// Keys whose slots are moving or have no primary are sent again for a minute in all, which outlasts a failover.
 const RETRY_WAIT: Nanos = Nanos::from_millis(100);
 const RETRIES_MAX: usize = 600;
 const TRANSIENT_ERRORS: [&str; 6] = ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY"];
@@ -276,6 +279,8 @@ impl<H: Host, D: Dialer> Restore<'_, H, D> {
         while let Some(content) = contents.next().await {
             for bytes in content?.chunks(BATCH_BYTES) {
                 let mut keys = reader.take(bytes).map_err(damaged)?;
+                // Functions and search indexes precede the keys in a snapshot. So all of them are known at the
+                // first key, or at the end of a snapshot without keys.
                 if (!keys.is_empty() || reader.is_done()) && !std::mem::replace(&mut is_defined, true) {
                     self.define(reader.definitions()).await?;
                 }
@@ -297,6 +302,8 @@ impl<H: Host, D: Dialer> Restore<'_, H, D> {
         let latest = self.expiry_step(UnixMs(self.host.now().unix_ms().0 + CLOCK_MARGIN_MS));
         let expired: u64 = self.expiring.range(..=latest).map(|(_, count)| count).sum();
         let evicted = census.evicted.saturating_sub(evicted_before);
+        // Only expiry excuses a missing key. `expired` is an upper bound and could hide evicted keys, so any
+        // eviction fails the restore. Surplus keys are no fault, since clients may already be writing.
         if evicted == 0 && census.keys + expired >= self.keys {
             return Ok(census.keys);
         }
@@ -336,7 +343,7 @@ impl<H: Host, D: Dialer> Restore<'_, H, D> {
     async fn define(&mut self, commands: Vec<Vec<Vec<u8>>>) -> Result<()> {
         self.to.select(0).await?;
         for command in commands.into_iter().filter(|command| self.definitions.insert(command.clone())) {
-            // A node passes indexes on to the others.
+            // Each primary needs its own copy of a function, whereas a node passes search indexes on to the others.
             let count = if command[0] == b"FUNCTION" { self.to.links.len() } else { 1 };
             try_join_all(self.to.links[..count].iter_mut().map(|link| link.ask(&command))).await?;
         }

@@ -48,6 +48,7 @@ impl View {
             let is_me = flags.contains("myself");
             let mut slots = Vec::new();
             for range in ranges {
+                // `[slot-<-source]` is a slot that is imported, and `[slot->-target]` one that is migrated.
                 if let Some((slot, _)) = range.split_once("-<-") {
                     view.importing.push(slot.trim_start_matches('[').parse().ok()?);
                 } else if let Some((slot, target)) = range.split_once("->-") {
@@ -66,6 +67,7 @@ impl View {
             if is_me {
                 id.clone_into(&mut view.myself);
             }
+            // Such a node is no member yet, and its id is provisional.
             if flags.contains("handshake") {
                 continue;
             }

@@ -1,5 +1,7 @@
 //! The process of `--follow`: its signals, and what it prints. It prints only what changes: the first backup, each one that
 //! begins anew, and the beginning and the end of a failure.
+//!
+//! A *round* is one of the backups that the process makes in turn; see `follow`.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -92,6 +94,7 @@ pub(super) async fn keep_following<T: Target>(
     };
     match &ended {
         Ok(()) => printer.print(&Report::Stopped),
+        // A process that was started with the wrong target must not leave the server with a lag that grows forever.
         Err(BackupError::Refused(_)) if !observer.has_shipped.get() => observer.note.withdraw(),
         Err(_) => {}
     }
@@ -109,6 +112,7 @@ impl Observer<'_> {
         match *event {
             FollowEvent::Shipped { made, is_continuation, .. } => {
                 note_backup(&self.source.directory, &made.name);
+                // A replica is often a few writes behind its primary's backup, which is not worth a message.
                 let reason =
                     made.passed_over.as_ref().map(|it| it.reason).filter(|it| *it != Reason::FewerWrites);
                 let has_other_reason = reason.is_some() && self.passed_over.replace(reason) != reason;

@@ -68,7 +68,8 @@ const RESTORE: &str = "--restore";
 const PRUNE: &str = "--prune-backups";
 const TASKS: [&str; 5] = [BACKUP, LIST, VERIFY, PRUNE, RESTORE];
 
-/// The server keeps replaced files only for a follower whose lag is below an hour.
+/// The server keeps replaced files only for a follower whose lag is below an hour. Half of that leaves time for a
+/// round that is slow or has to be repeated.
 const INTERVAL_SECONDS_MAX: u64 = 1_800;
 
 const USAGE: &str = "\
@@ -181,6 +182,8 @@ fn read_backup(
     if is_cluster {
         return Ok(Task::BackUpCluster { node: server, keep, is_new_dataset });
     }
+    // A first word that is no option names a configuration file. Without one, and without the option, `appendonly`
+    // is only the default value and says nothing about the server.
     let names_appendonly = server.first().is_some_and(|word| !word.starts_with("--"))
         || server.iter().any(|word| word == "--appendonly");
     let config = configure(&server)?;
@@ -212,6 +215,7 @@ fn read_restore(arguments: &mut Vec<String>) -> Result<Task, String> {
         keeps_expired: take_flag(arguments, "--keep-expired"),
     };
     let is_cluster = take_flag(arguments, "--cluster");
+    // A time would be a second place to cut the log, and the backup of a cluster has no log.
     if request.before_flush && (is_cluster || matches!(request.point, RestorePoint::Second(_))) {
         return Err("--before-flush goes neither with a time nor with --cluster".to_owned());
     }

@@ -1,5 +1,8 @@
 //! Writes the files of one shard, and reads them back to check them. Until they are published, the manifest names a file
 //! that does not exist, and a snapshot has another name. So no server starts with a part of the data.
+//!
+//! A *stop* says where the restored log has to end: after a second, or before a flush. The *cut* is the offset at
+//! which the stop is found, with the bytes that end the log validly there.
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -30,7 +33,7 @@ pub(super) struct ShardRestore<'a, H, T> {
     syncs: Syncs,
     /// The files that were written.
     manifest: Manifest,
-    /// Whether the base is also loaded, to see that a server could.
+    /// Whether the base is also decoded, to see that a server could load it.
     pub checks_base: bool,
     pub bytes: u64,
 }
@@ -76,6 +79,8 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         for (place, increment) in dataset.increments.iter().enumerate() {
             let path = format!("{}/{}", self.folder_of(dataset), increment.name);
             self.manifest.increments.push(entry_of(increment));
+            // The index has the log's totals at the end of each piece, so the pieces after the stop need not be
+            // fetched.
             if let Some(stop) = stop
                 && let Some(last) = increment.pieces.iter().position(|piece| piece.passes(stop))
             {

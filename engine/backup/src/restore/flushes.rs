@@ -29,7 +29,10 @@ pub(super) async fn choose_flush<'d, H: Host, T: Target>(
     let backup = reader.backup;
     let mut finder = FlushFinder::default();
     let mut all = Vec::new();
+    // For each flush in `all`, the dataset whose log has it.
     let mut owners = Vec::new();
+    // The logs before the first flush need not be fetched. From there on all are read, because their writes decide
+    // whether a later flush has met an empty database.
     for dataset in datasets.iter().skip_while(|dataset| dataset.log().flushes == 0) {
         for (place, increment) in dataset.increments.iter().enumerate() {
             finder.begin_file(place == 0);

@@ -59,6 +59,7 @@ pub(super) async fn load<H: Host>(
 ) -> Result<Part, String> {
     let mut seed = [0; 32];
     host.entropy(&mut seed);
+    // A backup does not record `databases`, so every number that a server could have used is allowed.
     let config =
         Config { preload_file: files.to_owned(), databases: DATABASES_MAX as _, ..Config::default() };
     let mut node = Node::reader(config, seed, host.now());
@@ -75,6 +76,7 @@ pub(super) async fn load<H: Host>(
             }
             Some(Effect::Log { level: LogLevel::Warning, message, .. }) => last_warning = message,
             None if !node.is_loading() => return Ok(node.take_part()),
+            // The node has given up, or is still loading but asks for nothing more. It has logged the reason.
             Some(Effect::Exit { .. }) | None => return Err(last_warning),
             Some(_) => {}
         }

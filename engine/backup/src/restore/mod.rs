@@ -91,7 +91,7 @@ const OF_FILE_SYSTEM: &str = "lost+found";
 struct Note {
     request: RestoreRequest,
     backup: String,
-    /// The marks of the bases.
+    /// For each shard, the hash that tells its base from other snapshots: `StoredFile::mark`.
     bases: Vec<Option<String>>,
 }
 
@@ -201,6 +201,7 @@ impl Plan {
         let layout =
             backup.sharding.as_ref().map_or(Ok(Layout::SINGLE), |it| Layout::parse(it.layout.as_bytes()));
         let folders = || datasets.iter().map(|(dataset, _)| &dataset.folder);
+        // Each shard needs exactly one dataset. Otherwise a server would start without a part of its keys.
         let Some(layout) = layout.ok().filter(|layout| layout.folders().iter().eq(folders())) else {
             return Err(BackupError::Damaged(format!(
                 "backup {}: its shards do not fit its layout",
@@ -285,7 +286,8 @@ async fn carry_out<H: Host, T: Target>(
             (None, Some(cut)) => cut.newest,
             (None, None) => backup.standing.written,
         };
-        // The second of an undone flush ends differently on the two timelines.
+        // A cut without a second undoes a flush. The second of that flush ends differently on the two timelines, so
+        // they share only the one before it. `moment` is zero if the log has no times.
         if restored.second.is_none() && cut.is_some() && moment > 0 {
             shared_until = shared_until.min(moment - 1);
         }
@@ -349,6 +351,7 @@ async fn interrupted<D: Disk>(disk: &D, directory: &str, request: &RestoreReques
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         names => names.about(directory)?,
     };
+    // A restore that was killed while it wrote its note has written nothing else.
     let is_content = |name: &&String| *name != OF_FILE_SYSTEM && **name != files::unfinished(NOTE);
     let Some(first) = names.iter().find(is_content) else { return Ok(None) };
     let failed = |why: &str| BackupError::Failed(format!("{directory} {why}"));

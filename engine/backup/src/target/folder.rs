@@ -18,6 +18,7 @@ pub struct Folder<D: Disk> {
 }
 
 const WRITE_BYTES: usize = 256 << 10;
+/// Each failed attempt takes another collector that removes the unfinished file at just that moment.
 const WRITE_ATTEMPTS: usize = 3;
 
 impl<D: Disk> Folder<D> {
@@ -85,6 +86,7 @@ pub(crate) async fn create_durable_dir(disk: &impl Disk, path: &str) -> io::Resu
     };
     match disk.sync_dir(parent).await {
         // An administrator has made the folder, in a parent that this user may not read or that is on a read-only image.
+        // A file system that cannot sync folders answers with `InvalidInput`.
         Err(error)
             if matches!(
                 error.kind(),
