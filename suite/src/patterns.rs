@@ -45,6 +45,8 @@ const ROUNDING_ERROR_MAX: f64 = 1e-6;
 /// What these commands leave in a key does not depend on the value that it had.
 const PLAIN_WRITES: [&str; 11] =
     ["set", "setex", "psetex", "setnx", "mset", "hset", "hmset", "hsetnx", "expire", "pexpire", "del"];
+/// Parts of the names of commands whose numbers are amounts, times, positions or counts, such as the 1 of `LREM key 1`.
+const COMMANDS_WITH_AMOUNTS: [&str; 5] = ["incr", "decr", "expire", "trim", "lrem"];
 
 /// A key that one operation creates and deletes.
 #[derive(Clone, Debug)]
@@ -101,7 +103,12 @@ pub(crate) fn checks_own_token(recording: &Recording, position: usize) -> bool {
     let popped: BTreeSet<_> = pops.flat_map(|command| &command.reply).flat_map(leaves).collect();
     // A check that finds nothing looks for a duplicate, which a second worker may well have popped.
     let finds_member = |command: &&Command| match command.name {
-        "lpos" => command.reply != Some(Value::Null),
+        // The position 0 is a find too. With COUNT, the reply is a list of positions.
+        "lpos" => match &command.reply {
+            Some(Value::Integer(_)) => true,
+            Some(Value::Array(positions)) => !positions.is_empty(),
+            _ => false,
+        },
         "sismember" | "hexists" => command.found_something(),
         _ => false,
     };
@@ -243,17 +250,21 @@ pub(crate) fn overwritten_keys<'a>(recording: &'a Recording, operation: &'a Oper
     strings.map(|change| &change.key).filter(|key| !derived.contains(key)).collect()
 }
 
-/// Whether the command writes this number as an ID: in the name of a key, or in a value. The arguments of
-/// increments, expiries and trims are amounts, which could equal the number only by chance.
+/// Whether the command writes this number as an ID: in the name of a key, or in a value. An amount or a TTL could
+/// equal the number only by chance, and would then excuse a doubled count as a mere gap in the IDs.
 fn stores(command: &Command, number: &[u8]) -> bool {
     let has_number = |word: &[u8]| tokens(word).any(|token| token == number);
-    let has_only_amounts =
-        ["incr", "decr", "expire", "trim", "lrem"].iter().any(|it| command.name.contains(it));
-    // Values follow the name and the key of a command, or the name, the script and the number of keys of an EVAL.
-    let first_value = if command.access == Access::Script { 3 } else { 2 };
-    command.may_write()
-        && (command.keys.iter().any(|key| has_number(&key.name))
-            || !has_only_amounts && command.words.iter().skip(first_value).any(|word| has_number(word)))
+    let takes_amounts = COMMANDS_WITH_AMOUNTS.iter().any(|part| command.name.contains(part));
+    // Values follow the name and the key of a command. SETEX has its TTL in between, and EVAL has the script and the
+    // number of keys in place of a key.
+    let has_extra_word = command.access == Access::Script || matches!(command.name, "setex" | "psetex");
+    let first_value = if has_extra_word { 3 } else { 2 };
+    // SET has a single value, and then options such as `EX 60`.
+    let value_count = if command.name == "set" { 1 } else { usize::MAX };
+    let mut values = command.words.iter().skip(first_value).take(value_count);
+    let is_in_value = !takes_amounts && values.any(|word| has_number(word));
+    let is_in_key = command.keys.iter().any(|key| has_number(&key.name));
+    command.may_write() && (is_in_key || is_in_value)
 }
 
 /// The keys that the operation reads in vain and then creates, each with the position of the write. These are entries of

@@ -705,6 +705,95 @@ def test_retries():
     assert_eq!(ids(&result), ["doubled-write:redis-py"], "{result:#}");
 }
 
+#[test]
+fn the_replies_to_other_threads_do_not_vouch_for_a_dead_consumer() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+import contextlib, time
+def dies():
+    while db.blpop('jobs', 60):
+        pass
+def survives():
+    while True:
+        with contextlib.suppress(redis.ConnectionError):
+            db.blpop('jobs', 60)
+def beat():
+    while db.set('alive', 1):
+        time.sleep(5)
+"#;
+    let tests = r#"
+import pytest, threading, time
+@pytest.mark.parametrize('name', ['dies', 'survives'])
+def test_job(name):
+    for work in (getattr(app, name), app.beat):
+        threading.Thread(target=work, daemon=True).start()
+    time.sleep(0.1)
+    app.db.eval("redis.call('RPUSH', KEYS[1], 'job' .. 7)", 1, 'jobs')
+    time.sleep(0.1)
+"#;
+    let result = result(project(app, tests), &["--only", "stall"], "pytest");
+    assert_eq!(ids(&result), ["stall:dies"], "{result:#}");
+}
+
+#[test]
+fn another_branch_an_empty_search_and_a_ttl_that_equals_a_count_excuse_nothing() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+def bid(amount):
+    best = db.get('best')
+    if best is None:
+        db.set('best', amount)
+    elif amount > int(best):
+        db.eval("redis.call('SET', KEYS[1], math.max(ARGV[1], redis.call('GET', KEYS[1])))", 1, 'best', amount)
+def take():
+    return db.lpop('jobs')
+def finish(job):
+    if not db.lpos('done', job, count=1):
+        db.rpush('done', job)
+def sell():
+    redis.Redis().incr('sold')
+    db.set('last-buyer', 'ada', ex=60)
+"#;
+    let tests = r#"
+def test_bid():
+    app.bid(10)
+    app.bid(20)
+def test_finish():
+    app.db.rpush('jobs', 'j1')
+    app.finish(app.take())
+def test_sell():
+    app.db.set('sold', 59)
+    app.sell()
+    assert app.db.get('sold') == '60'
+"#;
+    let result = result(project(app, tests), &["--only", "race", "--only", "doubled-write"], "pytest");
+    assert_eq!(first_wrong(&result, "race:bid"), ["best", "10", "20"]);
+    assert_eq!(first_wrong(&result, "race:finish")[1..], ["there twice", "there once"]);
+    assert_eq!(first_wrong(&result, "doubled-write:redis-py"), ["sold", "61", "60"]);
+}
+
+#[test]
+fn a_run_whose_data_cannot_be_put_back_is_no_pass() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+db.set('price', 5)
+for user in db.acl_users():
+    db.execute_command('ACL SETUSER', user, '-restore')
+def price():
+    return db.get('price')
+"#;
+    let tests = "def test_price():\n    app.price()\n";
+    let result = result(project(app, tests), &[], "pytest");
+    assert_eq!(result["status"], "inconclusive", "{result:#}");
+    assert!(result.to_string().contains("RESTORE is refused"), "{result:#}");
+}
+
 /// Simulated time stands still in this command. If the run waited for it, the watchdog would report it as stuck.
 #[test]
 fn the_budget_ends_a_command_that_only_computes() {

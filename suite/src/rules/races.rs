@@ -291,21 +291,36 @@ impl Trial<'_> {
         // In the recording, the later call may have been refused. With the earlier data, it writes where the other did.
         let mut own_writes = later.operation.requests.iter().filter(|position| **position > later_read);
         let own_write = own_writes.find(|position| !self.base.requests[**position].changes.is_empty());
-        let hold = match own_write {
+        let mut hold = match own_write {
             Some(position) => self.base.requests[*position].label.clone(),
             None => Label { operation: Some(later.operation.id.clone()), ..self.request().label.clone() },
         };
         let replay = self.replay(earlier.operation, |_| true);
-        let rewind_to = Some(earlier.operation.id.clone());
-        let run = self.attempt(Fault::Race { hold: hold.clone(), replay, lease: None, rewind_to }).await?;
-        let has_lock = !transients(self.base, earlier.operation).is_empty();
-        // The later call writes nothing before the earlier one, or a lock keeps the two apart.
-        if run.injection == Injection::NotReached || has_lock && run.injection != Injection::Done {
+        let race_at = |hold: &Label| Fault::Race {
+            hold: hold.clone(),
+            replay: replay.clone(),
+            lease: None,
+            rewind_to: Some(earlier.operation.id.clone()),
+        };
+        let mut run = self.attempt(race_at(&hold)).await?;
+        // With the earlier data, the later call has taken another branch. This run shows where it writes then.
+        if run.injection == Injection::NotReached
+            && let Some(rewound) = run.operation(&later.operation.id)
+        {
+            // A call that does not write the key after reading it cannot overwrite the other one.
+            let Some(write) = first_write_of_cycle(&run, rewound, key) else { return Ok(Verdict::Passed) };
+            hold = write.label.clone();
+            run = self.attempt(race_at(&hold)).await?;
+        }
+        // Both calls take the same lock, which keeps them apart.
+        if self.is_locked_out(earlier, &run, &replay) {
             return Ok(Verdict::Passed);
         }
-        // The race of the earlier call with itself is judged at the same lines.
-        if matches!(run.injection, Injection::Diverged(_)) {
-            return Ok(Verdict::Unsuitable(DIVERGED));
+        // This race has not taken place. Its lines are still judged, by the race of the earlier call with itself.
+        match run.injection {
+            Injection::Done => {}
+            Injection::Diverged(_) => return Ok(Verdict::Unsuitable(DIVERGED)),
+            Injection::NotReached | Injection::RepairFailed => return Ok(Verdict::Unsuitable(NOT_REACHED)),
         }
         let found = Call::of(&run, &later.operation.id)?;
         // A call that raises an error has reported the conflict. One that does not write the key may have the
@@ -451,6 +466,14 @@ impl Trial<'_> {
         };
         !is_flag && cache_fills(self.base, once.operation).iter().any(is_in_result)
     }
+}
+
+/// If the operation reads the key and later changes it: its first change of any key after that read.
+fn first_write_of_cycle<'a>(run: &'a Recording, operation: &'a Operation, key: &Key) -> Option<&'a Request> {
+    let from_read = run.requests_of(operation).skip_while(|it| it.keys_read().all(|read| read != key));
+    let writes: Vec<&Request> = from_read.skip(1).filter(|it| !it.changes.is_empty()).collect();
+    let changes_key = writes.iter().any(|write| write.change_of(key).is_some());
+    writes.first().copied().filter(|_| changes_key)
 }
 
 /// The operation's first read of the key, and its first change of it after the hold.

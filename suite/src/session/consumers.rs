@@ -14,7 +14,8 @@ use super::shared::POLL_INTERVAL;
 use crate::command::{Access, masked_leaves};
 use crate::fault::Consumer;
 use crate::mask::masked;
-use crate::recording::{ConsumerFate, Request};
+use crate::plan::common_depth;
+use crate::recording::{ConsumerFate, Request, Sender};
 
 /// Somebody who reads a connection notices its end within this time.
 const NOTICES_WITHIN: Nanos = Nanos::from_secs(2);
@@ -141,15 +142,14 @@ impl Run {
         connections
     }
 
-    /// The consumer may catch up with another command than the one that it waits with, so any reply counts.
+    /// Whether a reply since the fault has brought the write to the consumer.
     fn has_received(&self, consumer: &Consumer) -> bool {
         let recording = self.recording.borrow();
         let later = recording.requests[self.progress.consumer.first_request.get()..].iter();
-        later.filter(|request| !request.is_hit && request.found_something()).any(|request| {
-            let replies = request.commands.iter().flat_map(|command| &command.reply);
-            let leaves: Vec<Vec<u8>> = replies.flat_map(masked_leaves).collect();
-            consumer.payload.iter().all(|wanted| leaves.iter().any(|leaf| leaf == wanted))
-        })
+        // The request that was hit is the write itself, whose reply may repeat what it has written.
+        later
+            .filter(|request| !request.is_hit && request.found_something())
+            .any(|request| delivers(request, consumer))
     }
 
     fn conclude(&self, fate: ConsumerFate) {
@@ -165,4 +165,23 @@ impl Run {
         watch.is_pending.set(false);
         self.recording.borrow_mut().consumer = Some(fate);
     }
+}
+
+/// Whether the reply to this request has what the consumer was waiting for. The consumer may catch up with another
+/// command than the one that it waits with, such as XRANGE for XREAD.
+fn delivers(request: &Request, consumer: &Consumer) -> bool {
+    let own = &consumer.request;
+    // The write cannot be recognised by its content, as when a script has composed it. The reply then has to go to the
+    // consumer's own code and concern its key. Otherwise the OK for a heartbeat would vouch for a dead consumer.
+    if consumer.payload.is_empty() {
+        let is_of_same_code = common_depth(&request.origin.frames, &own.origin.frames).is_some();
+        let has_same_key =
+            request.keys().any(|key| own.keys().any(|its| masked(&its.name) == masked(&key.name)));
+        return request.label.signature == own.label.signature || (is_of_same_code && has_same_key);
+    }
+    // A test that looks into the queue itself proves nothing about the consumer.
+    let is_of_test = request.origin.sender == Some(Sender::Test) && request.origin.frames.is_empty();
+    let replies = request.commands.iter().flat_map(|command| &command.reply);
+    let leaves: Vec<Vec<u8>> = replies.flat_map(masked_leaves).collect();
+    !is_of_test && consumer.payload.iter().all(|wanted| leaves.iter().any(|leaf| leaf == wanted))
 }

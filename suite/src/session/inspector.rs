@@ -105,21 +105,30 @@ impl Inspector {
         Ok(Arc::clone(&self.data))
     }
 
-    /// Runs commands that change data, each in its database.
+    /// Runs commands that change data, each in its database. It fails if the server refuses one, since a run would
+    /// otherwise be judged without its data or without its fault.
     pub(super) async fn write(&mut self, commands: &[(u32, Words)]) -> Result<(), String> {
         self.stale = None;
+        self.run_checked(commands).await.map(drop)
+    }
+
+    /// Repeats the project's own definitions of scripts and indexes. The server may refuse these: an index may still
+    /// exist, or the command may have failed for the project too.
+    pub(super) async fn define(&mut self, commands: &[(u32, Words)]) -> Result<(), String> {
         self.run(commands).await.map(drop)
     }
 
     pub(super) async fn checkpoint(&mut self) -> Result<Checkpoint, String> {
         let keys = self.all_keys().await?;
-        let replies = self.run(&for_each_key(&keys, &[b"PTTL", b"DUMP"])).await?;
+        let replies = self.run_checked(&for_each_key(&keys, &[b"PTTL", b"DUMP"])).await?;
         let mut commands = Vec::new();
         for (key, replies) in keys.iter().zip(replies.chunks(2)) {
-            if let [Value::Integer(ttl), Value::Bulk(dump)] = replies {
-                let ttl = ttl.max(&0).to_string();
-                commands.push((key.database, words(&[b"RESTORE", &key.name, ttl.as_bytes(), dump])));
-            }
+            // A key that has expired since the listing has no dump.
+            let [Value::Integer(left), Value::Bulk(dump)] = replies else { continue };
+            // PTTL gives -1 for a key without a TTL, and 0 for one in its last millisecond. To RESTORE, 0 means no TTL.
+            let ttl = if *left == -1 { 0 } else { (*left).max(1) }.to_string();
+            // A service may write the key again between the FLUSHALL and this command.
+            commands.push((key.database, words(&[b"RESTORE", &key.name, ttl.as_bytes(), dump, b"REPLACE"])));
         }
         Ok(Checkpoint(commands))
     }
@@ -151,11 +160,19 @@ impl Inspector {
         Ok(replies.into_iter().zip(is_own).filter(|(_, is_own)| !is_own).map(|(reply, _)| reply).collect())
     }
 
-    async fn all_keys(&mut self) -> Result<Vec<Key>, String> {
-        let info = self.run(&[(0, words(&[b"INFO", b"keyspace"]))]).await?;
-        if let Some(Value::Error(error)) = info.first() {
-            return Err(error.clone());
+    /// Like `run`, but an error reply is an error.
+    async fn run_checked(&mut self, commands: &[(u32, Words)]) -> Result<Vec<Value>, String> {
+        let replies = self.run(commands).await?;
+        for ((_, command), reply) in commands.iter().zip(&replies) {
+            if let Value::Error(error) = reply {
+                return Err(format!("{} is refused: {error}", command[0].escape_ascii()));
+            }
         }
+        Ok(replies)
+    }
+
+    async fn all_keys(&mut self) -> Result<Vec<Key>, String> {
+        let info = self.run_checked(&[(0, words(&[b"INFO", b"keyspace"]))]).await?;
         let info = info.iter().flat_map(leaves).collect::<Vec<_>>().concat();
         let sizes: Vec<(u32, u64)> =
             String::from_utf8_lossy(&info).lines().filter_map(database_size).collect();
@@ -167,7 +184,7 @@ impl Inspector {
         let listings: Vec<_> =
             databases.iter().map(|database| (*database, words(&[b"KEYS", b"*"]))).collect();
         let mut keys = Vec::new();
-        for (database, names) in databases.into_iter().zip(self.run(&listings).await?) {
+        for (database, names) in databases.into_iter().zip(self.run_checked(&listings).await?) {
             keys.extend(leaves(&names).into_iter().map(|name| Key { database, name }));
         }
         keys.sort();
@@ -176,9 +193,10 @@ impl Inspector {
 
     async fn read(&mut self, keys: &[Key]) -> Result<Vec<Option<Entry>>, String> {
         let asked = self.host.world().now();
-        let headers = self.run(&for_each_key(keys, &[b"TYPE", b"PTTL"])).await?;
+        let headers = self.run_checked(&for_each_key(keys, &[b"TYPE", b"PTTL"])).await?;
         let types: Vec<Vec<u8>> = headers.chunks(2).map(|header| leaves(&header[0]).concat()).collect();
         let reads = keys.iter().zip(&types).map(|(key, kind)| (key.database, read_command(kind, &key.name)));
+        // A service may have changed a key's type since TYPE, so an error reply here must not end the session.
         let values = self.run(&reads.collect::<Vec<_>>()).await?;
         let mut entries = Vec::new();
         for (position, value) in values.iter().enumerate() {

@@ -291,7 +291,7 @@ impl Session {
         }
         self.reset_server(&self.loaded_data).await?;
         let definitions = self.shared.definitions.borrow().clone();
-        let defined = self.shared.inspector.lock().await.write(&definitions).await;
+        let defined = self.shared.inspector.lock().await.define(&definitions).await;
         defined.map_err(unreadable)
     }
 
@@ -384,7 +384,7 @@ async fn listen<F: Future<Output = ()> + 'static>(
 }
 
 fn unreadable(error: String) -> Interruption {
-    Interruption::Broken(format!("the data of the server cannot be read: {error}"))
+    Interruption::Broken(format!("the data of the server cannot be read or prepared: {error}"))
 }
 
 fn last_lines(output: &[String]) -> String {
