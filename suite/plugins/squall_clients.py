@@ -164,9 +164,14 @@ def marked(connection: Any, client: str, payload: bytes, sender: FrameType) -> l
 def retry_settings(connection: Any) -> str:
     """A text that differs between connections that retry differently."""
     retry = getattr(connection, "retry", None)
-    errors = [*getattr(retry, "_supported_errors", ()), *(getattr(connection, "retry_on_error", None) or ())]
-    names = sorted(getattr(error, "__name__", "") for error in errors)
-    return " ".join([str(getattr(retry, "_retries", 0)), *names])
+    known: tuple[Any, str] | None = getattr(connection, "_squall_retry_settings", None)
+    # `set_retry` gives an open connection another policy.
+    if known is None or known[0] is not retry:
+        errors = [*getattr(retry, "_supported_errors", ()), *(getattr(connection, "retry_on_error", None) or ())]
+        names = sorted(getattr(error, "__name__", "") for error in errors)
+        known = (retry, " ".join([str(getattr(retry, "_retries", 0)), *names]))
+        connection._squall_retry_settings = known
+    return known[1]
 
 
 def joined(command: Any) -> bytes:

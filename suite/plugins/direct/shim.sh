@@ -23,8 +23,8 @@ done
 PATH=${PATH#:}
 PATH=${PATH%:}
 
-# The servers of Redis have a shim too. As a daemon, one would overwrite the environment by which the keeper finds it.
+# The servers of Redis have a shim too, for the reason that `is_daemon.sh` gives.
 case ${0##*/} in *-server)
-    if { echo "$*"; [ ! -f "${1-}" ] || cat "$1"; } | grep -qi 'daemonize  *yes'; then set -- "$@" --set-proc-title no; fi ;;
+    if /bin/sh "$squall_shims/../plugins/is_daemon.sh" "$@"; then set -- "$@" --set-proc-title no; fi ;;
 esac
 exec "${0##*/}" "$@"

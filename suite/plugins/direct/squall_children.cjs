@@ -26,17 +26,16 @@ function withPlugins(environment) {
 function vet(words, cwd, env) {
   // A port that was free at the start may be taken by now. That is no danger if the test has started a server itself.
   if (!settings.occupied_port && servers.size > 0) return;
-  const ports = settings.occupied_port ?? ['?', ...settings.redis_ports].join(' ');
-  const { status, error } = spawnSync(SHELL, [`${__dirname}/vet.sh`, ports, ...words], { cwd, env });
+  const { status, error } = spawnSync(SHELL, [`${__dirname}/vet.sh`, settings.vetted_ports, ...words], { cwd, env });
   // In a folder that does not exist, the program fails by itself.
   if (error?.code === 'ENOENT') return;
   if (status !== 0) throw new Error(`squall test cannot keep \`${words.join(' ')}\` away from the real Redis`);
 }
 
-/** The keeper finds a server that leaves its process group by its variables, which Redis overwrites with its title. */
-function withPlainTitle({ file, args, detached }) {
-  const leavesGroup = detached || /daemonize +yes/i.test(args.join(' '));
-  return leavesGroup && SERVER.test(basename(file)) ? [...args, '--set-proc-title', 'no'] : args;
+/** A server that is named by its path passes no shim. One that is detached leaves its group as a daemon does. */
+function withPlainTitle({ file, args, detached, cwd }) {
+  const isDaemon = () => spawnSync(SHELL, [`${__dirname}/is_daemon.sh`, ...args.slice(1)], { cwd }).status === 0;
+  return SERVER.test(basename(file)) && (detached || isDaemon()) ? [...args, '--set-proc-title', 'no'] : args;
 }
 
 /** Stands for SHUTDOWN, which is not sent: a real server may have had that port before the test's own. */

@@ -18,13 +18,12 @@ from squall_settings import FOLDER, SETTINGS
 # The processes of the current run that may lead a process group. The keeper reads it too.
 GROUPS = os.path.join(FOLDER, "groups")
 SERVER = re.compile(r"\b(redis|valkey)-server\b")
-DAEMONIZE = re.compile(r"daemonize +.?yes", re.IGNORECASE)
 SHELL = "/bin/sh"
 # In a folder that does not exist, the vetted program fails by itself.
 IN_FOLDER = 'cd "$0" 2> /dev/null || exit 0; exec "$@"'
 # The position of `env` among the arguments of Popen that follow the command.
 ENVIRONMENT_POSITION = 9
-# It has the attribute `is_vetting` while a thread runs the script that vets.
+# It has the attribute `runs_own_script` while a thread runs a script of the plugins, which must not be vetted.
 THREAD = threading.local()
 RealPopen = subprocess.Popen
 
@@ -52,23 +51,26 @@ def with_plugins(environment: Mapping[Any, Any] | None) -> dict[str, str]:
     return result
 
 
+def run_script(name: str, words: list[Any], folder: Any, environment: dict[str, str]) -> int | None:
+    """Returns the status of a script of the plugins. A program that ignores SIGCHLD gets none."""
+    command = [SHELL, "-c", IN_FOLDER, os.path.abspath(folder or "."), SHELL, os.path.join(FOLDER, name), *words]
+    THREAD.runs_own_script = True
+    try:
+        # gevent disables the real Popen and patches the module `os`, but leaves `posix` alone.
+        return posix.waitpid(posix.posix_spawn(SHELL, command, environment), 0)[1]
+    except ChildProcessError:
+        return None
+    finally:
+        del THREAD.runs_own_script
+
+
 def vet(words: list[Any], folder: Any, environment: Mapping[Any, Any] | None) -> None:
     given = decoded(environment)
     # Only Popen has had its variables put back. For the script, any others look like an assignment before the program.
     lost = [f"{name}=" for name in ("PYTHONPATH", "NODE_OPTIONS") if FOLDER not in given.get(name, "")]
-    ports = SETTINGS["occupied_port"] or " ".join(["?", *map(str, SETTINGS["redis_ports"])])
-    command = [SHELL, os.path.join(FOLDER, "vet.sh"), str(ports), *lost, *words]
-    THREAD.is_vetting = True
-    try:
-        # gevent disables the real Popen and patches the module `os`, but leaves `posix` alone.
-        process = posix.posix_spawn(SHELL, [SHELL, "-c", IN_FOLDER, os.path.abspath(folder or "."), *command], given)
-        _, status = posix.waitpid(process, 0)
-    except ChildProcessError:
-        # A program that ignores SIGCHLD gets no exit status.
-        status = os.path.exists(os.path.join(FOLDER, "refusal"))
-    finally:
-        del THREAD.is_vetting
-    if status != 0:
+    status = run_script("vet.sh", [SETTINGS["vetted_ports"], *lost, *words], folder, given)
+    is_refused = os.path.exists(os.path.join(FOLDER, "refusal")) if status is None else status != 0
+    if is_refused:
         raise PermissionError(f"squall test cannot keep {words} away from the real Redis")
 
 
@@ -85,7 +87,7 @@ def audit(event: str, arguments: tuple[Any, ...]) -> None:
         is_spawning = event == "import" and arguments[0].startswith("multiprocessing.popen_")
         Children.has_others |= is_spawning or event == "os.fork" and Children.is_in_run
         return
-    if hasattr(THREAD, "is_vetting"):
+    if hasattr(THREAD, "runs_own_script"):
         return
     Children.has_others |= Children.is_in_run and not SERVER.search(str(words))
     # A port that was free at the start may be taken by now. That is no danger if the test has started a server itself.
@@ -132,12 +134,8 @@ def with_plain_title(command: Any, folder: Any) -> Any:
     words = [os.fsdecode(word) for word in command]
     if not SERVER.fullmatch(os.path.basename(words[0])):
         return command
-    configuration = " ".join(words)
-    path = os.path.join(os.fsdecode(folder or "."), words[1])
-    if os.path.isfile(path):
-        with open(path, errors="replace") as file:
-            configuration += "\n" + file.read()
-    return [*words, "--set-proc-title", "no"] if DAEMONIZE.search(configuration) else command
+    may_be_daemon = run_script("is_daemon.sh", words[1:], folder, decoded(None)) in (0, None)
+    return [*words, "--set-proc-title", "no"] if may_be_daemon else command
 
 
 def install() -> None:

@@ -82,6 +82,7 @@ impl Setup {
                 "clock_port": clock_port,
                 "redis_ports": self.redis_ports,
                 "occupied_port": self.occupied_port,
+                "vetted_ports": self.vetted_ports(),
                 "seed": self.seed.to_string(),
             });
             let workspace = Workspace::create(settings, self.environment_for(redis_port))?;
@@ -100,6 +101,12 @@ impl Setup {
         let contact = Contact { folder, host: LOCALHOST.to_owned(), control_port, proxy_port };
         host.spawn(bridge.run());
         Ok(Machines { suite, repair, contact: Some(contact) })
+    }
+
+    /// The first argument of `vet.sh`: the occupied port, or a question mark and the ports that may be taken later.
+    fn vetted_ports(&self) -> String {
+        let free: Vec<String> = self.redis_ports.iter().map(u16::to_string).collect();
+        self.occupied_port.map_or_else(|| format!("? {}", free.join(" ")), |port| port.to_string())
     }
 
     /// The environment of a command that finds Redis at this real port.

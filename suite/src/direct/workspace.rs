@@ -31,6 +31,7 @@ macro_rules! direct_files {
 }
 
 const FILES: &[(&str, &str)] = direct_files![
+    "is_daemon.sh",
     "shim.sh",
     "vet.sh",
     "squall_children.py",
