@@ -56,10 +56,12 @@ impl Accepted {
         Ok(Accepted { text: text.to_owned(), entries })
     }
 
-    /// Marks the findings that the file lists. Returns the entries that match none.
+    /// Marks the findings that the file lists. Returns the entries that match none. `had_bare_names` is explained
+    /// at [`crate::outcome::Outcome::had_bare_names`].
     ///
-    /// A finding about a client library is new as long as it affects a function that the file does not list. It then keeps
-    /// only such functions.
+    /// A finding about a client library is new as long as it affects a function that the file does not list. It
+    /// then keeps only such functions. Otherwise a tolerated double count of views would also cover a later double
+    /// charge.
     pub fn mark(&self, findings: &mut [Finding], had_bare_names: bool) -> Vec<&Cause> {
         let covers = |entry: &Acceptance, finding: &Finding| {
             finding.causes().any(|it| entry.matches(it, had_bare_names))

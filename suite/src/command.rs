@@ -79,6 +79,8 @@ impl Command {
         let names = definition.keys.iter().filter_map(|position| words.get(*position));
         let keys = names.map(|name| Key { database, name: name.clone() }).collect();
         let mut command = Command { name: definition.name, words, access, keys, blocks: false, reply: None };
+        // The table says whether a command can wait for a key. XREAD does so only on request, and WAIT waits for
+        // replicas.
         command.blocks = match command.name {
             "xread" | "xreadgroup" => command.has_option("BLOCK"),
             "wait" | "waitaof" => true,
@@ -96,7 +98,8 @@ impl Command {
         self.access == Access::Read || matches!(self.name, "getex" | "hgetex")
     }
 
-    /// Whether it is a KEYS or SCAN that may list this key. The pattern counts up to its first wildcard.
+    /// Whether it is a KEYS or SCAN that may list this key. The pattern counts only up to its first wildcard, since
+    /// a false match merely costs one more race.
     pub(crate) fn may_list(&self, key: &Key) -> bool {
         let pattern = match self.name {
             "keys" => self.words.get(1),
@@ -111,7 +114,8 @@ impl Command {
         matches!(self.access, Access::Write | Access::Script)
     }
 
-    /// Whether it may change keys other than those that it names.
+    /// Whether it may change keys other than those that it names. FLUSHDB names none, and MOVE and COPY can write
+    /// to another database.
     pub(crate) fn has_hidden_keys(&self) -> bool {
         self.access == Access::Script
             || self.access == Access::Write && (self.keys.is_empty() || matches!(self.name, "move" | "copy"))
@@ -174,6 +178,7 @@ pub(crate) fn assign_replies(commands: &mut [Command], replies: Vec<Value>) {
             for (command, part) in commands[first..position].iter_mut().zip(parts) {
                 command.reply = Some(part);
             }
+            // Otherwise each part would be compared twice, even where a replay allows its command another reply.
             commands[position].reply = Some(Value::Simple("OK".to_owned()));
         }
     }

@@ -63,7 +63,8 @@ impl Entry {
         self.shape == other.shape && self.has_ttl() == other.has_ttl() && self.elements == other.elements
     }
 
-    /// The value of a field, or for the empty name that of a string. The elements of both are sorted.
+    /// The value of a field, or for the empty name that of a string. The inspector sorts fields by name, which
+    /// allows a binary search. The result means nothing for [`Shape::Members`].
     pub(crate) fn value_of(&self, field: &[u8]) -> Option<&Bytes> {
         let position = self.elements.binary_search_by(|(own, _)| own[..].cmp(field)).ok()?;
         Some(&self.elements[position].1)

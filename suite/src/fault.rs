@@ -1,4 +1,7 @@
 //! The faults that a run of a test can get. A run gets at most one.
+//!
+//! Only one real process runs, and its call is the *real operation*. Any second process is a *replay* of recorded
+//! requests. A *lease* is a lock with a TTL.
 
 use bytes::Bytes;
 use squall_clock::Nanos;
@@ -61,7 +64,8 @@ pub(crate) struct Replay {
 pub(crate) struct Consumer {
     /// Its request in the recording: a subscription, or the read that brought the data.
     pub(crate) request: Request,
-    /// The masked strings of the reply to that read.
+    /// The masked strings that occur both in the awaited write and in the reply to that read. It is empty if they
+    /// share none, as when a script composes the entry.
     pub(crate) payload: Vec<Bytes>,
 }
 

@@ -1,11 +1,17 @@
 //! Recognises random identifiers and times by their form, splits texts into words, and turns bytes into text for people.
 
-const ID: &[u8] = b"<id>";
+/// What stands for a random identifier.
+pub(crate) const ID: &[u8] = b"<id>";
 const TIME: &[u8] = b"<time>";
 /// Shorter runs of hexadecimal digits are too often words or numbers.
 const HEX_DIGITS_MIN: usize = 16;
 /// The seconds since 1970 that count as a time: from 2017 to 2039.
 const EPOCH_SECONDS: std::ops::Range<u64> = 1_500_000_000..2_200_000_000;
+/// The digits of such a time in seconds and in milliseconds. A stream ID begins with the latter.
+const SECONDS_DIGITS: usize = 10;
+const MILLIS_DIGITS: usize = 13;
+/// The same, and those in microseconds and in nanoseconds.
+const EPOCH_DIGITS: [usize; 4] = [SECONDS_DIGITS, MILLIS_DIGITS, 16, 19];
 const CHARACTERS_SHOWN_MAX: usize = 60;
 
 /// The text with `<id>` for each UUID or long hexadecimal number, and `<time>` for each ISO time, epoch time or stream ID.
@@ -47,6 +53,7 @@ pub(crate) fn words(text: &[u8]) -> Vec<&[u8]> {
     for (span, mask) in spans(text) {
         let is_decimal_point =
             span == b"." && position > 0 && is_digit_at(position - 1) && is_digit_at(position + 1);
+        // The four signs are the other digits of the two alphabets of base 64.
         let is_letter = span[0].is_ascii_alphanumeric() || !span[0].is_ascii() || b"-_+/".contains(&span[0]);
         let is_in_word = mask.is_none() && (is_letter || is_decimal_point);
         if position > 0 && !(is_in_word && was_in_word) {
@@ -146,6 +153,7 @@ fn suffix_len(text: &[u8], separator: u8) -> usize {
 fn long_fraction_len(text: &[u8]) -> usize {
     let len = suffix_len(text, b'.');
     let is_whole_word = !text.get(len).is_some_and(u8::is_ascii_alphanumeric);
+    // `len` includes the decimal point.
     if len > HEX_DIGITS_MIN && is_whole_word { len } else { 0 }
 }
 
@@ -157,15 +165,15 @@ fn iso_time_len(text: &[u8]) -> Option<usize> {
 /// Seconds, milliseconds, microseconds or nanoseconds, with a fraction or with the sequence number of a stream ID.
 fn epoch_time_len(text: &[u8]) -> Option<usize> {
     let digits = run_len(text, u8::is_ascii_digit);
-    if ![10, 13, 16, 19].contains(&digits) {
+    if !EPOCH_DIGITS.contains(&digits) {
         return None;
     }
-    // The digits may be the beginning of a random identifier.
     let hex_digits = run_len(text, u8::is_ascii_hexdigit);
-    let seconds: u64 = std::str::from_utf8(&text[..10]).ok()?.parse().ok()?;
-    if !EPOCH_SECONDS.contains(&seconds) || hex_digits > digits && hex_digits >= HEX_DIGITS_MIN {
+    let begins_identifier = hex_digits > digits && hex_digits >= HEX_DIGITS_MIN;
+    let seconds: u64 = std::str::from_utf8(&text[..SECONDS_DIGITS]).ok()?.parse().ok()?;
+    if !EPOCH_SECONDS.contains(&seconds) || begins_identifier {
         return None;
     }
-    let sequence = if digits == 13 { suffix_len(&text[digits..], b'-') } else { 0 };
+    let sequence = if digits == MILLIS_DIGITS { suffix_len(&text[digits..], b'-') } else { 0 };
     Some(digits + sequence.max(suffix_len(&text[digits..], b'.')))
 }

@@ -4,6 +4,9 @@
 //! one operation both creates and deletes, which the rules take for a lock. A *lease* is a transient with a TTL. A
 //! *fill* is the write of a cache entry after a miss. An operation's *real work* is all that it does to keys other
 //! than its locks, statistics, counters of IDs and cache entries.
+//!
+//! An *operation* is an outermost call from a test into the project's code. The rules use these guesses to excuse
+//! differences that correct programs have too, so a guess that is too wide hides a bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +45,8 @@ const FAILURE_WORDS: [&str; 8] =
     ["error", "errors", "failed", "failure", "failures", "dead", "deadletter", "dlq"];
 /// Two amounts with fractions count as equal if they differ by less than this.
 const ROUNDING_ERROR_MAX: f64 = 1e-6;
-/// What these commands leave in a key does not depend on the value that it had.
+/// These commands store a value that the client has sent, or none. Unlike INCR or APPEND, they never compute one
+/// from the old value, so repeating them adds nothing.
 const PLAIN_WRITES: [&str; 11] =
     ["set", "setex", "psetex", "setnx", "mset", "hset", "hmset", "hsetnx", "expire", "pexpire", "del"];
 /// Parts of the names of commands whose numbers are amounts, times, positions or counts, such as the 1 of `LREM key 1`.
@@ -69,6 +73,7 @@ fn has_word(name: &[u8], wanted: &[&str]) -> bool {
 
 /// Whether a word of the key's name says that it is a lock.
 pub fn has_lock_name(key: &[u8]) -> bool {
+    // The capital letter tells `orderLock` from `block` and `clock`.
     has_word(key, &LOCK_WORDS) || words_of(key).any(|word| word.ends_with(b"Lock"))
 }
 
@@ -77,6 +82,7 @@ pub(crate) fn has_failure_name(key: &Key) -> bool {
     has_word(&key.name, &FAILURE_WORDS)
 }
 
+/// Any part of the name counts, so that `cached` and `pageCache` do too.
 pub(crate) fn has_cache_name(key: &Key) -> bool {
     key.name.to_ascii_lowercase().windows(5).any(|part| part == b"cache")
 }
@@ -95,6 +101,7 @@ pub(crate) fn claims(request: &Request, key: &Key) -> bool {
 /// semaphore does before it gives its token back.
 pub(crate) fn checks_own_token(recording: &Recording, position: usize) -> bool {
     let check = &recording.requests[position];
+    // A pop by the test itself does not show that the project hands out tokens.
     let is_of_other_call =
         |it: &&Request| it.label.operation.is_some() && it.label.operation != check.label.operation;
     let earlier =
@@ -112,6 +119,7 @@ pub(crate) fn checks_own_token(recording: &Recording, position: usize) -> bool {
         "sismember" | "hexists" => command.found_something(),
         _ => false,
     };
+    // All three commands have the member after their name and their key.
     check
         .data_commands()
         .filter(finds_member)
@@ -162,7 +170,9 @@ pub(crate) fn id_counters(recording: &Recording, operation: &Operation) -> BTree
     counters
 }
 
-/// The changes with which the operation counts something up by one, without reading that key.
+/// The changes with which the operation counts something up by one, and which may therefore merely count calls. A
+/// key that it also reads may be a limit, and one that it also changes in another way holds real data, so neither
+/// counts.
 pub(crate) fn counters<'a>(recording: &'a Recording, operation: &'a Operation) -> Vec<&'a Change> {
     let reads = recording.requests_of(operation).flat_map(|request| &request.commands);
     let read: BTreeSet<&Key> = reads.filter(|it| it.reads()).flat_map(|it| &it.keys).collect();
@@ -182,6 +192,7 @@ fn changed_fields(change: &Change) -> impl Iterator<Item = (&[u8], bool)> {
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
     change.after.iter().flat_map(move |after| {
         after.elements.iter().filter_map(move |(field, value)| {
+            // A member of a list or a set is no counter, even if it is the number 1.
             if after.shape == Shape::Members {
                 return Some((&field[..], false));
             }
@@ -196,6 +207,7 @@ fn changed_fields(change: &Change) -> impl Iterator<Item = (&[u8], bool)> {
 /// The counters that the operation keeps beside its real work, and whose name says that they are statistics.
 pub(crate) fn statistics(recording: &Recording, operation: &Operation) -> Vec<Key> {
     let has_name = |name: &[u8]| has_word(name, &STATISTICS_WORDS);
+    // In a hash, the name may be that of the field, as in `HINCRBY page:7 hits 1`.
     let is_statistic = |change: &&Change| {
         has_name(&change.key.name) || changed_fields(change).all(|(field, _)| has_name(field))
     };
@@ -224,7 +236,11 @@ fn beside_other_work(recording: &Recording, operation: &Operation, counters: Vec
     if has_other_work { counters } else { Vec::new() }
 }
 
-/// The keys whose new value may build on their old one: the operation has read them first, or has changed them in place.
+/// The keys whose new value may build on their old one: the operation has read them first, or has changed them in
+/// place. A repeated write can make such a value wrong, and a mask could hide that.
+///
+/// Lists, sets and streams are left out. A repeated write shows there as a surplus member, which no mask hides. A
+/// deleted key has no value that could be wrong.
 pub(crate) fn derived_keys<'a>(recording: &'a Recording, operation: &'a Operation) -> BTreeSet<&'a Key> {
     let mut read = BTreeSet::new();
     let mut derived = BTreeSet::new();
@@ -289,15 +305,17 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
         let mut same_line =
             recording.requests.iter().filter(|it| it.label.signature == write.label.signature);
         let overwrites = same_line.any(|it| it.changes.iter().any(|change| !change.creates()));
+        // An entry of a cache does not stay for ever: it has a TTL, or the project deletes it later.
         let expires = operation.after.iter().any(|data| has_ttl(data, key));
         let mut later = recording.requests[*position..].iter().filter(|it| it.label.operation.is_some());
         let is_invalidated = later.any(|it| it.change_of(key).is_some_and(|change| change.deletes()));
-        // Whoever only asks whether the key exists has no use for its value. It is a mark, such as a ban.
+        // Whoever only asks whether the key exists has no use for its value. It is a mark, such as a ban. Any other
+        // command that is no pure write counts as fetching the value, since a script may do so.
+        let may_fetch = |it: &Command| it.name != "exists" && (it.reads() || it.access != Access::Write);
         let mut commands = recording.requests_of(operation).flat_map(|request| &request.commands);
-        let wants_value = commands.any(|it| {
-            (it.reads() || it.access != Access::Write) && it.name != "exists" && it.keys.contains(key)
-        });
-        has_cache_name(key) || wants_value && !overwrites && (expires || is_invalidated)
+        let wants_value = commands.any(|it| it.keys.contains(key) && may_fetch(it));
+        let behaves_like_cache = wants_value && !overwrites && (expires || is_invalidated);
+        has_cache_name(key) || behaves_like_cache
     };
     writes_after_a_miss(recording, operation).into_iter().filter(is_fill).map(|(key, _)| key).collect()
 }

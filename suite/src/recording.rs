@@ -293,6 +293,7 @@ impl Request {
 
     /// The strings that it has written again with the value that they had, as one does to renew a TTL.
     pub(crate) fn keys_rewritten(&self) -> impl Iterator<Item = &Key> {
+        // A SET that its NX or XX has refused answers nil, and has written nothing.
         let sets = self
             .commands
             .iter()
@@ -300,7 +301,8 @@ impl Request {
         sets.flat_map(|command| &command.keys).filter(|key| self.change_of(key).is_none())
     }
 
-    /// The keys that its commands set out to write, whether or not that has changed them.
+    /// The keys that its commands set out to write, whether or not that has changed them. A script or a GETEX may
+    /// only have read, so it counts just for the keys that it has changed.
     pub(crate) fn keys_written(&self) -> impl Iterator<Item = &Key> {
         let writes =
             self.commands.iter().filter(|command| command.access == Access::Write && !command.reads());
@@ -377,6 +379,7 @@ impl Recording {
         if operation.end == End::Open {
             Some("it was still running when its test ended")
         } else if operation.before.is_none() || operation.after.is_none() {
+            // A run without a fault stops reading the data only when its recording is full.
             Some(TEST_TOO_LARGE)
         } else if operation.is_disturbed {
             Some(DISTURBED)

@@ -3,6 +3,9 @@
 //! A command is one of three things. It belongs to a test or a fixture, because the plugin has seen that. Or its source line
 //! is *judged*: the line has had a fault, and each of its faults has led to a verdict. Or it is not judged, and is named with
 //! its line and the reason. The share of the judged lines decides whether the absence of findings means anything.
+//!
+//! An *operation* is an outermost call into the project's code. An *obstacle* keeps one from getting faults, as
+//! when it never ends. An *omission* is a row of the report that counts what was not judged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -109,6 +112,7 @@ impl Ledger {
 
     /// Takes the recording of a test that has passed.
     pub(super) fn add_recording(&mut self, recording: &Recording) {
+        // Without a plugin there are no operations, and every request can get faults.
         let mut is_of_operation = vec![!recording.has_plugin; recording.requests.len()];
         let mut obstacles = vec![None; recording.requests.len()];
         for operation in &recording.operations {
@@ -144,6 +148,8 @@ impl Ledger {
                 0 => Place::Named(unseen.file.clone()),
                 line => Place::Named(format!("{}:{line}", unseen.file)),
             };
+            // An entry without commands stands for a file that cannot be traced. Many tests report it, and it
+            // counts once.
             if unseen.commands > 0 {
                 self.omit_from_project(unseen.commands, COMMANDS, &unseen.reason, place);
             } else if !self.accounts.contains_key(&place) {
@@ -160,7 +166,9 @@ impl Ledger {
     /// counts as the project's code, so that doubt lowers the share of the judged lines.
     fn add_stray_request(&mut self, request: &Request, commands: usize) {
         let origin = &request.origin;
+        // Only fixtures run outside the body of a test, so the time tells the sender even if the plugin cannot.
         let sender = origin.sender.or((!request.is_during_body).then_some(Sender::Fixture));
+        // A request that names an operation has outlasted it, and is still the project's.
         if let Some(sender) = sender.filter(|_| origin.operation.is_none()) {
             let reason = if sender == Sender::Test { OF_TESTS } else { OF_FIXTURES };
             // The files show whether a module of the project has been taken for a test.

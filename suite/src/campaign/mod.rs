@@ -1,7 +1,8 @@
 //! Tests a whole suite: lists its tests, records each, and judges the targets of the plan.
 //!
-//! [`crate::plan`] defines targets and variants. The *sequel* is whatever the user's command does after its test
-//! runner has ended, such as the rest of a shell script.
+//! A *target* is one kind of fault at one source line, and a *variant* repeats a race in a call with other values;
+//! see [`crate::plan`]. A *world* is one simulation with its own server and test runner. The *sequel* is whatever
+//! the user's command does after its test runner has ended, such as the rest of a shell script.
 
 #![allow(clippy::disallowed_methods, reason = "a time budget is in real time, and each world has a thread")]
 
@@ -210,7 +211,8 @@ impl Campaign<'_> {
         self.queue.add(jobs);
         while done + undone.len() < total {
             let has_to_pause = done > 0 && pause_at.is_some_and(|at| self.begun.elapsed() >= at);
-            // One slow test must not take all the time that was kept for the faults of the others.
+            // One slow test must not take all the time that was kept for the faults of the others. Running
+            // recordings may use half of it, and are then stopped.
             let overruns = has_to_pause
                 && pause_at.and_then(|at| self.halfway_from(at)).is_some_and(|at| self.begun.elapsed() >= at);
             self.queue.stop.store(self.has_to_stop() || overruns, Ordering::Relaxed);
@@ -252,6 +254,7 @@ impl Campaign<'_> {
 
     fn take(&mut self, job: &Job, report: Report) {
         match (job, report) {
+            // Without a plugin, the whole command is one test, which has no ID.
             (_, Report::Discovered(Discovery::Plain)) => self.tests = vec![Test::default()],
             (_, Report::Discovered(Discovery::Runner { name, listing, loading_commands })) => {
                 self.tally.ledger.omit(loading_commands, COMMANDS, OF_FIXTURES, None);
@@ -272,6 +275,8 @@ impl Campaign<'_> {
                 }
             }
             (_, Report::Sequel(sequel)) => self.tally.sequel = sequel,
+            // The target of this race decides whether its lines are judged. A variant without a verdict is only
+            // counted.
             (Job::Judge { is_variant: true, .. }, Report::Judged(_, Verdict::NotJudged(reason))) => {
                 self.give_up(job, reason);
             }
@@ -279,6 +284,7 @@ impl Campaign<'_> {
                 self.alarms += usize::from(matches!(verdict, Verdict::Alarm(_)));
                 self.tally.add_verdict(*position, &candidate, verdict);
             }
+            // A worker sends these reports only for the jobs that are matched above.
             (_, Report::Recorded(_) | Report::Judged(..)) => {}
             (_, Report::Interrupted(Interruption::Stopped)) => self.give_up(job, OUT_OF_TIME),
             (_, Report::Interrupted(Interruption::Failed(reason))) => {

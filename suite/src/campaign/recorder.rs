@@ -1,4 +1,7 @@
 //! Finds the way in which a test has to run, so that it passes without faults and its work falls into operations.
+//!
+//! An *operation* is an outermost call into the project's code. It is *disturbed* if another thread changes its
+//! keys while it runs. The *companions* of a test are the other tests of its file that run with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +14,8 @@ use crate::session::{Interruption, Session};
 const TESTS_TRIED_WITH_THEIR_FILE: usize = 3;
 /// Loops within loops are followed this deep.
 const LOOP_SEARCHES_MAX: usize = 3;
-/// An operation that sends the same request this often may be polling.
+/// An operation that sends the same request in vain this often may be polling. Twice is also usual for a check that
+/// is repeated under a lock.
 const POLLS_MIN: usize = 3;
 
 /// Records a test without faults. If it has workers, it is recorded again, so that each call which their loops make
@@ -29,6 +33,7 @@ pub(super) async fn record(
         }
         let test = Test { loops: &recording.test.loops | &loops, ..recording.test.clone() };
         let again = session.record(&test, 0).await?;
+        // The earlier recording is still valid. Its loops are then reported as not judged.
         if again.status != TestStatus::Passed {
             break;
         }
@@ -45,6 +50,7 @@ async fn record_until_it_passes(
 ) -> Result<Recording, Interruption> {
     let mut first_failure = None;
     for companions in [Companions::None, Companions::Earlier, Companions::File] {
+        // The first test has no earlier ones. A test without an ID is a whole command, which has no file.
         let is_worth_trying = match companions {
             Companions::None => true,
             Companions::Earlier => position_in_file > 0,
@@ -57,6 +63,8 @@ async fn record_until_it_passes(
         if matches!(recording.status, TestStatus::Passed | TestStatus::Skipped) {
             return Ok(recording);
         }
+        // The plugin has led a connection to the proxy that was meant for another server, which may be why it
+        // fails.
         if recording.is_redirected {
             let direct =
                 session.record(&Test { companions, needs_own_servers: true, ..test.clone() }, 0).await?;
@@ -81,7 +89,9 @@ fn find_loops(recording: &Recording) -> BTreeSet<String> {
         let chains = || recording.requests_of(operation).map(|request| &request.origin.frames);
         let Some(first) = chains().max_by_key(|frames| frames.len()) else { continue };
         let common = chains().filter_map(|frames| common_depth(first, frames)).min().unwrap_or(0);
-        // The function that sends the requests has no calls below it that could be operations.
+        // The functions that all requests pass through, down to the position `common`, are the loop and its
+        // callers. The innermost one is left out: it sends the requests itself, and has no calls below it that
+        // could be operations.
         let outer = first.iter().take((common + 1).min(first.len().saturating_sub(1)));
         loops.extend(outer.map(|frame| frame.function.clone()));
     }

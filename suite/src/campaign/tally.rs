@@ -1,4 +1,7 @@
 //! Collects the recordings and verdicts of a campaign into its outcome. The order in which they arrive does not matter.
+//!
+//! An *alarm* is one fault that has broken a rule. All alarms with the same rule and function, their *cause*, make
+//! one *finding*. The `ledger` counts which source lines were judged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -95,6 +98,8 @@ impl Tally {
     pub(super) fn add_verdict(&mut self, position: usize, candidate: &Candidate, verdict: Verdict) {
         let subject = candidate.subject();
         match verdict {
+            // A missing verdict takes its lines out of the judged share. An unsuitable second client does not,
+            // since it was only an additional partner for a race.
             Verdict::NotJudged(reason) => return self.add_missing_verdict(candidate, reason),
             Verdict::Unsuitable(reason) => return self.omit_faults(1, candidate, reason),
             Verdict::Passed => {}
@@ -145,6 +150,7 @@ impl Tally {
         let mut titles = std::mem::take(&mut known.other_titles);
         titles.extend([known.title, finding.title]);
         known.alarms += finding.alarms;
+        // `Severity` sorts the gravest first.
         if (finding.severity, position) < (known.severity, *known_position) {
             *known =
                 Finding { alarms: known.alarms, functions: std::mem::take(&mut known.functions), ..finding };
@@ -199,6 +205,8 @@ impl Tally {
         let Outcome { coverage, runner, failed_tests, .. } = &self.outcome;
         let has_omitted_faults = self.ledger.has_omission(|unit, _| unit == FAULTS);
         let mut named = only.iter().filter_map(|selector| selector.function.as_ref());
+        // A mistyped name would select no fault, and pass. Without a runner's plugin, no names of functions are
+        // known.
         let unknown = named.find(|function| runner.is_some() && !self.functions.contains(*function));
         let needs_plugin = only.is_empty() || only.iter().any(|selector| selector.rule.needs_plugin());
         let reason = if !failed_tests.is_empty() {

@@ -1,6 +1,9 @@
 //! A thread that takes jobs from a queue, and does them in simulated worlds.
 //!
 //! A run depends only on its test, its fault and the seed. So it does not matter which worker gets which job.
+//!
+//! A *target* is one kind of fault at one source line, and its *candidates* are the places in tests at which it can
+//! be injected. A *rival* is another call that plays the second client of a race.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -189,6 +192,7 @@ impl Worker {
                 break;
             }
             let next_verdict = self.judge_candidate(session, candidate, sites).await?;
+            // A candidate that cannot be judged must not replace an earlier verdict.
             if next_verdict.is_judged() {
                 reported = candidate;
                 verdict = next_verdict;

@@ -41,6 +41,7 @@ impl KeyNames {
             let near =
                 only_others.iter().skip(position.saturating_sub(CANDIDATES_MAX / 2)).take(CANDIDATES_MAX);
             let patterns = near.filter_map(|other| Pattern::common(name, other));
+            // The most similar name gives the narrowest pattern, which is the least likely to merge unrelated keys.
             self.patterns.extend(patterns.max_by_key(Pattern::fixed_bytes));
         }
     }
@@ -57,6 +58,8 @@ impl KeyNames {
 }
 
 impl Pattern {
+    /// The pattern that fits both names. Names with different numbers of parts are of different kinds, and have
+    /// none.
     fn common(one: &[u8], other: &[u8]) -> Option<Pattern> {
         let ones = parts_of(one);
         let others = parts_of(other);

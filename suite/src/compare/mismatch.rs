@@ -1,4 +1,7 @@
 //! Puts a difference into words. Masks decide what is wrong, but the words have the real values, cut to where they differ.
+//!
+//! A *fact* is one masked element of a value, or the presence of a TTL. It is *wrong* if the data that was found
+//! has it more or less often than the expected data. Nothing here decides a verdict.
 
 use std::sync::Arc;
 
@@ -36,6 +39,7 @@ impl KeyDifference {
         let Some((key, _)) = self.keys.all().next() else { return Vec::new() };
         let name = real_text(&key.name);
         let Sides { found, expected } = &self.keys;
+        // A whole key is missing or surplus, so listing its elements one by one would say nothing more.
         if !self.keys.is_balanced() {
             let whole_value = |side: &[(Key, Arc<Entry>)]| {
                 side.first().map_or(MISSING.to_owned(), |(_, entry)| Node::of_entry(entry).to_string())
@@ -68,6 +72,8 @@ impl KeyDifference {
                 contrasted(place, &times(occurrences.found.len()), &times(occurrences.expected.len()))
             }
             Shape::Members => counted(format!("the number of members like {member} in {key}"), occurrences),
+            // A field with a random name cannot be matched with one on the other side, so only their numbers can be
+            // shown.
             Shape::Fields if field == VARIES && self.counterpart(field, value).is_none() => {
                 counted(format!("the number of fields like {} in {key}", real_text(real_field)), occurrences)
             }

@@ -28,7 +28,8 @@ use crate::recording::Recording;
 use key_names::KeyNames;
 use place::{Place, VARIES};
 
-/// A value that has no more letters and digits than this outside of its masks counts as masked as a whole.
+/// A value that has no more letters and digits than this outside of its masks counts as masked as a whole. That
+/// allows for a version prefix such as `v1`.
 const LETTERS_BETWEEN_MASKS_MAX: usize = 2;
 
 /// What differs between two runs without faults.
@@ -148,7 +149,8 @@ impl Noise {
             };
             let letters = |text: &[u8]| text.iter().filter(|byte| byte.is_ascii_alphanumeric()).count();
             let masks = text.windows(VARIES.len()).filter(|part| *part == VARIES).count();
-            masks > 0 && letters(text) <= masks * letters(VARIES) + LETTERS_BETWEEN_MASKS_MAX
+            let unmasked_letters = letters(text) - masks * letters(VARIES);
+            masks > 0 && unmasked_letters <= LETTERS_BETWEEN_MASKS_MAX
         };
         let facts = self.facts(key, entry, &mut concealed);
         if facts.iter().any(|(fact, _)| is_wholly_masked(fact)) {
@@ -158,7 +160,8 @@ impl Noise {
         }
     }
 
-    /// The texts in a value that are not masked. If all are, it returns all.
+    /// The texts in a value that are not masked. If all are masked, as in a cached token, it returns the real ones,
+    /// so that the caller still has something by which to recognise the value.
     pub(crate) fn stable_texts(&self, key: &Key, entry: &Entry) -> Vec<Bytes> {
         let mut all = Vec::new();
         let mut unmasked = Vec::new();
@@ -287,6 +290,7 @@ impl Difference {
     /// Forgives the keys that were found in addition to the expected ones, if `is_harmless` holds for them.
     pub(crate) fn excuse_surplus_keys(&mut self, is_harmless: impl Fn(&Key, &Entry) -> bool) {
         self.0.retain(|_, KeyDifference { keys, facts }| {
+            // Several keys can share a masked name. A surplus one must not excuse a wrong value in another.
             let lacks_nothing = facts.values().all(|it| it.found.len() >= it.expected.len());
             let is_surplus = lacks_nothing && keys.found.len() > keys.expected.len();
             !(is_surplus && keys.found.iter().all(|(key, entry)| is_harmless(key, entry)))

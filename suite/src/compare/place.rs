@@ -14,7 +14,7 @@ use crate::mask::{family, is_binary, is_generated, masked, words};
 pub(super) const VARIES: &[u8] = b"<varies>";
 /// These say that a value is missing or a call has failed, also at a place that otherwise has a token.
 const CONSTANTS: [&str; 6] = ["none", "null", "nil", "undefined", "true", "false"];
-/// Tokens are at most this long. A longer random text may be encrypted data.
+/// Tokens are at most as long as 256 bits in hexadecimal digits. A longer random text may be encrypted data.
 const TOKEN_BYTES_MAX: usize = 64;
 /// The same for raw bytes, of which a UUID has this many.
 const BINARY_TOKEN_BYTES_MAX: usize = 16;
@@ -82,6 +82,7 @@ impl Place {
 
         let one_elements = elements_of(ones);
         let other_elements = elements_of(others);
+        // A list that only one run has shows nothing about what varies in its elements.
         if !one_elements.is_empty() && !other_elements.is_empty() {
             self.elements.get_or_insert_default().learn(&one_elements, &other_elements);
         }
@@ -97,6 +98,7 @@ impl Place {
             }
         }
         let other_unmatched: Vec<&Node> = other_fields.into_values().flatten().collect();
+        // A random name leaves an unmatched field in both runs. One in a single run is a real difference.
         if !unmatched.is_empty() && !other_unmatched.is_empty() {
             self.other_fields.get_or_insert_default().learn(&unmatched, &other_unmatched);
         }
@@ -131,11 +133,14 @@ impl Place {
         }
     }
 
-    /// Forgets each variation that `other` has seen to be stable.
+    /// Forgets each variation that `other` has seen to be stable. Where `other` has seen no word of a kind, it has
+    /// no evidence against a variation, and that stays.
     pub(super) fn intersect(&mut self, other: &Place) {
         for (kind, own) in &mut self.words {
             own.varies &= other.words.get(kind).is_none_or(|words| words.varies);
         }
+        // Two random texts can have equally many words by chance. So the form counts as stable only if `other` has
+        // seen nothing vary here, not even a word.
         self.has_random_form &= other.has_random_form || other.words.values().any(|words| words.varies);
         if let Some((own, other)) = self.elements.as_mut().zip(other.elements.as_ref()) {
             own.intersect(other);

@@ -24,7 +24,9 @@ use super::link::{Link, is_transient};
 const TICK: Timespec = Timespec { tv_sec: 0, tv_nsec: 4_000_000 };
 /// The session answers within this simulated time, unless a request blocks or is held. That is not waited for in real time.
 const ANSWER_TIME: Nanos = Nanos::from_micros(500);
+/// One offer skips at most this much, since no real socket is looked at meanwhile.
 const SKIP_MAX: Nanos = Nanos::from_secs(1);
+/// Any valid offer is shorter.
 const LINE_BYTES_MAX: u64 = 100;
 
 /// Where the connections to a real port lead.
@@ -75,6 +77,8 @@ impl Bridge {
     pub(super) async fn run(mut self) {
         let world = self.host.world().clone();
         loop {
+            // While the session hurries, it expects nothing from the process, so the sockets are read without
+            // waiting.
             let has_events = world.now() < self.clock.hurries_until.get() || self.wait();
             // The world catches up first, so that a request finds a key expired if its sender has slept for that long.
             let due = self.clock.due();

@@ -114,6 +114,7 @@ impl Link {
         }
         // These calls fail only if the process has reset the connection itself.
         if self.is_reset {
+            // Closing with a linger time of zero sends a reset, so the client sees the same fault as in the simulator.
             let _ = set_socket_linger(&self.real, Some(Duration::ZERO));
             return false;
         }

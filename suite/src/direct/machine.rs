@@ -1,4 +1,7 @@
 //! Runs a command of the user's as an ordinary child process.
+//!
+//! The *keeper* is the shell that ends all processes of the command; see `workspace`. The *guards* are the parts of
+//! the plugins that keep a process away from real servers.
 
 use std::cell::{Cell, RefCell};
 use std::fs::File;

@@ -139,5 +139,7 @@ pub fn is_occupied(port: u16) -> bool {
         sockopt::set_socket_reuseaddr(&probe, true)?;
         bind(&probe, &SocketAddr::new(ip, port))
     };
+    // A privileged port cannot be probed, so it counts as occupied. Other errors mean that the address does not
+    // exist here, as on a computer without IPv6.
     addresses.into_iter().any(|ip| matches!(try_to_bind(ip), Err(Errno::ADDRINUSE | Errno::ACCESS)))
 }

@@ -120,8 +120,9 @@ fn read_marked(bytes: &[u8], depth: usize) -> Option<Node> {
     let inflated = match bytes.trim_ascii_start() {
         [b'{' | b'[', ..] => return Some(from_json(serde_json::from_slice(bytes).ok()?, depth)),
         [pickle::PROTOCOL, 2..=5, ..] => return pickle::read(bytes, depth),
+        // zlib, with its default window.
         [0x78, ..] => decompress_to_vec_zlib_with_limit(bytes, INFLATED_BYTES_MAX),
-        // The fourth byte says that no name or comment follows the header.
+        // gzip. The fourth byte says that no name or comment follows the header.
         [0x1f, 0x8b, 8, 0, ..] => {
             decompress_to_vec_with_limit(bytes.get(GZIP_HEADER_BYTES..)?, INFLATED_BYTES_MAX)
         }
@@ -140,9 +141,12 @@ fn read_base64(bytes: &[u8], depth: usize) -> Option<Node> {
 
 /// Nearly any bytes begin with a value of MessagePack, so only a map or an array counts that fills them exactly.
 fn read_message_pack(mut bytes: &[u8], depth: usize) -> Option<Node> {
+    // These bytes begin a short map or array, and a long one. The empty map, 0x80, is also the beginning of a
+    // pickle.
     if !matches!(bytes.first()?, 0x81..=0x9f | 0xdc..=0xdf) {
         return None;
     }
+    // The library counts two steps of depth for each level of nesting.
     let value = rmpv::decode::read_value_with_max_depth(&mut bytes, 2 * DEPTH_MAX).ok()?;
     bytes.is_empty().then(|| from_message_pack(value, depth))
 }

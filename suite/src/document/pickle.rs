@@ -12,6 +12,11 @@ use super::{DEPTH_MAX, Node};
 
 /// The first instruction of each pickle.
 pub(super) const PROTOCOL: u8 = 0x80;
+/// A string may hold another document. Its depth in the tree is not known yet when it is read, so it is charged
+/// this much, which allows four pickles within each other.
+const DEPTH_OF_STRING: usize = DEPTH_MAX / 4;
+/// No counter or time is longer. A UUID is pickled as a number of about 16 bytes.
+const DECIMAL_BYTES_MAX: usize = 12;
 /// A reference to the memo is a copy here, so a short pickle could make a huge tree. Beyond this, it is not read.
 const COPIED_NODES_MAX: usize = 200_000;
 
@@ -45,6 +50,7 @@ pub(super) fn read(input: &[u8], depth: usize) -> Option<Node> {
     };
     loop {
         match machine.take(1)?[0] {
+            // STOP. Bytes after it would escape the comparison, so such a value is not read as a pickle.
             b'.' => return Some(machine.stack.pop().filter(|_| machine.input.is_empty())?.node),
             instruction => machine.execute(instruction)?,
         }
@@ -137,7 +143,7 @@ impl<'a> Machine<'a> {
 
     fn string(&mut self, length_bytes: usize) -> Option<Node> {
         let bytes = Bytes::copy_from_slice(self.counted(length_bytes)?);
-        Some(Node::decode_at(&bytes, self.depth + DEPTH_MAX / 4))
+        Some(Node::decode_at(&bytes, self.depth + DEPTH_OF_STRING))
     }
 
     fn push(&mut self, node: Node) -> Option<()> {
@@ -246,10 +252,11 @@ fn iso_time(packed: &[u8]) -> Option<Node> {
     )))
 }
 
-/// A number in two's complement, with its lowest byte first. One as long as a UUID is written in hexadecimal.
+/// A number in two's complement, with its lowest byte first. A long one is written in hexadecimal, so that it is
+/// masked as an identifier.
 fn signed(bytes: &[u8]) -> Node {
     let highest_first = bytes.iter().rev();
-    if bytes.len() > 12 {
+    if bytes.len() > DECIMAL_BYTES_MAX {
         return Node::text(highest_first.map(|byte| format!("{byte:02x}")).collect::<String>());
     }
     let sign = if bytes.last().is_some_and(|byte| *byte >= 0x80) { -1 } else { 0 };

@@ -1,7 +1,8 @@
 //! Finds the writes for which a background thread or task of the project was waiting.
 //!
-//! Such a *consumer* waits in one of three ways: it has subscribed, it blocks, or it polls. The write becomes the
-//! request of the point, and the consumer's subscription or read becomes its neighbour.
+//! Such a *consumer* waits in one of three ways: it has subscribed, it blocks, or it polls. Each *point*, a place
+//! for a fault, has the write as its `request`, and the consumer's subscription or read as its `neighbour`.
+//! Requests with the same *signature* come from the same source lines and have the same commands.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use super::points::{Kind, Point};
 use crate::command::Access;
 use crate::recording::{Recording, Request};
 
-/// The server sends a message or wakes a blocked client at once. A later one has another cause, such as an expiry.
+/// The server sends a message or wakes a blocked client at once, and a request through the proxy takes about a
+/// tenth of a millisecond. A wake-up that comes later than this has another cause, such as an expiry.
 const WAKES_WITHIN: Nanos = Nanos::from_millis(2);
 
 pub(super) fn consumer_points(recording: &Recording) -> Vec<Point> {
@@ -39,7 +41,8 @@ pub(super) fn consumer_points(recording: &Recording) -> Vec<Point> {
         let write = waking.or_else(|| polled_write(recording, empty_poll?, position));
         points.extend(write.map(|write| Point::between(Kind::Consumer, write, position)));
     }
-    // What the test or a library waits for by itself is no part of the project.
+    // A request without frames comes from the test or a library, and not from the project. Without a plugin no
+    // request has frames, so all are kept.
     points.retain(|point| !recording.has_plugin || !requests[point.neighbour].origin.frames.is_empty());
     points
 }
@@ -47,19 +50,22 @@ pub(super) fn consumer_points(recording: &Recording) -> Vec<Point> {
 /// The write of another connection that has ended the wait of `consumer` at the time `at`.
 fn waking_write(recording: &Recording, consumer: &Request, at: Mono) -> Option<usize> {
     let earlier = &recording.requests[..recording.requests.partition_point(|request| request.sent <= at)];
+    // A request that blocks is another consumer's, which takes data and brings none.
     let position = earlier.iter().rposition(|write| {
         write.connection != consumer.connection
             && !write.blocks()
             && (write.may_write() || write.has(Access::Publish))
     })?;
     let sent = earlier[position].sent;
+    // If the write came first, the consumer has found the data without waiting.
     (consumer.sent < sent && at.since(sent) <= WAKES_WITHIN).then_some(position)
 }
 
 /// The write between a poll that has found nothing and the next, which has found something.
 fn polled_write(recording: &Recording, empty_poll: usize, poll: usize) -> Option<usize> {
     let read = &recording.requests[poll];
-    // Without a plugin, a loop in the background looks like a test that asks twice.
+    // Two polls from different calls of the test are no loop: the test has just asked twice. Without a plugin, one
+    // cannot tell these cases apart.
     if !recording.has_plugin
         || recording.requests[empty_poll].foreground_operation() != read.foreground_operation()
     {
@@ -67,6 +73,8 @@ fn polled_write(recording: &Recording, empty_poll: usize, poll: usize) -> Option
     }
     (empty_poll..poll).find(|position| {
         let write = &recording.requests[*position];
+        // A poller that writes the key itself waits for nobody. Neither background work nor the test's own commands
+        // have a foreground operation, but only the latter lack frames.
         let is_of_other =
             write.foreground_operation() != read.foreground_operation() || write.origin.frames.is_empty();
         is_of_other && read.keys().any(|key| write.change_of(key).is_some())

@@ -6,6 +6,9 @@
 //!
 //! A *rival* is another call of the suite that writes the same key, and plays the second client of a race. A
 //! *variant* is the same race in a call with other values.
+//!
+//! A point lies between two requests: its *request* gets the fault, and the other one is its *neighbour*. [`Kind`]
+//! says what they are for each fault.
 
 mod consumers;
 mod points;
@@ -28,9 +31,14 @@ use sites::lines_and_names;
 use variants::Variants;
 use writers::Writers;
 
+/// The depths to which requests are told apart: by the line that sends them, or also by the line that calls that
+/// one.
+const OWN_LINE: usize = 1;
+const LINE_AND_CALLER: usize = 2;
 /// The number of candidates that a target keeps, in case the first ones cannot be judged.
 const CANDIDATES_MAX: usize = 3;
-/// A race is tried against the writers of at most this many source lines.
+/// A race is tried against the writers of at most this many source lines. Without a limit, the runs for a key that
+/// many lines write would grow with the square of their number.
 const RIVAL_LINES_MAX: usize = 6;
 
 /// A point in a test.
@@ -106,6 +114,8 @@ impl Candidate {
 
     fn is_selected_by(&self, selector: &Selector) -> bool {
         let request = self.subject();
+        // A doubled write may be blamed on the client library. A request without frames has no function to compare,
+        // so it is kept, and the selector is applied to its finding later.
         let is_in = |function: &String| {
             request.origin.frames.iter().any(|frame| frame.function == *function)
                 || selector.rule == Rule::DoubledWrite && request.origin.client == *function
@@ -145,9 +155,10 @@ impl Plan {
             let place = place(&candidate, |request, _| request.label.signature.to_string());
             let calls = calls(&candidate);
             if matches!(candidate.point.kind, Kind::Race | Kind::Pause) {
-                // The rounds of one loop must not crowd out the other tests.
                 let count = calls_of_race.entry(place.clone()).or_default();
                 *count += 1;
+                // The rounds of one loop must not crowd out the other tests, so only the first few are offered. The
+                // last call and the one before a limit are offered anyway, since races tend to do harm there.
                 if *count <= CANDIDATES_MAX || calls != [Call::Any] {
                     self.variants.offer(place.clone(), candidate.clone());
                 }
@@ -169,6 +180,8 @@ impl Plan {
             for candidate in target.candidates {
                 let kind = candidate.point.kind;
                 let place = place(&candidate, |request, depth| self.sites.identity(request, depth));
+                // Each race is among the targets for `Call::Any`, so the other kinds of calls would only repeat its
+                // rivals.
                 if matches!(kind, Kind::Race | Kind::StaleCheck) && call == Call::Any {
                     self.add_rivals(&candidate, &place, &mut merged);
                 }
@@ -188,7 +201,7 @@ impl Plan {
                 && (best.point.rival.is_some() || self.chosen.insert(best.position()))
             {
                 let earlier_faults =
-                    faults_of_line.entry(self.sites.identity(best.subject(), 1)).or_default();
+                    faults_of_line.entry(self.sites.identity(best.subject(), OWN_LINE)).or_default();
                 ranked.push(((*earlier_faults, best.point.priority(), best.rank()), target));
                 *earlier_faults += 1;
             }
@@ -240,6 +253,7 @@ pub(crate) fn common_depth(one: &[Frame], other: &[Frame]) -> Option<usize> {
             break;
         }
         depth = Some(position);
+        // The two requests part in this function. Deeper frames are of different calls, even if their names agree.
         if one.line != other.line {
             break;
         }
@@ -252,20 +266,22 @@ fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) ->
     let request = candidate.request();
     let neighbour = candidate.neighbour();
     // A line that is safe with a client that gives up can write twice with one that retries.
-    let with_client =
-        |it: &Request| format!("{}\n{} {}", identify(it, 2), it.origin.client, it.origin.retry_settings);
+    let with_client = |it: &Request| {
+        format!("{}\n{} {}", identify(it, LINE_AND_CALLER), it.origin.client, it.origin.retry_settings)
+    };
     match candidate.point.kind {
         // What an error does is often decided by the caller of the function that sends the command.
         Kind::Reset | Kind::LostReply => with_client(request),
         Kind::Consumer => with_client(neighbour),
-        Kind::Unlock => identify(request, 1),
+        Kind::Unlock => identify(request, OWN_LINE),
         _ => {
+            // The gap between two requests belongs to the function that sends both, whoever has called that.
             let common = common_depth(&request.origin.frames, &neighbour.origin.frames).unwrap_or(0);
             let below_common = |it: &Request| {
                 lines_and_names(it, &it.origin.frames, it.origin.frames.len().saturating_sub(common))
             };
             let partner = candidate.point.partner.map(|it| &candidate.recording.requests[it]);
-            let partner = partner.map(|it| lines_and_names(it, &it.origin.frames, 1));
+            let partner = partner.map(|it| lines_and_names(it, &it.origin.frames, OWN_LINE));
             [below_common(request), below_common(neighbour), partner.unwrap_or_default()].join("\n")
         }
     }

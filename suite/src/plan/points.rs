@@ -2,6 +2,9 @@
 //!
 //! A point lies between two requests. Its *request* is the one at which the fault is injected, and its *neighbour*
 //! is the other one, which may come earlier or later. [`Kind`] says what the two are for each fault.
+//!
+//! An *operation* is an outermost call into the project's code, and a *lease* is a lock with a TTL. A *rival* is a
+//! call from anywhere in the suite that plays the second client of a race.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +22,8 @@ use crate::mask::{is_generated, is_time, tokens};
 use crate::patterns::{claims, has_lock_name, id_counters};
 use crate::recording::{Operation, Recording, Request};
 
-/// Without a plugin, a TTL that follows its key within this time is taken to come from the same operation.
+/// Without a plugin, a TTL that follows its key within this time is taken to come from the same operation. That is
+/// enough for some dozens of requests, and shorter than the usual sleep between two steps of a test.
 const TTL_FOLLOWS_WITHIN: Nanos = Nanos::from_millis(5);
 /// A function with such a word in its name is meant to remove the locks of others.
 const BREAKS_LOCKS: [&str; 6] = ["force", "reset", "clear", "break", "flush", "purge"];
@@ -152,6 +156,8 @@ impl Point {
 
     /// The same point in another recording of the test.
     pub(crate) fn find_again(&self, own: &Recording, other: &Recording) -> Option<Point> {
+        // The neighbour is matched only by its source lines and commands, since a poll may repeat more often in one
+        // run.
         let point = points(other).into_iter().find(|point| {
             point.kind == self.kind
                 && other.requests[point.request].label == own.requests[self.request].label
@@ -171,6 +177,7 @@ pub(crate) fn points(recording: &Recording) -> Vec<Point> {
         // The operation's own changes show a missing TTL, whatever other threads do meanwhile.
         let ttl_points = missing_ttl_points(recording, &operation.requests);
         points.extend(ttl_points.iter().cloned());
+        // The other faults are judged by the data after the operation, which has to be known and its own work.
         if recording.obstacle(operation).is_none() {
             points.extend(crash_points(recording, operation, &ttl_points));
             points.extend(race_points(recording, number));
@@ -212,6 +219,7 @@ fn connection_points(recording: &Recording, requests: &[usize]) -> Vec<Point> {
         if waits || request.data_commands().next().is_none() {
             continue;
         }
+        // For a read, a lost reply is the same as a reset.
         if request.may_write() {
             points.push(Point::between(Kind::LostReply, position, position));
         }
@@ -255,7 +263,8 @@ fn crash_points(recording: &Recording, operation: &Operation, ttl_points: &[Poin
             has_drawn_id |= is_counter;
             has_lasting_change |= !is_counter && !change.leaves_ttl();
         }
-        // An ID that is never used shifts all later ones, which does no harm but defeats the comparison.
+        // So far the operation has only drawn an ID and written keys that expire. An ID that is never used shifts
+        // all later ones, which does no harm but defeats the comparison.
         let leaves_only_a_gap = has_drawn_id && !has_lasting_change;
         // The key that stays for ever is reported as a missing TTL, and one cause gets one finding.
         let lacks_ttl = ttl_points.iter().any(|point| point.request == pair[0] && point.neighbour == pair[1]);
@@ -282,7 +291,8 @@ fn unlock_points(recording: &Recording) -> Vec<Point> {
             } else if change.deletes()
                 && let Some(taken_at) = taken.remove(&change.key)
                 && let Some(token) = change.before.as_ref().and_then(|entry| entry.text())
-                // An older recipe has the end of the lease in the value, in place of a TTL.
+                // Only a lock that can expire can pass to another holder. An older recipe has the end of the lease in the
+                // value, in place of a TTL.
                 && (change.had_ttl() || is_time(token))
                 && releases(recording, &recording.requests[taken_at], request, &change.key, token)
             {
@@ -296,15 +306,18 @@ fn unlock_points(recording: &Recording) -> Vec<Point> {
 /// Whether the deletion of a key is the release of a lock by its holder.
 fn releases(recording: &Recording, taking: &Request, deletion: &Request, key: &Key, token: &[u8]) -> bool {
     let operation = &deletion.label.operation;
+    // A call that claims a key and deletes it again has used it as a lock, whatever its name is.
     if operation.is_some() && *operation == taking.label.operation {
         return true;
     }
-    // An entry of a cache is also added with NX, and anybody may delete it.
+    // An entry of a cache is also added with NX, and anybody may delete it. So across two calls, the key's name, a
+    // random token or the name of a function has to show that it is a lock.
     let mut names = [taking, deletion].into_iter().flat_map(|request| &request.origin.frames);
     let is_lock = has_lock_name(&key.name)
         || is_generated(token) && tokens(token).count() <= TOKEN_WORDS_MAX
         || names.any(|frame| HANDLES_LOCKS.iter().any(|word| frame.function.to_lowercase().contains(word)));
-    // A command that deletes several keys clears up, and does not claim to hold the lock.
+    // A command that deletes several keys clears up, and does not claim to hold the lock. A script that releases a
+    // lock may well name further keys, such as a list that wakes the waiters.
     let names_other_keys = deletion.keys().collect::<BTreeSet<_>>() != BTreeSet::from([key]);
     let is_clean_up = names_other_keys && !deletion.has(Access::Script);
     let mut functions = deletion.origin.frames.iter().map(|frame| frame.function.to_lowercase());

@@ -1,7 +1,13 @@
 //! Finds the points at which a second client, or the end of a TTL, can get between a read and what depends on it.
 //!
-//! A *cycle* is a read-modify-write of one key within one operation. The *hold* is the request before which the
-//! operation is stopped while the second client runs. [`crate::patterns`] defines transients and leases.
+//! - An *operation* is an outermost call into the project's code. Numbers are positions among the recorded
+//!   requests.
+//! - A *cycle* is a read-modify-write of one key within one operation.
+//! - The *hold* is the request before which the operation is stopped while the second client runs. It becomes the
+//!   `request` of the point, and the read becomes its `neighbour`.
+//! - A *transient* is a key that one operation creates and deletes, which is taken for a lock. A *lease* is one
+//!   with a TTL. A request *claims* a key if it creates it only if it is missing.
+//! - *Auxiliary* keys only serve the real work: locks, statistics, counters of IDs, and entries of a cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +18,8 @@ use crate::mask::is_generated;
 use crate::patterns::{auxiliary_keys, claims, has_cache_name, transients, writes_after_a_miss};
 use crate::recording::{Operation, Recording};
 
-/// An operation is raced against at most this many of the operations that follow it.
+/// An operation is raced against at most this many of the operations that follow it. Otherwise a test with a long
+/// series of reads would take quadratic time.
 const PARTNERS_MAX: usize = 20;
 
 /// A read of a key, and a later change of it by the same operation.
@@ -33,11 +40,13 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
     if recording.requests_of(operation).any(|request| request.origin.background) {
         cycles.retain(|cycle| !is_generated(&cycle.key.name));
     }
+    // A cycle on the lock itself is left to `Kind::LockCheck` below, and to `Kind::Unlock`.
     for cycle in cycles.iter().filter(|cycle| transients.iter().all(|it| it.key != *cycle.key)) {
         // The earliest moment is the best, since the second client then finds the data as it was recorded.
         let hold =
             first_write_after(recording, operation, cycle.read).map_or(cycle.write, |it| it.min(cycle.write));
-        // A WATCH that follows the read protects nothing of what comes before it.
+        // A WATCH that follows the read misses a change that comes before it, so the second client has to run
+        // there.
         let mut between = operation.requests.iter().copied().filter(|it| (cycle.read + 1..hold).contains(it));
         let hold = between.find(|position| recording.requests[*position].watches()).unwrap_or(hold);
         points.push(Point { partner: Some(cycle.write), ..Point::between(Kind::Race, hold, cycle.read) });
@@ -55,6 +64,7 @@ pub(super) fn race_points(recording: &Recording, number: usize) -> Vec<Point> {
             checks.map(|cycle| Point::between(Kind::LockCheck, cycle.write, cycle.read).on(&lock.key)),
         );
     }
+    // The test may have the reader before the writer or after it, so both orders are searched for a torn read.
     for later in followers(recording, number) {
         points.extend(torn_read(recording, operation, later));
         points.extend(torn_read(recording, later, operation));
@@ -95,6 +105,7 @@ fn cycles<'a>(recording: &'a Recording, operation: &Operation) -> Vec<Cycle<'a>>
     let mut cycles = Vec::new();
     for &position in &operation.requests {
         let request = &recording.requests[position];
+        // Writing the same value again changes nothing here, but would overwrite that of a second client.
         for key in request.changes.iter().map(|change| &change.key).chain(request.keys_rewritten()) {
             cycles.extend(last_read.remove(key).map(|read| Cycle { key, read, write: position }));
         }
@@ -103,26 +114,32 @@ fn cycles<'a>(recording: &'a Recording, operation: &Operation) -> Vec<Cycle<'a>>
     cycles
 }
 
-/// The reads that are part of no cycle, each with the next write of the operation.
+/// Finds the checks that guard a write without their own key changing, as in "unless `closed` exists, add a guest".
+/// Each such read gets a point at the operation's next write that matters.
 fn stale_checks(
     recording: &Recording,
     operation: &Operation,
     cycles: &[Cycle<'_>],
     auxiliary: &BTreeSet<Key>,
 ) -> Vec<Point> {
-    // It does no harm to delete an entry that another client has just cached.
+    // Auxiliary keys may differ after a race. A cache that this operation only invalidates is not among them, but
+    // it does no harm either to delete an entry that another client has just cached.
     let matters = |key: &Key| !auxiliary.contains(key) && !has_cache_name(key);
     let keys_of_cycles: BTreeSet<&Key> = cycles.iter().map(|cycle| cycle.key).collect();
     let mut checks: Vec<(usize, &Key)> = Vec::new();
     let mut points = Vec::new();
     for &position in &operation.requests {
         let request = &recording.requests[position];
+        // A write counts even if it has changed nothing here. The DEL of an empty set does harm once a rival has
+        // filled it.
         if request.keys_written().any(matters) {
             for (read, key) in checks.drain(..) {
                 let point = Point::between(Kind::StaleCheck, position, read).on(key);
                 points.push(Point { partner: Some(position), ..point });
             }
         }
+        // The key of a cycle has its own race. Of the other keys that one request reads, only the first is tried:
+        // the plan tells points apart by their source lines, and would merge those of further keys with this one.
         let checked = request.keys_read().find(|key| matters(key) && !keys_of_cycles.contains(key));
         checks.extend(checked.map(|key| (position, key)));
     }
@@ -189,6 +206,8 @@ fn race_with_next(
             request.label.signature == *signature && request.keys_read().any(|key| key == cycle.key)
         };
         let of_cycle = later_cycles.iter().find(|other| other.key == cycle.key).map(|other| other.read);
+        // The later call may have no cycle only because the earlier call's write made its check fail. With the
+        // earlier data it would write too, so the same read suffices.
         let later_read = of_cycle.or_else(|| later.requests.iter().copied().find(repeats_read))?;
         let write = first_write_after(recording, operation, cycle.read)?;
         let point = Point::between(Kind::RaceWithNext, write, cycle.read).on(cycle.key);
@@ -196,7 +215,8 @@ fn race_with_next(
     })
 }
 
-/// The reader changes nothing, and has two requests for keys that the writer changes.
+/// The point between the first two requests in which the reader looks at keys that the writer changes. An operation
+/// that also writes is left to the other races, which judge its data.
 fn torn_read(recording: &Recording, reader: &Operation, writer: &Operation) -> Option<Point> {
     if reader.requests.len() < 2 || recording.has_changes(reader) {
         return None;
@@ -209,6 +229,7 @@ fn torn_read(recording: &Recording, reader: &Operation, writer: &Operation) -> O
     });
     let (first, _) = reads.next()?;
     let (second, key) = reads.next()?;
+    // The whole writer is replayed. This request only identifies it, and is shown in the report.
     let write = writer.requests.iter().rfind(|it| recording.requests[**it].change_of(key).is_some())?;
     Some(Point { partner: Some(*write), ..Point::between(Kind::TornRead, second, first) })
 }

@@ -33,6 +33,8 @@ impl Sites {
     /// The calls down to the line that has chosen the commands.
     pub(crate) fn own_frames<'a>(&self, origin: &'a Origin) -> &'a [Frame] {
         let innermost = origin.frames.iter().rposition(|frame| !self.is_wrapper(frame));
+        // If all lines look like wrappers, the test itself has chosen the commands, and no line is better than the
+        // innermost.
         innermost.map_or(&origin.frames, |innermost| &origin.frames[..=innermost])
     }
 

@@ -11,7 +11,8 @@ use crate::mask::masked;
 
 /// A race is tried in at most this many variants, because each keeps its recording in memory.
 const VARIANTS_MAX: usize = 8;
-/// Variants are told apart only by their first words, and by the beginning of each word.
+/// Variants are told apart only by their first words, and by the beginning of each word. The values of all calls
+/// stay in memory to be counted, so they have to be short.
 const WORD_BYTES_MAX: usize = 200;
 const WORDS_MAX: usize = 20;
 
@@ -54,6 +55,8 @@ fn values_of(candidate: &Candidate) -> Values {
     let Candidate { recording, point, .. } = candidate;
     let read =
         candidate.neighbour().data_commands().flat_map(|command| &command.reply).flat_map(masked_leaves);
+    // In a race, the neighbour is the read, and the partner is the write that depends on it. A pause has no
+    // partner.
     let write = &recording.requests[point.partner.unwrap_or(point.request)];
     let words = write.data_commands().flat_map(|command| &command.words);
     let written = words.filter(|word| write.keys().all(|key| key.name != **word)).map(|word| masked(word));

@@ -2,10 +2,14 @@
 //!
 //! Two calls with the same arguments often do no harm together, as when both add the same item to a stored set. The call
 //! with another item, or the one that deletes the set, is usually in another test.
+//!
+//! Such a second client is a *rival*. It is not run but *replayed*, which is valid only while it gets its recorded
+//! replies. A *family* is a set of keys whose names differ only in numbers and identifiers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::LINE_AND_CALLER;
 use super::sites::lines_and_names;
 use crate::command::Access;
 use crate::data::{Change, Data, Entry, Key};
@@ -16,6 +20,8 @@ use crate::recording::{Operation, Recording, Request};
 
 /// The number of different calls that are kept for one source line and one family of keys.
 const WRITERS_PER_LINE_MAX: usize = 4;
+/// Each key of a request keeps a copy of the whole call, so only the first keys of a bulk write are taken.
+const KEYS_PER_REQUEST_MAX: usize = 20;
 /// A longer call would hardly get its recorded replies in another test.
 const REQUESTS_MAX: usize = 20;
 
@@ -43,6 +49,8 @@ impl Writers {
     /// What is kept does not depend on the order in which the tests are added.
     pub(super) fn add(&mut self, test: usize, recording: &Recording) {
         for operation in &recording.operations {
+            // The data around the call has to be known. A call that has raised an error is no example of normal
+            // work.
             let is_usable = recording.obstacle(operation).is_none() && operation.result().is_some();
             if !is_usable || operation.requests.len() > REQUESTS_MAX {
                 continue;
@@ -51,8 +59,9 @@ impl Writers {
             for (position, request) in recording.requests_of(operation).enumerate() {
                 // A command that does not name the key, such as FLUSHDB, is a clean-up and no part of normal work.
                 let named = request.keys().filter(|key| request.change_of(key).is_some());
-                last_writes.extend(named.take(REQUESTS_MAX).map(|key| (key, position)));
+                last_writes.extend(named.take(KEYS_PER_REQUEST_MAX).map(|key| (key, position)));
             }
+            // A lock is gone again when the call ends, so it leaves no value that could be overwritten.
             for lock in transients(recording, operation) {
                 last_writes.remove(&lock.key);
             }
@@ -76,6 +85,8 @@ impl Writers {
         let before = value_in(&operation.before, key);
         let rank = (test, operation.requests[write]);
         let kept = self.0.entry((line_of(request), family(&key.name), before.is_some())).or_default();
+        // Calls with the same arguments would be the same rival. The earliest in the suite stays, whichever is
+        // added first.
         let has_same_words = |other: &Writer| words_of(other.write()).eq(words_of(request));
         let better = || kept.iter().filter(|other| other.rank < rank);
         if better().count() >= WRITERS_PER_LINE_MAX || better().any(|other| has_same_words(other)) {
@@ -122,8 +133,10 @@ impl Writers {
         let mut rivals: BTreeMap<&str, Vec<Arc<Writer>>> = BTreeMap::new();
         for ((line, family, _), writers) in &self.0 {
             // The writer's key has to be of the same kind. Tests often name their keys differently, so besides a
-            // name of the same family, a write from the same source line counts too.
-            if *line == own_line && written.contains(key) || *family == own_family {
+            // name of the same family, a write from the same source line counts too. That line says nothing about a key
+            // which the operation only checks.
+            let is_written_by_same_line = *line == own_line && written.contains(key);
+            if is_written_by_same_line || *family == own_family {
                 for writer in writers
                     .iter()
                     .filter(conflicts)
@@ -195,7 +208,7 @@ fn value_in(data: &Option<Data>, key: &Key) -> Option<Arc<Entry>> {
 }
 
 fn line_of(request: &Request) -> String {
-    lines_and_names(request, &request.origin.frames, 2)
+    lines_and_names(request, &request.origin.frames, LINE_AND_CALLER)
 }
 
 fn words_of(request: &Request) -> impl Iterator<Item = &bytes::Bytes> {

@@ -20,6 +20,8 @@ impl Report<'_> {
                 cases.push(case);
             }
             if findings.is_empty() {
+                // A reset is counted for all three rules that it can break, but without a runner's plugin only the
+                // stall is looked for. The other two must not show as passed.
                 let was_applied = self.outcome.coverage.rules.contains(&rule)
                     && (self.outcome.runner.is_some() || !rule.needs_plugin());
                 let mut case = NamedCase::new(

@@ -52,6 +52,7 @@ impl Report<'_> {
         let result = match self.outcome.status() {
             Status::Failed => counted(fresh, "finding"),
             Status::Inconclusive => "inconclusive".to_owned(),
+            // A run passes with the share of `--min-judged`, so the line must not claim more than was judged.
             Status::Passed if self.outcome.is_partial() => {
                 "no new findings in the part that was judged".to_owned()
             }

@@ -2,6 +2,9 @@
 //!
 //! No call of the test waits for such work, so nothing shows whether anybody learns of the error. The fault passes only if
 //! the work is evidently not lost. Otherwise it is not judged, since much background work is meant to be best effort.
+//!
+//! `once` is the operation in the recording without a fault, `self.base`, and `found` is the same operation under
+//! the fault.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +30,8 @@ impl Trial<'_> {
     ) -> Result<Verdict, Abort> {
         let at_end = data_at_end(run, found);
         let usually_at_end = data_at_end(self.base, once);
-        // The worker has tried again, as a poller does in its next round.
+        // The worker has tried again, as a poller does in its next round. Each wrong key has to be right in the
+        // end, and has to have been written: it could also agree merely because the usual run has deleted it later.
         let later_changes = || later_work(run, found).flat_map(|request| &request.changes);
         let rewritten: BTreeSet<Vec<u8>> = later_changes().map(|it| self.noise.key_name(&it.key)).collect();
         let lasting = self.noise.compare(&at_end, &usually_at_end, |_, _| false);
@@ -41,7 +45,9 @@ impl Trial<'_> {
         let queues: BTreeSet<_> = removals.map(|change| &change.key).collect();
         let keeps_job = at_end.iter().any(|(key, entry)| {
             let usual_length = usually_at_end.get(key).map_or(0, |usual| usual.elements.len());
-            let holds_jobs = queues.contains(key) || has_failure_name(key) && entry.text().is_none();
+            // A key from which the usual run takes members is a queue. A string such as `errors` only counts
+            // failures, and keeps no job.
+            let holds_jobs = queues.contains(key) || (has_failure_name(key) && entry.text().is_none());
             // If the job had already left this key, what remains there are other jobs, for which the worker came too late.
             let mut changes = run.requests_of(found.operation).filter_map(|request| request.change_of(key));
             let has_been_taken =

@@ -3,6 +3,9 @@
 //! The two recordings of a test differ in all entropy, also in that of the test's own data. If the test draws an amount at
 //! random, the amount looks like noise, although it is the same in every run that a trial compares. A *control* settles
 //! that: it repeats one recording, and changes the entropy and the time only from the beginning of one operation on.
+//!
+//! *Noise* is what differs between runs without faults, and comparisons *mask* it. A *trial* judges one fault in
+//! one recording, `self.base`. The test's other recording is `self.other`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +19,8 @@ use crate::plan::Kind;
 use crate::recording::{Injection, Operation, Recording};
 use crate::session::{Interruption, Session};
 
-/// The operation of a control begins this much later, so that even a time in whole seconds differs.
+/// The operation of a control begins this much later. It is over a second and not round, so that a time differs in
+/// every unit from seconds to microseconds.
 const CONTROL_DELAY: Nanos = Nanos::from_micros(1_137_911);
 
 /// The second recording of a test, and what it tells about the first.
@@ -79,6 +83,8 @@ impl Trial<'_> {
             Kind::Race | Kind::Pause | Kind::RaceWithNext | Kind::StaleCheck | Kind::StaleFill => {
                 Concealed::Identifier
             }
+            // A lost or doubled write shows in the data beside an identifier. Only a mask over more than that can
+            // hide it.
             Kind::Crash | Kind::Expiry | Kind::LostReply | Kind::Reset => Concealed::Token,
         };
         let mut changes = self.base.requests_of(operation).flat_map(|request| &request.changes);

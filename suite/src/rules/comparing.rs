@@ -2,6 +2,10 @@
 //!
 //! Two values that are equal only because both are masked prove nothing. Where a mask could conceal the harm that a rule
 //! looks for, the point is not judged.
+//!
+//! `once` is the operation in the recording without a fault, `self.base`, and `found` is the same operation under
+//! the fault. The *effects* of a call are its callbacks into the test, and its changes of its receiver and
+//! arguments.
 
 use std::collections::BTreeSet;
 
@@ -48,6 +52,7 @@ impl Trial<'_> {
         keys: impl IntoIterator<Item = &'k Key>,
         level: Concealed,
     ) -> Result<(), Abort> {
+        // Values that are equal byte for byte need no mask, and no mask can hide that a key is missing.
         let is_concealed = |key: &Key| match (found.after.get(key), expected.after.get(key)) {
             (Some(found), Some(expected)) => {
                 !found.is_like(expected) && self.noise.concealed(key, found) >= level
@@ -58,7 +63,8 @@ impl Trial<'_> {
     }
 
     /// Checks the masks of the keys whose new value builds on the old one. Only those can be wrong after a repeated
-    /// write.
+    /// write. A repetition may rightly store a fresh token, so only a masked amount or long text is a reason for
+    /// doubt.
     pub(super) fn check_derived_values(
         &self,
         run: &Recording,
@@ -87,6 +93,7 @@ impl Trial<'_> {
             (Some(result), Some(other_result)) => {
                 are_alike(result, other_result, self.samples(&one.id, Operation::result))
             }
+            // The plugins do not report which error was raised, so any two count as the same.
             _ => one.end == End::Raised && other.end == End::Raised,
         }
     }
@@ -109,7 +116,8 @@ impl Trial<'_> {
             .map(|(_, text)| text)
             .collect();
         // A new text, such as an error that is passed to a callback, tells the caller. A changed number may be a
-        // mere statistic, and a callback that is never called is easily overlooked.
+        // mere statistic, and a callback that is never called is easily overlooked. An opaque result, into which the
+        // plugin could not look, may or may not carry the error.
         let lacks_an_effect = usual.effects.keys().any(|name| !answer.effects.contains_key(name));
         if unusual.iter().any(|text| text.parse::<f64>().is_err()) {
             Told::Yes

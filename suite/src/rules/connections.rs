@@ -3,6 +3,10 @@
 //! A correct operation either leaves the same data as without the fault, or tells its caller that it has failed. If
 //! it has sent the request again, other data is a *doubled write*. If it has not, and its caller cannot tell, that
 //! is a *silent failure*.
+//!
+//! `once` is the operation in the recording without a fault, `self.base`, and `found` is the same operation under
+//! the fault. The request at which the connection is cut is the one that is *hit*. `origin.resent` marks a request
+//! that the client library has repeated by itself, as opposed to the project's code.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,6 +26,9 @@ use crate::patterns::{cache_fills, has_cache_name, id_counters, leases, overwrit
 use crate::plan::Kind;
 use crate::recording::{End, Frame, Recording, Request, TestStatus, command_names, key_family};
 
+/// Expiry times are read in whole milliseconds, and a moment apart from the end of the operation. A key that
+/// expires within this time after that end may therefore be gone already.
+const EXPIRY_MARGIN: Nanos = Nanos::from_millis(5);
 const WITHOUT_FAULT: &str = "Without the fault";
 const PERHAPS_A_CACHE: &str =
     "an error is swallowed, and the key that is then missing may or may not be a cache";
@@ -68,6 +75,8 @@ impl Trial<'_> {
         let label = self.request().label.clone();
         let fault =
             if self.point.kind == Kind::Reset { Fault::Reset(label) } else { Fault::LostReply(label) };
+        // Without a plugin, nothing says where an operation ends or what its caller is told. Only a hang can be
+        // seen.
         if !self.base.has_plugin {
             let run = self.inject(fault).await?;
             let hangs = run.status == TestStatus::Unfinished;
@@ -208,7 +217,8 @@ impl Trial<'_> {
         Ok(self.alarm(&SWALLOWED, blamed, steps, wrong_data(difference, WITHOUT_FAULT)))
     }
 
-    /// Whether the test has failed, although nobody has looked at the data since the operation.
+    /// Whether the test has failed, although nobody has looked at the data since the operation. A test with Pub/Sub
+    /// does not count, since it can notice a missing message without sending a request.
     fn fails_without_asking_redis(&self, run: &Recording, found: Judged<'_>) -> bool {
         let looks_at_data = |request: &Request| request.data_commands().next().is_some();
         matches!(run.status, TestStatus::Failed(_))
@@ -224,6 +234,8 @@ impl Trial<'_> {
         resent: &Request,
         difference: &Difference,
     ) -> Result<Verdict, Abort> {
+        // The usual loop around WATCH, which client libraries provide, behaves so. An alarm would accuse the very
+        // remedy that is recommended for races.
         if self.point.kind == Kind::LostReply && self.is_watched(once) && !resent.origin.resent {
             return Ok(Verdict::Remark(format!(
                 "{} repeats its WATCH transaction if the reply to EXEC is lost, and so applies it twice. A client \
@@ -247,12 +259,15 @@ impl Trial<'_> {
             // A key with a new ID in its name is in no recording, but is the very write that has been doubled.
             let is_new_id =
                 !self.request().keys().any(|own| own == *key) && self.noise.key_name(key) != key.name;
-            !is_new_id && (is_unchanged || !has_members && value_in(once.before) == value_in(once.after))
+            // Members have no fields that could be told apart, so there the whole key has to be unchanged.
+            !is_new_id && (is_unchanged || (!has_members && value_in(once.before) == value_in(once.after)))
         };
         if resent.has(Access::Script) && difference.wrong_fields().iter().all(is_untouched_without_fault) {
             return Ok(Verdict::Passed);
         }
-        // A heartbeat differs because the call took longer. But a result may differ because the retry got another reply.
+        // Another request than the repeated one has overwritten a key with a TTL. A heartbeat differs there because
+        // the call took longer, which is harmless. A stored result differs because the retry got another reply,
+        // which is not.
         let overwritten = overwritten_keys(self.base, once.operation);
         let is_only_overwritten = |(key, _): &(&Key, &Bytes)| {
             overwritten.contains(key)
@@ -290,11 +305,13 @@ impl Trial<'_> {
     /// run out while the client was backing off. Statistics count failures too.
     fn harmless_keys(&self, once: Judged<'_>, run: &Recording, found: Judged<'_>) -> BTreeSet<Vec<u8>> {
         let mut keys = leases(self.base, once.operation);
+        // A missing entry is filled by the next call. One with a wrong value would be served, so it is compared.
         let is_missing =
             |key: &Key| found.after.keys().all(|it| self.noise.key_name(it) != self.noise.key_name(key));
         keys.extend(cache_fills(self.base, once.operation).into_iter().filter(is_missing));
         let took = found.operation.ended.unwrap_or_default().since(found.operation.began);
-        let horizon = once.operation.began + took + Nanos::from_millis(5);
+        // When the recorded operation would have ended, had it taken as long as under the fault.
+        let horizon = once.operation.began + took + EXPIRY_MARGIN;
         let short_lived =
             once.after.iter().filter(|(_, entry)| entry.expires.is_some_and(|at| at <= horizon));
         keys.extend(short_lived.map(|(key, _)| key.clone()));
@@ -307,7 +324,7 @@ impl Trial<'_> {
     ///
     /// A retry may come from another line, and may have a new ID in its key or value, so any request counts that has the
     /// same commands for the same family of keys. The next round of a loop has those too, so there has to be one more such
-    /// request than in the recording, or one with the same words.
+    /// request than in the recording, or one with the same keys and values.
     fn repetition<'r>(&self, once: Judged<'_>, run: &'r Recording, hit: usize) -> Option<&'r Request> {
         let lost = &run.requests[hit];
         let is_alike = |request: &&Request| {
@@ -316,6 +333,8 @@ impl Trial<'_> {
                 && (request.label.signature == lost.label.signature
                     || key_family(&request.commands) == key_family(&lost.commands))
         };
+        // Only the keys and the last word, usually the value, are compared. A retry may send EVAL in place of
+        // EVALSHA.
         let has_same_words = |request: &&Request| {
             let last_words = |it: &'r Request| it.data_commands().map(|command| command.words.last());
             request.keys().eq(lost.keys())

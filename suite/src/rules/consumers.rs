@@ -1,4 +1,7 @@
 //! A background consumer loses its connection. It has to get the test's next write all the same.
+//!
+//! The point's `request` is that write, and its `neighbour` is the consumer's subscription or read. The *payload*
+//! is the strings by which the write is recognised in a reply. `session::consumers` finds out the consumer's fate.
 
 use bytes::Bytes;
 
@@ -39,6 +42,7 @@ impl Trial<'_> {
         let consumer = Consumer { request: listening.clone(), payload };
         let run = self.inject(Fault::Disconnect { write: self.request().label.clone(), consumer }).await?;
         let hit = hit_of(&run)?;
+        // The consumer has sent its read or subscription again, from the same source line.
         let is_back = run.requests[hit..].iter().any(|it| it.label.signature == listening.label.signature);
         let is_subscriber = listening.has(Access::Subscribe);
         let (harm, what) = match run.consumer {
@@ -54,6 +58,8 @@ impl Trial<'_> {
             Some(ConsumerFate::Missed) if is_back && run.status == TestStatus::Passed => {
                 return Ok(Verdict::Passed);
             }
+            // A subscriber cannot skip, since the message is held for it. If it has missed that, it came back too
+            // late.
             Some(ConsumerFate::Missed) if is_back && !is_subscriber => {
                 (SKIPS, "the consumer reads again, but not that")
             }

@@ -3,6 +3,10 @@
 //! The data then has to be that of one of two *references*, in which the process dies before its first write or after its
 //! last. If only keys with a TTL differ, that is a finding where the crash has cut a *transfer* in two: an amount or a
 //! member has left one key and has not reached the other. Other such keys may be caches, so they are not judged.
+//!
+//! The first reference has the work of one whole call and is called *once*. The second has that of two and is
+//! called *twice*. The process that dies is a replay of the recording `self.base`, up to and including the point's
+//! `request`. The *repair* is the project's clean-up, which `--repair` names.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +19,7 @@ use crate::compare::Difference;
 use crate::data::{Change, Data, Entry, Key, has_ttl};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity};
-use crate::mask::masked;
+use crate::mask::{ID, masked};
 use crate::patterns::{
     cache_fills, has_cache_name, has_failure_name, has_lock_name, id_counters, leases, moves_a_member,
     moves_an_amount, statistics,
@@ -29,7 +33,8 @@ const PARTIAL: Harm = Harm {
     remedy: "Send the writes in one MULTI or script. Work that is taken from a queue has to stay in Redis until it is \
              done (LMOVE, XAUTOCLAIM), and a lock needs a TTL. If a periodic job cleans this up, pass it as --repair.",
 };
-/// The time between a crash and the restart. It outlasts the usual leases and visibility timeouts.
+/// The time between a crash and the restart. It outlasts the usual leases and visibility timeouts, including one of
+/// exactly ten minutes.
 const DOWNTIME: Nanos = Nanos::from_secs(601);
 pub(super) const DIES: &str = "the process dies before it sends";
 const ONLY_EXPIRING: &str = "a crash leaves only keys with a TTL wrong, which may or may not be caches";
@@ -83,6 +88,7 @@ impl Trial<'_> {
             )));
         }
 
+        // A member may be removed first and added later, or the other way round.
         let transferred = self.keys_across_crash(operation, |earlier, later| {
             moves_an_amount(earlier, later)
                 || moves_a_member(earlier, later)
@@ -149,7 +155,7 @@ impl Trial<'_> {
             || has_cache_name(key)
             || has_lock_name(&key.name)
             || ignored.expiring_except.as_ref().is_some_and(|compared| !compared.contains(&name));
-        ignored.counters.contains(key) || entry.has_ttl() && may_differ
+        ignored.counters.contains(key) || (entry.has_ttl() && may_differ)
     }
 
     /// The changes that the operation makes before the crash, and those that the crash prevents.
@@ -197,6 +203,7 @@ impl Trial<'_> {
             return None;
         }
         let (made, _) = self.changes_around_crash(operation);
+        // A worker takes a job by adding it to a collection of those in progress.
         let jobs: BTreeSet<_> = made.iter().flat_map(|change| change.added_members()).collect();
         // Only code that has noticed the crash counts, and without one that code changes nothing.
         let usual_writes = self.base.requests_of(operation).filter(|request| !request.changes.is_empty());
@@ -258,8 +265,9 @@ impl Trial<'_> {
         let writes = operation.into_iter().flat_map(|it| self.base.requests_of(it));
         let given_ttl = writes.flat_map(|it| &it.changes).filter(|change| change.leaves_ttl());
         for name in given_ttl.map(|change| masked(&change.key.name)) {
-            // A short name such as `order1` is also data in its own right, so only a random ID counts without its prefix.
-            let first_id = name.windows(4).position(|part| part == b"<id>");
+            // A member refers to a key by its whole name, or by its ID without the prefix. A short ID such as
+            // `order1` is also data in its own right, so only a random one counts.
+            let first_id = name.windows(ID.len()).position(|part| part == ID);
             references.extend(first_id.map(|position| name[position..].to_vec()));
             references.insert(name);
         }

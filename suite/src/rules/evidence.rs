@@ -110,6 +110,8 @@ impl Trial<'_> {
             function: one_line(&frame.function, 200),
             file: frame.file.clone(),
         };
+        // Squall 0.3 blamed the innermost function even if it was a wrapper. Files of accepted findings may have
+        // that name.
         let blamed =
             [self.request(), self.neighbour()].into_iter().find(|request| self.culprit(request) == culprit);
         let wrapper =

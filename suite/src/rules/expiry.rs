@@ -1,6 +1,10 @@
 //! A key expires between two requests of an operation, after the first has found it.
 //!
 //! The outcome has to be one that the operation also has if the key expires before or after it.
+//!
+//! Three runs are compared: `once` has no fault, `found` has the expiry between the two requests, and `early` has
+//! it before the first one. Only the expiring key is compared, since other keys may rightly record that it was
+//! found.
 
 use super::evidence::{Harm, event, operation_name, wrong, wrong_data};
 use super::{Abort, Judged, Trial, Verdict};
@@ -53,6 +57,7 @@ impl Trial<'_> {
         let difference = self.difference(found, early, is_other);
         let lacks_ttl = |call: Judged<'_>| call.after.get(key).is_some_and(|entry| !entry.has_ttl());
         let (harm, wrong_things) = if !is_harmless && !difference.is_empty() {
+            // The missing TTL is due to the race only if neither of the other runs leaves the key without one.
             let is_immortal = lacks_ttl(found) && !lacks_ttl(once) && !lacks_ttl(early);
             (if is_immortal { IMMORTAL } else { INCOMPLETE }, wrong_data(&difference, EXPIRED_BEFORE))
         } else if has_new_error && let Some(result) = early.operation.result() {

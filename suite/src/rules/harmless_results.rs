@@ -1,4 +1,7 @@
 //! Recognises the races that leave the right data, and whose result differs from the serial one in a way that harms nobody.
+//!
+//! `found` is the call in the race, `serial` is the same call after the other client has ended, and `once` is the
+//! call alone. A result is the text in which the plugin has written a return value, with strings in single quotes.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +26,7 @@ impl Trial<'_> {
         found: Call<'_>,
         serial: Call<'_>,
     ) -> Option<String> {
+        // Equal results need no excuse.
         let outcome = if self.have_same_result(found.judged.operation, serial.judged.operation) {
             return None;
         } else if self.only_deletes(once, found) {
@@ -61,6 +65,7 @@ fn only_reports_removed_keys(found: Call<'_>, serial: Call<'_>) -> bool {
     let only_removes = commands().all(|command| !command.may_write() || REMOVALS.contains(&command.name));
     let quoted = |key: &Key| format!("'{}'", String::from_utf8_lossy(&key.name));
     let keys: BTreeSet<&Key> = commands().flat_map(|command| &command.keys).collect();
+    // EXISTS does not hand out the value, so the key still counts as unread.
     let is_read =
         |key: &Key| commands().any(|it| !it.may_write() && it.name != "exists" && it.keys.contains(key));
     let lists_a_removed_key = keys.iter().any(|key| {
@@ -75,6 +80,7 @@ fn only_reports_removed_keys(found: Call<'_>, serial: Call<'_>) -> bool {
         let names = keys.iter().map(|key| quoted(key));
         names.fold(text.to_owned(), |text, name| text.replace(&format!("b{name}"), "").replace(&name, ""))
     };
+    // Comparing only letters and digits ignores the commas that the removed names leave behind.
     only_removes
         && lists_a_removed_key
         && tokens(without_names(result).as_bytes()).eq(tokens(without_names(serial_result).as_bytes()))
@@ -91,6 +97,8 @@ fn only_shows_fewer_views(found: Call<'_>, serial: Call<'_>) -> bool {
     only_counts(found)
         && only_counts(serial)
         && results.is_some_and(|(one, other)| {
+            // A brace shows a record. A bare number may be used as a ticket, which two clients must not share.
+            // `family` replaces each number by the same sign.
             one.contains('{') && family(one.as_bytes()) == family(other.as_bytes())
         })
 }

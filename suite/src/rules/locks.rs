@@ -1,4 +1,8 @@
 //! Another client takes a lock: after the operation has found it free, or while its holder pauses past the lease.
+//!
+//! The fault comes before the point's `request`, which takes, releases or renews the lock. Its `neighbour` is the
+//! earlier request that has checked or taken it. The second client is a replay, which *diverges* if it gets another
+//! reply than the recorded one.
 
 use squall_resp::Value;
 
@@ -46,7 +50,8 @@ impl Trial<'_> {
             return Ok(Verdict::Unsuitable(DIVERGED));
         }
         let held = &run.requests[hit_of(&run)?];
-        // WATCH has failed the transaction, or the command has a condition of its own.
+        // A nil reply means that WATCH has failed the transaction, or that the command's own condition has refused
+        // it. A script is trusted to check the lock again, since its reply has no fixed meaning.
         if held.commands.iter().any(|command| command.reply == Some(Value::Null)) || held.has(Access::Script)
         {
             return Ok(Verdict::Passed);

@@ -1,4 +1,7 @@
 //! The process dies between the write of a key and the request that sets its TTL.
+//!
+//! The point's `request` is that write, and its `neighbour` sets the TTL. The *restart* is the same call again
+//! after the crash, and the *repair* is the project's clean-up, which `--repair` names.
 
 use super::crashes::DIES;
 use super::evidence::{Harm, event, wrong};
@@ -26,6 +29,8 @@ impl Trial<'_> {
         let Some(key) = &self.point.key else { return Ok(Verdict::Passed) };
         let blamed = self.common_culprit(self.request(), self.neighbour());
         let mut harm = NO_TTL;
+        // The recording alone proves the alarm, and the run can only excuse it. So the alarm stands if there is no
+        // operation to restart, as without a plugin, or if the crash cannot be replayed.
         if let Some(operation) = self.base.operation_of(self.point.request) {
             let last = self.point.request;
             let run = self.attempt(self.crash_of(operation, |position| position <= last)).await?;
@@ -35,7 +40,7 @@ impl Trial<'_> {
             }
             let restart = run.operation(&operation.id).filter(|_| run.injection == Injection::Done);
             if let Some(restart) = restart.filter(|it| it.after.iter().any(|data| has_ttl(data, key))) {
-                // This is the usual repair, so the code is as its author wants it.
+                // Checking for a missing TTL is the usual defence, so the author has allowed for this crash.
                 if asks_for_ttl(&run, restart, key) {
                     return Ok(Verdict::Remark(format!(
                         "a crash in {} leaves a key without a TTL, which the next call for that key notices and mends.",

@@ -10,6 +10,7 @@
 //! - A *replay* sends recorded requests again, in place of a second process. It *diverges* if it gets another reply
 //!   than the recorded one, and then proves nothing.
 //! - A *take* is one of the two recordings of a test. What differs between them is *noise*, and is masked.
+//! - A *control* is a further run without faults that tells noise from the test's own random data; see `baseline`.
 //!
 //! The plan gives each point the key and the partner that its kind needs. Where a rule begins by unpacking those,
 //! the branch for their absence decides no verdict.
@@ -200,6 +201,8 @@ impl<'a> Trial<'a> {
     /// data, or a difference under a fault would prove nothing.
     fn once(&self, position: usize) -> Result<Judged<'a>, Abort> {
         let once = Judged::of(self.base.operation_of(position))?;
+        // A test that draws its data at random may differ between its two takes. The control has the same data as
+        // the base, so agreeing with it suffices.
         let is_stable = self.is_repeated_under(self.noise_of_takes, self.other, once.operation)
             || self
                 .control

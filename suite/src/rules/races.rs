@@ -2,6 +2,11 @@
 //!
 //! The operation that really runs is *held* before a request, while the second client is replayed from a recording. The
 //! *serial* run, with which the outcome is compared, has the replay first and the real operation after it.
+//!
+//! `once` is the operation alone, in the recording `self.base`, and `found` is the operation in the race. The
+//! point's `neighbour` is the read, and its `request` is where the operation is held. A replay *diverges* if it
+//! gets another reply than the recorded one. To *rewind* is to give an operation the data that an earlier one began
+//! with.
 
 use std::collections::BTreeSet;
 
@@ -145,6 +150,7 @@ impl Trial<'_> {
         let (difference, is_doubtful) = self.race_difference(once, found, serial);
         let mut wrong_things = wrong_data(&difference, SERIAL);
         if wrong_things.is_empty() {
+            // The remark says that the data is right, which is not known while an overwritten key differs.
             if !is_doubtful && let Some(remark) = self.harmless_result(once, found, serial) {
                 return Ok(Verdict::Remark(remark));
             }
@@ -194,7 +200,9 @@ impl Trial<'_> {
             // In the serial run the second client writes nothing, so a check has refused it.
             None => (BOTH_PASS, other),
         };
+        // The data is right, and only what a caller was told is wrong.
         let harm = if difference.is_empty() { Harm { severity: Severity::Low, ..harm } } else { harm };
+        // If the operation was held before a late WATCH, the report shows the write that follows it.
         let write = if self.request().watches() { self.point.partner } else { interrupted_write };
         let write = &self.base.requests[write.unwrap_or(self.point.request)];
         let steps = vec![self.answered(self.neighbour()), event(interruption), self.sent(write)];
@@ -211,6 +219,8 @@ impl Trial<'_> {
         let earlier = self.replay(once.operation, |position| position < self.point.request);
         let has_written = earlier.requests.iter().any(|request| !request.changes.is_empty());
         let has_lock = !transients(self.base, once.operation).is_empty();
+        // A WATCH that comes after the read would notice a client that runs just before the write. The unprotected
+        // gap is the one before that WATCH.
         let write = self.point.partner.filter(|_| !self.request().watches());
         (has_written && !has_lock).then(|| write.unwrap_or(self.point.request))
     }
@@ -235,7 +245,8 @@ impl Trial<'_> {
         if is_refused { Ok(None) } else { injected(run).map(Some) }
     }
 
-    /// Whether the replay has stopped at a lock that the real operation holds.
+    /// Whether the replay has stopped at a lock that the real operation holds. Any key that the operation both
+    /// creates and deletes counts as a lock.
     pub(super) fn is_locked_out(&self, once: Judged<'_>, run: &Recording, replay: &Replay) -> bool {
         let Injection::Diverged(position) = run.injection else { return false };
         let locks = transients(self.base, once.operation);
@@ -270,6 +281,7 @@ impl Trial<'_> {
             let keys = calls.iter().flat_map(|(run, operation)| counters(run, operation));
             harmless.extend(keys.map(|change| self.noise.key_name(&change.key)));
         }
+        // A key that only one of the runs has is a real difference, whatever it holds.
         let is_in_both = |key: &&Key| [found, serial].iter().all(|call| call.judged.after.contains_key(key));
         let overwritten = overwritten_keys(found.run, found.judged.operation).into_iter().filter(is_in_both);
         let overwritten: BTreeSet<Vec<u8>> = overwritten.map(|key| self.noise.key_name(key)).collect();
@@ -352,6 +364,7 @@ impl Trial<'_> {
             operation_name(self.request())
         );
         let (read, write) = around_hold(found, key)?;
+        // A later call that writes nothing in the recording was refused by its check there.
         let harm = if own_write.is_some() { LOST_UPDATE } else { BOTH_PASS };
         let steps = vec![self.answered(read), event(other), self.sent(write)];
         Ok(self.alarm(&harm, self.common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
@@ -397,6 +410,7 @@ impl Trial<'_> {
 
     /// The data may be right although both clients were told that they have won.
     fn wrong_result(&self, once: Judged<'_>, found: &Operation, serial: &Operation) -> Option<WrongData> {
+        // Two clients that miss a cache each return the value that they have computed, and either is right.
         if self.have_same_result(found, serial) || self.returns_its_fill(once) {
             return None;
         }
@@ -446,7 +460,8 @@ impl Trial<'_> {
         };
         let mut changes = found.after_hold().flat_map(|request| &request.changes);
         let has_written = changes.any(|change| is_real_work(&change.key));
-        operation.result().is_none() || !has_written && self.was_told(once.operation, operation) == Told::Yes
+        operation.result().is_none()
+            || (!has_written && self.was_told(once.operation, operation) == Told::Yes)
     }
 
     /// Whether the operation fills an entry of a cache, and returns its content. If two clients do that at once,

@@ -1,6 +1,10 @@
 //! The second client of a race is another call than the first, a *rival*.
 //!
 //! Two different calls have two serial orders, and the outcome of the race has to be that of one of them.
+//!
+//! The real operation is *held* between its read and its write, while the rival's recorded requests are replayed.
+//! That replay *diverges* if it gets other replies, and then proves nothing. `once` is the operation alone, and
+//! `found` is the operation in the race.
 
 use std::collections::BTreeSet;
 
@@ -86,6 +90,8 @@ impl Trial<'_> {
         if found.judged.operation.result().is_none() {
             return Ok(Verdict::Passed);
         }
+        // Locks, statistics, counters of IDs and caches may differ after a race, unless the race is about that very
+        // key.
         let auxiliary = auxiliary_keys(self.base, once.operation, &transients(self.base, once.operation));
         let mut stale_writes = found.writes_before_rereading(key);
         stale_writes.retain(|(_, written)| *written == key || !auxiliary.contains(written));
@@ -127,6 +133,8 @@ impl Trial<'_> {
             event("the first client goes on:"),
             self.sent(write),
         ];
+        // The same line has written twice, and one write is gone. Otherwise the operation has acted on a stale
+        // check, which is less grave.
         let is_same_line = rival_write.label.signature == write.label.signature;
         let harm = if is_same_line && rival_first.has_changes() { LOST_UPDATE } else { OVERWRITES };
         Ok(self.alarm(&harm, self.common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
@@ -146,7 +154,8 @@ impl Trial<'_> {
         let after =
             Fault::Around { operation: id.clone(), head: Replay::default(), tail: rival.replay.clone() };
         let run = self.attempt(after).await?;
-        // If the rival reads other data after the operation than in the race, the race cannot stand for that order.
+        // In the race the rival has got its recorded replies. If it gets others after the operation, the race
+        // cannot stand for that order.
         if run.injection != Injection::Done {
             return Ok(false);
         }

@@ -2,6 +2,10 @@
 //!
 //! The read is *torn* if its result is neither the one from before the writer nor the one from after it. A status query that
 //! looks for a job among the finished ones and then among the waiting ones finds it in neither.
+//!
+//! The point's `neighbour` is the first read, its `request` the second, and its `partner` a request of the writer.
+//! `reader` is the call as the test has it, `found` the call with the writer in its middle, and `opposite` the call
+//! on the other side of the writer.
 
 use super::evidence::{Harm, event, operation_name, wrong};
 use super::{Abort, DIVERGED, Judged, NOT_REACHED, Trial, Verdict};
@@ -34,6 +38,8 @@ impl Trial<'_> {
         let run = self.attempt(race_with(replay.clone())).await?;
         match run.injection {
             Injection::Done => {}
+            // The replayed writer has got other replies than the recorded ones, so the real one might have acted
+            // otherwise.
             Injection::Diverged(_) => return Ok(Verdict::Unsuitable(DIVERGED)),
             // With the earlier data, the reader has its answer before the second read.
             Injection::NotReached if is_writer_first => return Ok(Verdict::Passed),
@@ -44,6 +50,7 @@ impl Trial<'_> {
         if self.have_same_result(found, reader) {
             return Ok(Verdict::Passed);
         }
+        // An empty replay only gives the reader the data from before the writer.
         let opposite_run = if is_writer_first {
             self.inject(race_with(Replay::default())).await?
         } else {
@@ -63,7 +70,8 @@ impl Trial<'_> {
             && finds_something(&opposite_run, opposite);
         // The writer keeps something constant, such as the sum of two accounts.
         let breaks_an_invariant = self.have_same_result(reader, opposite);
-        // An overview such as the lengths of two queues is rarely meant to be from one moment.
+        // An overview such as the lengths of two queues is rarely meant to be from one moment. So a mixed result is
+        // an alarm only in the two cases above, or if the reader has raised an error and has no result.
         if found.result().is_some() && !overlooks && !breaks_an_invariant {
             return Ok(Verdict::Remark(format!(
                 "{name} can return a mix of the data from before and after {}.",

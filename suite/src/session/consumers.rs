@@ -2,6 +2,9 @@
 //!
 //! A test waits for its consumer for a second or so, and a correct consumer may back off for longer. So the write, or
 //! its reply, is held for as long as the consumer needs. The test then cannot give up too early.
+//!
+//! A consumer subscribes, blocks or polls. Its requests are recognised by their *signature*, which is their source
+//! lines and the names of their commands.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -17,14 +20,19 @@ use crate::mask::masked;
 use crate::plan::common_depth;
 use crate::recording::{ConsumerFate, Request, Sender};
 
-/// Somebody who reads a connection notices its end within this time.
+/// Somebody who reads a connection notices its end within this time, even with a sleep of a second between two
+/// looks.
 const NOTICES_WITHIN: Nanos = Nanos::from_secs(2);
 /// A library may subscribe again by itself just before the application replaces the connection. The message is held
-/// back this long, so that it does not go to that short-lived subscription.
+/// back for a little more than the usual back-off of a second, so that it does not go to that short-lived
+/// subscription.
 const SETTLES_WITHIN: Nanos = Nanos::from_millis(1_200);
 /// A consumer that is not back within this time counts as stopped.
 const RETURNS_WITHIN: Nanos = Nanos::from_secs(30);
-/// If the test ends sooner than this after the fault, it may have stopped a consumer that was only backing off.
+/// Enough for the proxy to pass a reset on to the server.
+const RESET_ARRIVES_WITHIN: Nanos = Nanos::from_micros(20);
+/// If the test ends sooner than this after the fault, it may have stopped a consumer that was only backing off for
+/// a few seconds. The consumer's silence then proves nothing.
 const PATIENCE_MIN: Nanos = Nanos::from_secs(4);
 
 #[derive(Default)]
@@ -36,6 +44,7 @@ pub(super) struct Watch {
     /// The number of requests that had been recorded by then.
     first_request: Cell<usize>,
     test_ended: Cell<Option<Mono>>,
+    /// An exception that nothing catches has followed the fault.
     pub(super) has_crashed: Cell<bool>,
 }
 
@@ -74,11 +83,14 @@ impl Run {
             let mut own = recording.requests.iter().rev().filter(|it| it.label.signature == *signature);
             own.find(|request| self.shared.is_open(request.connection)).map(|request| request.connection)
         };
+        // The consumer is not connected in this run. The fault then counts as not reached, and gets no verdict.
         let Some(connection) = connection else { return };
         watch.is_pending.set(true);
         self.note_injection();
         if consumer.request.has(Access::Subscribe) {
-            // Pub/Sub keeps nothing, so the subscriber may reconnect before the message is published.
+            // Pub/Sub keeps nothing, so the subscriber gets time to reconnect before the message is published. If
+            // nobody notices the end of the connection, nobody was reading in the background, and there is no
+            // consumer to judge.
             if !self.hang_up(connection).await {
                 return self.conclude(ConsumerFate::Unknown);
             }
@@ -89,8 +101,9 @@ impl Run {
         } else if consumer.request.blocks() {
             self.shared.signal(connection, Signal::Reset);
             // The server has to know that the client is gone, or it would give the entry to it.
-            self.world().sleep(Nanos::from_micros(20)).await;
+            self.world().sleep(RESET_ARRIVES_WITHIN).await;
         } else {
+            // A pool replaces an idle connection without telling its user. So the next poll itself has to fail.
             watch.poll_to_cut.replace(Some(Arc::clone(signature)));
             if !self.wait_for(NOTICES_WITHIN, || watch.poll_to_cut.borrow().is_none()).await {
                 watch.poll_to_cut.take();
@@ -158,6 +171,7 @@ impl Run {
         let ended = watch.test_ended.get().or(self.is_over.get().then(|| self.world().now()));
         let was_impatient = ended.is_some_and(|ended| ended.since(since) < PATIENCE_MIN);
         let fate = match fate {
+            // Only the test runner has kept the process alive, so even a recovery does not count.
             _ if watch.has_crashed.get() => ConsumerFate::Crashed,
             ConsumerFate::Missed | ConsumerFate::Deaf if was_impatient => ConsumerFate::Unknown,
             fate => fate,

@@ -1,4 +1,6 @@
 //! Answers the messages of a plugin.
+//!
+//! `plugins` describes the messages. A *run* is one execution of one test.
 
 use std::rc::Rc;
 
@@ -33,6 +35,8 @@ pub(super) async fn serve(shared: Rc<Shared>, stream: SimStream) {
             break;
         }
     }
+    // The test's process has closed the connection. If it has reported a result before, that stays. A process that
+    // the test has forked may end at any time.
     if let Some(run) = own_run.filter(|_| !has_joined) {
         run.finish(TestStatus::Failed("its process has ended".to_owned()));
     }
@@ -57,6 +61,7 @@ async fn answer(shared: &Shared, run: Option<&Run>, event: Event) -> Option<Stri
         (Event::Problem { message }, _) => {
             shared.problem.borrow_mut().get_or_insert(message);
         }
+        // Events from outside a run, as while modules are loaded, belong to no recording.
         (Event::Join, _) | (_, None) => {}
         (Event::Body { running }, Some(run)) => run.note_body(running),
         (Event::Start, Some(run)) => run.start().await,

@@ -1,4 +1,7 @@
 //! Injects the fault of a run, when its moment has come.
+//!
+//! A second process is a *replay* of recorded requests, and the test's own call is the *real operation*. A *lease*
+//! is a lock with a TTL. Its end, like any expiry, is injected by deleting the key. [`Fault`] describes each fault.
 
 use std::cell::{Cell, RefCell};
 
@@ -19,10 +22,18 @@ const HEAD_START: Nanos = Nanos::from_millis(3);
 /// The streams of entropy from this one on are for operations that run beside a replay. Recordings have the first ones.
 const FIRST_FRESH_STREAM: u64 = 100;
 const REPAIR_TIME_MAX: Nanos = Nanos::from_secs(600);
-/// An operation that has not ended this long after its fault hangs, unless it took that long without the fault.
+/// An operation hangs if, counted from its fault, it has taken this much longer than the whole test did without
+/// one.
 pub(super) const HANGS_AFTER: Nanos = Nanos::from_secs(60);
-/// An operation also hangs if it has sent this many requests more than the whole test did without the fault.
+/// An operation also hangs if, since its fault, this many more requests have come than in the whole test without
+/// one. A loop without a pause would fill the recording long before the time is over.
 const HANGS_AFTER_REQUESTS: usize = 3_000;
+/// An operation's own leases end at these limits. They are well below those of a hang, so that an operation which
+/// waits for such a lease has time to finish.
+const LEASES_END_AFTER: Nanos = Nanos::from_secs(10);
+const LEASES_END_AFTER_REQUESTS: usize = 1_000;
+/// The next holder keeps its lock for as long as a test may take.
+const NEXT_LEASE_SECONDS: &[u8] = b"600";
 /// These values mark a lock as taken, but not by whom. The next holder would write the same.
 const FLAGS: [&str; 10] = ["", "1", "true", "yes", "lock", "locked", "held", "busy", "taken", "running"];
 
@@ -93,6 +104,8 @@ impl Run {
                 }
             }
             _ => {
+                // This is a race, whose replay comes later. It has a checkpoint if it begins with an earlier
+                // operation's data.
                 if let Some(checkpoint) = self.progress.checkpoint.take() {
                     self.shared.checked(inspector.restore(&checkpoint).await);
                 }
@@ -106,8 +119,9 @@ impl Run {
 
     /// Runs the replay as the process that dies, and moves the clocks past its downtime.
     ///
-    /// Only what the dead process has left behind may expire. All other TTLs are extended by the downtime, or the
-    /// restart would find other data than the recording did.
+    /// Only keys that the dead process has created may expire: its leases, and those whose TTL ends within the
+    /// downtime. All other TTLs are extended by the downtime, or the restart would find other data than the
+    /// recording did.
     async fn crash(&self, replay: &Replay, downtime: Nanos, leases: &[Key], inspector: &mut Inspector) {
         let Some(before) = self.watch(inspector).await else { return };
         if !self.replay(&mut self.replayer(), replay, inspector).await {
@@ -223,6 +237,8 @@ impl Run {
     async fn hand_over(&self, lock: &Key) {
         let mut inspector = self.shared.inspector.lock().await;
         let data = self.watch(&mut inspector).await.unwrap_or_default();
+        // Without the lock there is nothing to hand over. The fault then counts as not reached, and gets no
+        // verdict.
         let Some(token) = data.get(lock).and_then(|entry| entry.text()) else { return };
         let mut next_token = token.to_vec();
         if !FLAGS.iter().any(|flag| token.eq_ignore_ascii_case(flag.as_bytes())) {
@@ -233,7 +249,7 @@ impl Run {
                 None => next_token.push(b'2'),
             }
         }
-        let taking = words(&[b"SET", &lock.name, &next_token, b"EX", b"600"]);
+        let taking = words(&[b"SET", &lock.name, &next_token, b"EX", NEXT_LEASE_SECONDS]);
         self.shared.checked(inspector.write(&[(lock.database, taking)]).await);
         self.note_injection();
     }
@@ -248,8 +264,7 @@ impl Run {
         let (usual_duration, usual_requests) = usual;
         let delay = self.world().now().since(since + usual_duration);
         let extra_requests = (self.requests_seen.get() - requests_before).saturating_sub(usual_requests);
-        // The leases end well before either limit, so that an operation which waits for one has time to finish.
-        let is_slow = delay.0 > HANGS_AFTER.0 / 6 || extra_requests > HANGS_AFTER_REQUESTS / 3;
+        let is_slow = delay > LEASES_END_AFTER || extra_requests > LEASES_END_AFTER_REQUESTS;
         if is_slow && !self.progress.has_ended_leases.replace(true) {
             self.end_own_leases(id).await;
         }
@@ -275,6 +290,7 @@ impl Run {
 
     /// The process would have died, so whoever has called an open operation learns of its failure.
     pub(super) async fn note_uncaught(&self) {
+        // An exception before the fault is not its consequence.
         if self.progress.injected.get().is_some() {
             self.progress.consumer.has_crashed.set(true);
             for id in self.open_operation_ids() {

@@ -70,6 +70,7 @@ impl Inspector {
         }
     }
 
+    /// Makes the next snapshot read all keys, after writes that have not passed `note_writes`.
     pub(super) fn forget(&mut self) {
         self.stale = None;
     }
@@ -92,6 +93,8 @@ impl Inspector {
         for (key, entry) in keys.iter().zip(self.read(&keys).await?) {
             match entry {
                 Some(entry) => {
+                    // Snapshots share an unchanged entry to save memory. `is_like` ignores the length of a TTL, so
+                    // an entry with one is replaced, in case it was renewed.
                     let known = self.data.get(key).filter(|known| known.is_like(&entry) && !entry.has_ttl());
                     data.insert(key.clone(), known.cloned().unwrap_or_else(|| Arc::new(entry)));
                 }
@@ -209,7 +212,8 @@ impl Inspector {
         Ok(entries)
     }
 
-    /// An element for each entry of a stream that a consumer group has not read, or has not acknowledged.
+    /// An element for each entry of a stream that a consumer group has not read, or has not acknowledged. Reading
+    /// leaves a stream's entries as they are, so without these a stranded job would look like a finished one.
     async fn backlog_of_groups(&mut self, key: &Key, entries: &Value) -> Result<Vec<(Bytes, Bytes)>, String> {
         let groups = self.run(&[(key.database, words(&[b"XINFO", b"GROUPS", &key.name]))]).await?;
         let ids: Vec<Bytes> =
@@ -275,6 +279,7 @@ fn read_command(kind: &[u8], key: &[u8]) -> Words {
 fn entry_of(kind: &[u8], value: &Value, expires: Option<Mono>) -> Option<Entry> {
     let without_fields = |values: Vec<Bytes>| values.into_iter().map(|value| (Bytes::new(), value)).collect();
     let (shape, mut elements): (Shape, Vec<(Bytes, Bytes)>) = match kind {
+        // The key does not exist.
         _ if *value == Value::Null => return None,
         b"string" => (Shape::Text, without_fields(leaves(value))),
         b"hash" | b"zset" => (
@@ -288,6 +293,7 @@ fn entry_of(kind: &[u8], value: &Value, expires: Option<Mono>) -> Option<Entry> 
         }
         _ => (Shape::Opaque, without_fields(leaves(value))),
     };
+    // A server may return fields and members in any order. Only that of a list is a part of its value.
     if kind != b"list" {
         elements.sort();
     }

@@ -2,6 +2,8 @@
 //!
 //! The test command is started once. Its plugin then runs single tests on order. A command without a plugin counts as one
 //! test, and is started anew for each run.
+//!
+//! A test is recorded twice without faults, and each recording is a *take*. A run with a fault repeats one of them.
 
 mod consumers;
 mod control;
@@ -44,6 +46,9 @@ const COMMAND_TIME_MAX: Nanos = Nanos::from_secs(3_600);
 const LOADING_TIME: Nanos = Nanos::from_secs(5);
 /// The second recording begins later than the first by this odd time, so that the two differ in all that depends on it.
 const TIME_BETWEEN_TAKES: Nanos = Nanos::from_micros(3_217_391);
+/// The time that a run gets for an operation that hangs. It exceeds `HANGS_AFTER`, so that the hang is recognised
+/// before the test's timeout ends it with an ordinary error.
+const HANG_ALLOWANCE: Nanos = Nanos(3 * HANGS_AFTER.0 / 2);
 const OUTPUT_LINES_SHOWN: usize = 15;
 
 /// Why a session cannot go on.
@@ -181,8 +186,8 @@ impl Session {
         let has_plugin = blank.has_plugin;
         let usual = fault.as_ref().map(|(_, base)| (base.duration, base.requests.len()));
         let fault = fault.map(|(fault, _)| fault);
-        // After a fault, the test may repeat its work and then wait for an operation that hangs.
-        let patience = usual.map(|(duration, _)| Nanos(2 * duration.0 + 3 * HANGS_AFTER.0 / 2));
+        // After a fault, the test may do all its work a second time, and then wait for an operation that hangs.
+        let patience = usual.map(|(duration, _)| Nanos(2 * duration.0 + HANG_ALLOWANCE.0));
         let order = json!({
             "order": "run",
             "test": blank.test.id,
@@ -242,13 +247,16 @@ impl Session {
                 let failure = format!("the command has ended with {status}{}", self.last_output());
                 run.finish(if has_passed { TestStatus::Passed } else { TestStatus::Failed(failure) });
             }
-            // A repair may take long, and the time for the test counts from the fault.
+            // The time for the test counts from the fault. It does not run while the session itself keeps the test
+            // waiting, as during a repair. That is bounded, or a test that sends requests for ever would never end.
             if let Some((since, _)) = run.progress.injected.get() {
-                let is_repairing = !run.is_idle() && self.world().now() < since + TEST_TIME_MAX;
-                deadline = deadline.max(if is_repairing { self.world().now() } else { since } + limit);
+                let is_kept_waiting = !run.is_idle() && self.world().now() < since + TEST_TIME_MAX;
+                let counts_from = if is_kept_waiting { self.world().now() } else { since };
+                deadline = deadline.max(counts_from + limit);
             }
             let Some(usual) = usual else { continue };
-            // Only a forked test can be killed by itself. Otherwise it is cheaper to let its timeout end it.
+            // A runner that reloads modules has the test in its own process. Waiting for the test's timeout is
+            // cheaper than killing and restarting that runner.
             if run.check_for_hang(usual).await && self.isolation() != Some(Isolation::Reload) {
                 break;
             }
@@ -258,6 +266,7 @@ impl Session {
 
     async fn clean_up(&self, run: &Run, first_connection: usize) {
         let is_done = run.recording.borrow().status != TestStatus::Unfinished;
+        // An unfinished test in the runner's own process would send its requests into the next run.
         let goes_on = match self.isolation() {
             Some(Isolation::Fork) => true,
             Some(Isolation::Reload) => is_done,
@@ -268,6 +277,8 @@ impl Session {
         }
         self.shared.stage.suite.hurry_until(self.world().now() + POLL_INTERVAL + POLL_INTERVAL);
         self.world().sleep(POLL_INTERVAL).await;
+        // What the test has left connected must not write into the next run. Older connections are the runner's
+        // own.
         self.shared.reset_connections_from(first_connection);
         while !run.is_idle() {
             self.world().sleep(POLL_INTERVAL).await;

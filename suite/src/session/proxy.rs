@@ -162,6 +162,7 @@ impl Connection {
             is_hit: false,
         };
         self.note_modes(&request);
+        // AUTH, PING and the like get no faults. Their number depends on when a client reconnects.
         let is_greeting = request.commands.iter().all(|command| !command.access.is_recorded());
         match self.shared.current_run() {
             Some(run) if !is_greeting => self.handle_in(&run, request, &bytes).await?,
@@ -208,6 +209,7 @@ impl Connection {
         let label = request.label.clone();
         let has_effect = run.finish_request(ticket, request, &mut inspector).await;
         drop(inspector);
+        // A request without effect has met a missing script. The client repeats it, and the fault waits for that.
         if has_effect && cut == Some(Cut::BeforeReply) {
             run.note_injection();
             return Err(Ending::Signalled(Signal::Reset));
@@ -240,6 +242,8 @@ impl Connection {
         while let Some((value, len)) = decode(&self.from_server).map_err(|_| Ending::Closed)? {
             self.to_client.extend_from_slice(&self.from_server.split_to(len));
             match self.push_kind(&value) {
+                // `message`, `pmessage` and `smessage` deliver data. Other pushes, such as confirmations, are only
+                // passed on.
                 Some(kind) if kind.ends_with(b"message") => {
                     self.shared.current_run().iter().for_each(|run| run.note_delivery(self.number));
                 }

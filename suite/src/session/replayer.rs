@@ -17,7 +17,7 @@ use crate::fault::Replay;
 use crate::mask::{is_time, masked};
 use crate::recording::Request;
 
-/// A blocking command that got data in the recording waits this long for it.
+/// A blocking command that got data in the recording waits this long for it. After that the replay has diverged.
 const TIMEOUT: Nanos = Nanos::from_millis(500);
 /// Further connections of the recording share these.
 const CONNECTIONS_MAX: usize = 8;
@@ -48,6 +48,8 @@ impl Replayer {
             if request.blocks() && !request.found_something() {
                 continue;
             }
+            // A subscription would keep the connection from taking other commands. A command that lacked its script
+            // has done nothing, and its repetition follows in the recording.
             let is_needed = |command: &&Command| {
                 command.name == "select"
                     || command.access.is_recorded()
@@ -97,6 +99,7 @@ impl Replayer {
         if let ("ttl" | "pttl", Value::Integer(1..), Value::Integer(1..)) = (recorded.name, expected, found) {
             return true;
         }
+        // Neither nil nor an empty list has any leaves, but code can tell them apart.
         if (*expected == Value::Null) != (*found == Value::Null)
             || masked_leaves(expected) != masked_leaves(found)
         {
@@ -113,7 +116,7 @@ impl Replayer {
 
 /// The reply to such an HSET says whether the field is new, which nobody asks about a time of last use.
 fn notes_a_time(command: &Command) -> bool {
-    command.name == "hset" && command.words.len() == 4 && is_time(&command.words[3])
+    command.name == "hset" && matches!(&command.words[..], [_name, _key, _field, value] if is_time(value))
 }
 
 /// Whether the reply is the count of a write, and has decided none of the requests that are replayed. That is certain in

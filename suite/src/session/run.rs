@@ -1,4 +1,7 @@
 //! One run of one test, while it lasts: records its requests and operations. `injection.rs` adds the fault.
+//!
+//! An *operation* is an outermost call into the project's code. A key is *foreign* to it if somebody else changes
+//! the key while it runs. If it also uses such a key, it is *disturbed*, and its data cannot be judged.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -114,7 +117,8 @@ impl Run {
         let start = Mono(world.now().0.next_multiple_of(GRID.0));
         self.shared.stage.suite.hurry_until(start + END_TIME);
         world.sleep_until(start).await;
-        // If the server had another date than the program, a key with EXPIREAT would expire at the wrong time.
+        // In the direct mode, a program without a plugin sees the real date. If the server had another one, a key
+        // with EXPIREAT would expire at the wrong time.
         let real_date =
             self.shared.stage.suite.real_date_micros().filter(|_| !self.recording.borrow().has_plugin);
         self.shared.set_clocks(real_date.unwrap_or(self.date_micros));
@@ -129,7 +133,8 @@ impl Run {
         let elsewhere = self.shared.stage.suite.take_other_connections();
         let mut recording = self.recording.borrow_mut();
         recording.refused_ports.extend(elsewhere.refused_ports);
-        // The plugin names the commands of such a test itself, with their source lines.
+        // These connections are from the time since the last call, so they count if the body was running then. For
+        // a test with its own servers, the plugin names such commands itself, with their source lines.
         if self.is_in_body.replace(is_running) && !recording.test.needs_own_servers {
             for (port, commands) in elsewhere.commands_by_port {
                 let reason =
@@ -160,6 +165,7 @@ impl Run {
         let mut occurrences = self.occurrences.borrow_mut();
         let key = (operation.clone(), Arc::clone(&signature));
         let occurrence = occurrences.get(&key).copied().unwrap_or(0);
+        // With this many entries the recording is full, and later labels no longer matter.
         if occurrences.len() < REQUESTS_MAX {
             occurrences.insert(key, occurrence + 1);
         }
@@ -230,6 +236,7 @@ impl Run {
             self.recording.borrow_mut().commands_left_out += request.commands.len();
             return Ticket { position: None, before: None };
         }
+        // EXEC applies writes that earlier requests may have queued.
         let may_change = request.may_write() || request.commands.iter().any(|command| command.name == "exec");
         let before = if may_change && !request.blocks() { self.watch(inspector).await } else { None };
         let mut recording = self.recording.borrow_mut();
@@ -256,6 +263,8 @@ impl Run {
             request.changes = changes(&before, &after);
         }
         let is_void = request.is_void();
+        // Whether a script is missing differs between runs. So the repetition takes over this request's label, and
+        // its fault.
         if is_void {
             let Label { operation, signature, occurrence } = request.label.clone();
             self.occurrences.borrow_mut().insert((operation, signature), occurrence);
@@ -271,6 +280,8 @@ impl Run {
 
     /// Marks the keys that this request has changed as foreign in all other operations that are running.
     fn note_disturbance(&self, request: &Request) {
+        // A pop that a push has woken may show no change, because the element has come and gone between two
+        // snapshots.
         let has_popped = request.blocks() && request.may_write() && request.found_something();
         let changed = request.changes.iter().map(|change| &change.key);
         let keys: Vec<&Key> = changed.chain(request.keys().filter(|_| has_popped)).collect();
@@ -341,7 +352,9 @@ impl Run {
             let operation = &mut recording.operations[*number];
             let last_moment = if request.blocks() { request.answered } else { Some(request.sent) };
             let outlasts = operation.ended.is_some_and(|end| last_moment.is_none_or(|at| at > end));
-            if request.is_hit || !outlasts && !request.has(Access::Subscribe) {
+            // A subscription lasts beyond its operation too. The request with the fault stays in any case: it may
+            // lack an answer only because its connection was cut.
+            if request.is_hit || (!outlasts && !request.has(Access::Subscribe)) {
                 operation.requests.push(position);
                 let mut own_keys = request.keys().chain(request.changes.iter().map(|change| &change.key));
                 operation.is_disturbed |= own_keys.any(|key| operation.foreign_keys.contains(key));

@@ -18,6 +18,8 @@ use crate::recording::Request;
 
 /// A session looks this often whether what it waits for has happened.
 pub(super) const POLL_INTERVAL: Nanos = Nanos::from_millis(10);
+/// All definitions are sent again before each run, so a project that generates scripts must not add them without
+/// end.
 const DEFINITIONS_MAX: usize = 1_000;
 
 pub(super) struct Shared {

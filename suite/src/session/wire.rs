@@ -65,6 +65,9 @@ impl Splitter {
         if args.get(0) == Some(MARKER) {
             let origin = args.get(1).and_then(|json| serde_json::from_slice::<Origin>(json).ok());
             let origin = origin.unwrap_or_default();
+            // Commands form one request for as long as they share this `Arc`. A client may mark each command of a
+            // pipeline, so a marker with the same pipeline number begins no new request. Zero stands for no
+            // pipeline.
             if origin.pipeline == 0 || origin.pipeline != self.origin.pipeline {
                 self.origin = Arc::new(origin);
             }
