@@ -4,6 +4,9 @@
 //! one operation both creates and deletes, which the rules take for a lock. A *lease* is a transient with a TTL. A
 //! *fill* is the write of a cache entry after a miss. An operation's *real work* is all that it does to keys other
 //! than its locks, statistics, counters of IDs and cache entries.
+//!
+//! An *operation* is an outermost call from a test into the project's code. The rules use these guesses to excuse
+//! differences that correct programs have too, so a guess that is too wide hides a bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,9 +45,12 @@ const FAILURE_WORDS: [&str; 8] =
     ["error", "errors", "failed", "failure", "failures", "dead", "deadletter", "dlq"];
 /// Two amounts with fractions count as equal if they differ by less than this.
 const ROUNDING_ERROR_MAX: f64 = 1e-6;
-/// What these commands leave in a key does not depend on the value that it had.
+/// These commands store a value that the client has sent, or none. Unlike INCR or APPEND, they never compute one
+/// from the old value, so repeating them adds nothing.
 const PLAIN_WRITES: [&str; 11] =
     ["set", "setex", "psetex", "setnx", "mset", "hset", "hmset", "hsetnx", "expire", "pexpire", "del"];
+/// Parts of the names of commands whose numbers are amounts, times, positions or counts, such as the 1 of `LREM key 1`.
+const COMMANDS_WITH_AMOUNTS: [&str; 5] = ["incr", "decr", "expire", "trim", "lrem"];
 
 /// A key that one operation creates and deletes.
 #[derive(Clone, Debug)]
@@ -67,6 +73,7 @@ fn has_word(name: &[u8], wanted: &[&str]) -> bool {
 
 /// Whether a word of the key's name says that it is a lock.
 pub fn has_lock_name(key: &[u8]) -> bool {
+    // The capital letter tells `orderLock` from `block` and `clock`.
     has_word(key, &LOCK_WORDS) || words_of(key).any(|word| word.ends_with(b"Lock"))
 }
 
@@ -75,6 +82,7 @@ pub(crate) fn has_failure_name(key: &Key) -> bool {
     has_word(&key.name, &FAILURE_WORDS)
 }
 
+/// Any part of the name counts, so that `cached` and `pageCache` do too.
 pub(crate) fn has_cache_name(key: &Key) -> bool {
     key.name.to_ascii_lowercase().windows(5).any(|part| part == b"cache")
 }
@@ -93,6 +101,7 @@ pub(crate) fn claims(request: &Request, key: &Key) -> bool {
 /// semaphore does before it gives its token back.
 pub(crate) fn checks_own_token(recording: &Recording, position: usize) -> bool {
     let check = &recording.requests[position];
+    // A pop by the test itself does not show that the project hands out tokens.
     let is_of_other_call =
         |it: &&Request| it.label.operation.is_some() && it.label.operation != check.label.operation;
     let earlier =
@@ -101,10 +110,16 @@ pub(crate) fn checks_own_token(recording: &Recording, position: usize) -> bool {
     let popped: BTreeSet<_> = pops.flat_map(|command| &command.reply).flat_map(leaves).collect();
     // A check that finds nothing looks for a duplicate, which a second worker may well have popped.
     let finds_member = |command: &&Command| match command.name {
-        "lpos" => command.reply != Some(Value::Null),
+        // The position 0 is a find too. With COUNT, the reply is a list of positions.
+        "lpos" => match &command.reply {
+            Some(Value::Integer(_)) => true,
+            Some(Value::Array(positions)) => !positions.is_empty(),
+            _ => false,
+        },
         "sismember" | "hexists" => command.found_something(),
         _ => false,
     };
+    // All three commands have the member after their name and their key.
     check
         .data_commands()
         .filter(finds_member)
@@ -155,7 +170,9 @@ pub(crate) fn id_counters(recording: &Recording, operation: &Operation) -> BTree
     counters
 }
 
-/// The changes with which the operation counts something up by one, without reading that key.
+/// The changes with which the operation counts something up by one, and which may therefore merely count calls. A
+/// key that it also reads may be a limit, and one that it also changes in another way holds real data, so neither
+/// counts.
 pub(crate) fn counters<'a>(recording: &'a Recording, operation: &'a Operation) -> Vec<&'a Change> {
     let reads = recording.requests_of(operation).flat_map(|request| &request.commands);
     let read: BTreeSet<&Key> = reads.filter(|it| it.reads()).flat_map(|it| &it.keys).collect();
@@ -175,6 +192,7 @@ fn changed_fields(change: &Change) -> impl Iterator<Item = (&[u8], bool)> {
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<i64>().ok();
     change.after.iter().flat_map(move |after| {
         after.elements.iter().filter_map(move |(field, value)| {
+            // A member of a list or a set is no counter, even if it is the number 1.
             if after.shape == Shape::Members {
                 return Some((&field[..], false));
             }
@@ -189,6 +207,7 @@ fn changed_fields(change: &Change) -> impl Iterator<Item = (&[u8], bool)> {
 /// The counters that the operation keeps beside its real work, and whose name says that they are statistics.
 pub(crate) fn statistics(recording: &Recording, operation: &Operation) -> Vec<Key> {
     let has_name = |name: &[u8]| has_word(name, &STATISTICS_WORDS);
+    // In a hash, the name may be that of the field, as in `HINCRBY page:7 hits 1`.
     let is_statistic = |change: &&Change| {
         has_name(&change.key.name) || changed_fields(change).all(|(field, _)| has_name(field))
     };
@@ -217,7 +236,11 @@ fn beside_other_work(recording: &Recording, operation: &Operation, counters: Vec
     if has_other_work { counters } else { Vec::new() }
 }
 
-/// The keys whose new value may build on their old one: the operation has read them first, or has changed them in place.
+/// The keys whose new value may build on their old one: the operation has read them first, or has changed them in
+/// place. A repeated write can make such a value wrong, and a mask could hide that.
+///
+/// Lists, sets and streams are left out. A repeated write shows there as a surplus member, which no mask hides. A
+/// deleted key has no value that could be wrong.
 pub(crate) fn derived_keys<'a>(recording: &'a Recording, operation: &'a Operation) -> BTreeSet<&'a Key> {
     let mut read = BTreeSet::new();
     let mut derived = BTreeSet::new();
@@ -243,17 +266,21 @@ pub(crate) fn overwritten_keys<'a>(recording: &'a Recording, operation: &'a Oper
     strings.map(|change| &change.key).filter(|key| !derived.contains(key)).collect()
 }
 
-/// Whether the command writes this number as an ID: in the name of a key, or in a value. The arguments of
-/// increments, expiries and trims are amounts, which could equal the number only by chance.
+/// Whether the command writes this number as an ID: in the name of a key, or in a value. An amount or a TTL could
+/// equal the number only by chance, and would then excuse a doubled count as a mere gap in the IDs.
 fn stores(command: &Command, number: &[u8]) -> bool {
     let has_number = |word: &[u8]| tokens(word).any(|token| token == number);
-    let has_only_amounts =
-        ["incr", "decr", "expire", "trim", "lrem"].iter().any(|it| command.name.contains(it));
-    // Values follow the name and the key of a command, or the name, the script and the number of keys of an EVAL.
-    let first_value = if command.access == Access::Script { 3 } else { 2 };
-    command.may_write()
-        && (command.keys.iter().any(|key| has_number(&key.name))
-            || !has_only_amounts && command.words.iter().skip(first_value).any(|word| has_number(word)))
+    let takes_amounts = COMMANDS_WITH_AMOUNTS.iter().any(|part| command.name.contains(part));
+    // Values follow the name and the key of a command. SETEX has its TTL in between, and EVAL has the script and the
+    // number of keys in place of a key.
+    let has_extra_word = command.access == Access::Script || matches!(command.name, "setex" | "psetex");
+    let first_value = if has_extra_word { 3 } else { 2 };
+    // SET has a single value, and then options such as `EX 60`.
+    let value_count = if command.name == "set" { 1 } else { usize::MAX };
+    let mut values = command.words.iter().skip(first_value).take(value_count);
+    let is_in_value = !takes_amounts && values.any(|word| has_number(word));
+    let is_in_key = command.keys.iter().any(|key| has_number(&key.name));
+    command.may_write() && (is_in_key || is_in_value)
 }
 
 /// The keys that the operation reads in vain and then creates, each with the position of the write. These are entries of
@@ -278,15 +305,17 @@ pub(crate) fn cache_fills(recording: &Recording, operation: &Operation) -> Vec<K
         let mut same_line =
             recording.requests.iter().filter(|it| it.label.signature == write.label.signature);
         let overwrites = same_line.any(|it| it.changes.iter().any(|change| !change.creates()));
+        // An entry of a cache does not stay for ever: it has a TTL, or the project deletes it later.
         let expires = operation.after.iter().any(|data| has_ttl(data, key));
         let mut later = recording.requests[*position..].iter().filter(|it| it.label.operation.is_some());
         let is_invalidated = later.any(|it| it.change_of(key).is_some_and(|change| change.deletes()));
-        // Whoever only asks whether the key exists has no use for its value. It is a mark, such as a ban.
+        // Whoever only asks whether the key exists has no use for its value. It is a mark, such as a ban. Any other
+        // command that is no pure write counts as fetching the value, since a script may do so.
+        let may_fetch = |it: &Command| it.name != "exists" && (it.reads() || it.access != Access::Write);
         let mut commands = recording.requests_of(operation).flat_map(|request| &request.commands);
-        let wants_value = commands.any(|it| {
-            (it.reads() || it.access != Access::Write) && it.name != "exists" && it.keys.contains(key)
-        });
-        has_cache_name(key) || wants_value && !overwrites && (expires || is_invalidated)
+        let wants_value = commands.any(|it| it.keys.contains(key) && may_fetch(it));
+        let behaves_like_cache = wants_value && !overwrites && (expires || is_invalidated);
+        has_cache_name(key) || behaves_like_cache
     };
     writes_after_a_miss(recording, operation).into_iter().filter(is_fill).map(|(key, _)| key).collect()
 }
