@@ -184,12 +184,17 @@ fn reply_when_done(
         // The first wait is over at once. The node begins to save in the turn of a timer.
         let mut is_first_wait = true;
         loop {
-            let waited = task.with_engine(move |engine| engine.data.now.mono.since(began));
-            let is_saved = task.with_engine(move |engine| engine.shared.saved_generation >= generation);
+            let (now, is_saved, is_read_only) = task.with_engine(move |engine| {
+                (
+                    engine.data.now.mono,
+                    engine.shared.saved_generation >= generation,
+                    engine.shared.is_read_only,
+                )
+            });
+            let waited = now.since(began);
             // An OK before the file has the change would let a crash take an acknowledged change back. A server that
             // may not write to its directory has been set up to keep nothing.
-            let awaits_file =
-                must_be_saved && !is_saved && !task.with_engine(|engine| engine.shared.is_read_only);
+            let awaits_file = must_be_saved && !is_saved && !is_read_only;
             if is_saved && unanswered.get() == 0 || waited >= WAIT_MAX && !awaits_file {
                 reply.output().append(output);
                 return Ok(());
