@@ -61,7 +61,7 @@ pub(super) fn judge(
     for operation in &record.history {
         let Some(workload) = workloads.get(&operation.client) else { continue };
         let dispatch = record.dispatches.get(&operation.id).copied().unwrap_or_default();
-        let end = operation.completed.unwrap_or(record.stopped);
+        let end = operation.completed.unwrap_or_else(|| awaited_until(record, workload, operation));
         // With `open`, an operation counts from a time at which its client may still have been busy.
         let free_at = session_free_at.insert((&operation.client, dispatch.session), end);
         let start = operation.invoked.max(free_at.unwrap_or_default());
@@ -83,13 +83,15 @@ pub(super) fn judge(
         let explained = busy.time_within(start..end) + attempts + transfer + dispatch.backed_off;
         // In calm time a server has no reason to close a connection in place of a reply. That reply never comes, so it
         // counts as late however soon the connection ended.
-        if end.since(start) > explained || operation.was_disconnected() {
+        if end.since(start) > explained
+            || operation.was_disconnected() && !is_at_drained_proxy(record, workload, operation)
+        {
             found.late_replies.push(operation.id);
         } else if operation.has_timed_out() {
             // The client's timeout was shorter than the bound, so the reply might still have come in time.
             found.early_timeouts += 1;
-        } else if operation.outcome == Outcome::Pending {
-            // The run ended before the reply was overdue.
+        } else if operation.outcome == Outcome::Pending || operation.was_disconnected() {
+            // The run ended before the reply was overdue, or a drained node owed none.
             found.unjudged_replies += 1;
         }
     }
@@ -97,6 +99,25 @@ pub(super) fn judge(
     if has_others && found.unjudged_replies == record.history.len() as u64 {
         found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
     }
+}
+
+/// Until when a client has waited for a reply that it never recorded. A subscriber ignores the reply to its last
+/// publication as soon as it is told to stop, whereas the run goes on until the slowest client has stopped.
+fn awaited_until(record: &RunRecord, workload: &WorkSpec, operation: &Operation) -> Mono {
+    if !workload.subscribers_publish {
+        return record.stopped;
+    }
+    let own = record.subscriptions.iter().filter(|subscription| subscription.subscriber == operation.client);
+    own.map(|subscription| subscription.until).fold(operation.invoked, Mono::max)
+}
+
+/// Whether the operation went to the `proxy-port` of a drained node, which closes each new connection after an error.
+/// If the request arrives first, a reset takes the place of that error.
+fn is_at_drained_proxy(record: &RunRecord, workload: &WorkSpec, operation: &Operation) -> bool {
+    let last =
+        record.samples.iter().rfind(|sample| sample.node == operation.node && sample.at <= operation.invoked);
+    let managed = last.and_then(|sample| sample.state.managed.as_ref());
+    workload.proxy && managed.is_some_and(|managed| managed.is_drained)
 }
 
 /// When a client has last tried its connection to a node. Only a later disturbance can have left it broken.
