@@ -360,9 +360,10 @@ pub struct RecoveryPhase {
     /// Nodes that need not agree.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
-    /// What CONFIG GET must return at each of the other nodes in the end: `{ maxmemory = "1000000" }`.
+    /// What CONFIG GET must return at each of the other nodes in the end: `{ maxmemory = "1000000" }`. With a list of
+    /// values, all these nodes must have the same one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub parameters: BTreeMap<String, String>,
+    pub parameters: BTreeMap<String, Setting>,
 }
 
 impl Default for RecoveryPhase {

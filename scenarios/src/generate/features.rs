@@ -2,32 +2,35 @@
 //! split transactions, shared parameters, and the commands of Redis 8.12. Each draws from a random stream of its own,
 //! so it changes only the seeds that get it.
 
-use squall_scenario_format::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::file::{Bound, ClientGroup, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, Span, WorkKind, WorkSpec, slot_of};
 
 use super::cluster_swarm::send_once;
 use super::lasting::set;
-use super::swarm::{family_of, pick, unspanned};
+use super::swarm::{expect_zero, family_of, pick, unspanned};
 use crate::nodes::roles::slots_of_shard;
 
 /// No other clients use this database.
 const WHOLE_DATABASE: u32 = 2;
-/// This parameter changes nothing that a run depends on.
-const SHARED_PARAMETER: &str = "slowlog-max-len";
-const SHARED_VALUE: &str = "1000";
+/// This database does not exist until it is whole, so no client can put keys into it too early.
+const ADDED_DATABASE: u32 = 16;
+/// These parameters change nothing that a run depends on.
+const EARLY_PARAMETER: &str = "acllog-max-len";
+const EARLY_VALUE: &str = "500";
+const COMPETING_PARAMETER: &str = "slowlog-max-len";
+const COMPETING_VALUES: [&str; 3] = ["3000", "1000", "2000"];
+const DEFAULT_VALUE: &str = "128";
 
 /// In half of the families with `mixed-commands`, a client sends the commands of Redis 8.12 to the same nodes and slots.
 pub(super) fn add_newest_commands(seed: u64, scenario: &mut Scenario) {
     let rng = &mut seeded_rng(family_of(seed), "newest commands", 0);
     let mut works = scenario.clients.iter().map(|group| &group.get_ref().work);
     let Some(mixed) = works.find(|work| work.kind == WorkKind::MixedCommands) else { return };
-    // The workload compares keys with each other. An eviction or a flipped bit changes one of them alone, and MIGRATE
-    // leaves a blessing behind by design.
-    let may_change_one_key = scenario.server.contains_key("maxmemory")
-        || faults(scenario).any(|fault| matches!(fault, Fault::FlipBit { .. }))
-        || mixed.slots.is_none() && orders(scenario).any(|order| matches!(order, Order::Reshard { .. }));
-    if may_change_one_key || !chance(rng, 0.5) {
+    if may_change_one_key(scenario, mixed) || !chance(rng, 0.5) {
         return;
     }
     let mut work = mixed.clone();
@@ -35,6 +38,28 @@ pub(super) fn add_newest_commands(seed: u64, scenario: &mut Scenario) {
     work.rate = 8.0;
     work.keys = *pick(rng, &[1, 4]);
     scenario.clients.push(unspanned(ClientGroup { name: "members".to_owned(), count: 1, work }));
+}
+
+/// In some families without `mixed-commands`, two clients send those commands at `proxy-port`. One can then serve the
+/// other's BZMOVE.
+pub(super) fn add_newest_commands_at_proxy(seed: u64, scenario: &mut Scenario) {
+    let rng = &mut seeded_rng(family_of(seed), "newest commands at the proxy", 0);
+    let Some(mut work) = work_at_proxy(scenario, WorkKind::Members) else { return };
+    let has_mixed = scenario.clients.iter().any(|group| group.get_ref().work.kind == WorkKind::MixedCommands);
+    if has_mixed || may_change_one_key(scenario, &work) || !chance(rng, 0.25) {
+        return;
+    }
+    work.rate = 4.0;
+    work.keys = 1;
+    scenario.clients.push(unspanned(ClientGroup { name: "members".to_owned(), count: 2, work }));
+}
+
+/// The workload `members` compares keys with each other. An eviction or a flipped bit changes one of them alone, and
+/// MIGRATE leaves a blessing behind by design.
+fn may_change_one_key(scenario: &Scenario, work: &WorkSpec) -> bool {
+    scenario.server.contains_key("maxmemory")
+        || faults(scenario).any(|fault| matches!(fault, Fault::FlipBit { .. }))
+        || work.slots.is_none() && orders(scenario).any(|order| matches!(order, Order::Reshard { .. }))
 }
 
 /// In most clusters, clients at `proxy-port` send transactions with keys of several slots. Either the proxy splits them,
@@ -45,20 +70,19 @@ pub(super) fn add_cross_slot_transactions(seed: u64, scenario: &mut Scenario) {
     if scenario.cluster.is_none() || scenario.server.contains_key("maxmemory") || !chance(rng, 0.6) {
         return;
     }
-    // A scenario's limit of the outage allows for the nodes and the timeout of its own clients.
-    let Some(model) = scenario.clients.first().map(|group| &group.get_ref().work) else { return };
-    let timeout_ms = model.timeout.0.as_millis();
-    let mut work = WorkSpec::on_nodes(WorkKind::CrossSlotTransactions, model.write_to.clone(), timeout_ms);
-    work.proxy = true;
+    let Some(mut work) = work_at_proxy(scenario, WorkKind::CrossSlotTransactions) else { return };
     work.rate = 5.0;
     work.reads = 0.2;
     work.keys = 8;
     if chance(rng, 0.5) {
         set(scenario, "proxy-split-transactions", Setting::Flag(true));
+        exhaust_memory(seed, scenario);
     } else {
         work.database = WHOLE_DATABASE;
         set(scenario, "cluster-whole-databases", Setting::Number(WHOLE_DATABASE.into()));
         move_whole_database(seed, scenario);
+        add_blocking_consumers(seed, scenario, work.clone());
+        add_whole_database(seed, scenario, work.clone());
     }
     scenario.clients.push(unspanned(ClientGroup { name: "cross".to_owned(), count: 2, work }));
 }
@@ -84,40 +108,201 @@ fn move_whole_database(seed: u64, scenario: &mut Scenario) {
     scenario.operator.insert(position, unspanned(step));
 }
 
-/// In half of the variants, an operator sets a parameter at the `proxy-port` of one node during the faults.
-/// In the end every node must have the value, also one that was away or has restarted since.
-pub(super) fn add_shared_parameters(seed: u64, scenario: &mut Scenario) {
-    let rng = &mut seeded_rng(seed, "shared parameters", 0);
-    if !keeps_shared_parameters(scenario) || !chance(rng, 0.5) {
+/// In some clusters of groups, a rolling restart after the faults makes a further database whole, which a client then
+/// uses. Other clusters may lose writes in a restart, which their scenarios do not allow for.
+fn add_whole_database(seed: u64, scenario: &mut Scenario, mut work: WorkSpec) {
+    const RESTART_PERIOD_MS: u64 = 300;
+    const USE_MS: u64 = 2_000;
+    let rng = &mut seeded_rng(seed, "further whole database", 0);
+    let survives_restarts = scenario.cluster.is_some_and(|spec| spec.groups)
+        && !scenario.is_managed()
+        && !scenario.fault_phase.permanent
+        && lost_disks(scenario).is_empty();
+    if !survives_restarts || !may_refuse_writes(scenario) || !chance(rng, 0.7) {
         return;
     }
-    let names = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
-    let nodes: Vec<String> = names.filter(|name| !scenario.recovery.without.contains(name)).collect();
-    // An order waits while its node is down. So this one comes last, where it delays no order that has to meet a fault.
-    let last_order = scenario.operator.last().map(|step| step.get_ref().at).unwrap_or_default();
-    let at = Span::from_millis(below(rng, scenario.fault_phase.duration.0.as_millis() / 2)).max(last_order);
-    // There is only one value, because an attempt that has timed out may still overwrite a later order's.
-    let words = ["CONFIG", "SET", SHARED_PARAMETER, SHARED_VALUE].map(str::to_owned).to_vec();
-    let order = Order::SendToProxy { node: pick(rng, &nodes).clone(), words };
-    scenario.operator.push(unspanned(OperatorStep { at, order }));
-    scenario.recovery.parameters.insert(SHARED_PARAMETER.to_owned(), SHARED_VALUE.to_owned());
+    let both = Setting::Text(format!("{WHOLE_DATABASE} {ADDED_DATABASE}"));
+    let config = BTreeMap::from([("cluster-whole-databases".to_owned(), both)]);
+    let mut at_ms = scenario.fault_phase.duration.0.as_millis();
+    at_ms = append_order(scenario, at_ms, Order::Heal);
+    for node in remaining_nodes(scenario) {
+        at_ms = append_order(
+            scenario,
+            at_ms + RESTART_PERIOD_MS,
+            Order::Restart { node, config: config.clone() },
+        );
+    }
+    work.database = ADDED_DATABASE;
+    work.from = Some(Span::from_millis(at_ms + RESTART_PERIOD_MS));
+    scenario.fault_phase.duration = Span::from_millis(at_ms + RESTART_PERIOD_MS + USE_MS);
+    scenario.clients.push(unspanned(ClientGroup { name: "added".to_owned(), count: 1, work }));
 }
 
-/// Whether every node has to get a parameter that one of them has accepted.
-fn keeps_shared_parameters(scenario: &Scenario) -> bool {
-    // A node that is cut off accepts a change alone. It is lost with that node's disk, and with Sentinel in a failover.
-    let may_lose_change = !scenario.sentinels.is_empty()
-        || faults(scenario).any(|fault| matches!(fault, Fault::PowerLoss { empty_disk: true, .. }));
-    let has_unjoined_nodes = scenario.cluster.is_some_and(|spec| spec.spares > 0) && !scenario.is_managed();
+/// In half of the variants, consumers block at a queue of the whole database.
+fn add_blocking_consumers(seed: u64, scenario: &mut Scenario, mut work: WorkSpec) {
+    let rng = &mut seeded_rng(seed, "queue in a whole database", 0);
+    if !chance(rng, 0.5) {
+        return;
+    }
+    work.kind = *pick(rng, &[WorkKind::Queues, WorkKind::ReliableQueues]);
+    work.rate = 3.0;
+    work.reads = 0.6;
+    work.keys = 1;
+    // A set-up that may lose writes may also lose a job, or the pop that has taken it.
+    let mut expectations = scenario.expectations.iter().map(|expected| expected.get_ref());
+    if expectations.any(|expected| {
+        expected.measure == "lost-writes" && matches!(expected.at_most, Some(Bound::Count(0)))
+    }) {
+        scenario.expectations.push(unspanned(expect_zero("missing-deliveries")));
+        if work.kind == WorkKind::Queues {
+            scenario.expectations.push(unspanned(expect_zero("repeated-deliveries")));
+        }
+    }
+    scenario.clients.push(unspanned(ClientGroup { name: "jobs".to_owned(), count: 2, work }));
+}
+
+/// In most variants, one of the first primaries is out of memory for two seconds. It fails its parts of split
+/// transactions, while the other shards run theirs.
+fn exhaust_memory(seed: u64, scenario: &mut Scenario) {
+    let rng = &mut seeded_rng(seed, "shard without memory", 0);
+    let Some(cluster) = scenario.cluster else { return };
+    let node = cluster.member_names().swap_remove(below(rng, cluster.primaries as u64) as usize);
+    if !may_refuse_writes(scenario) || scenario.recovery.without.contains(&node) || !chance(rng, 0.8) {
+        return;
+    }
+    let limit = |bytes| Order::Send { node: node.clone(), words: config_set("maxmemory", bytes) };
+    let at_ms = below(rng, scenario.fault_phase.duration.0.as_millis() / 2);
+    for order in [limit("1"), Order::Wait { lasting: Span::from_secs(2) }, limit("0")] {
+        append_order(scenario, at_ms, order);
+    }
+}
+
+/// Whether further orders may keep a shard from taking writes or slots for a while.
+fn may_refuse_writes(scenario: &Scenario) -> bool {
+    let limits = ["longest-outage", "longest-write-outage", "refused-operations", "moved-slots"];
+    takes_further_orders(scenario) && !limits.iter().any(|measure| scenario.expects(measure))
+}
+
+/// In half of the variants, an operator sets parameters at the `proxy-port` of several nodes. In the end all nodes must
+/// agree on them, also those that were away, have restarted or have lost their disks.
+pub(super) fn add_shared_parameters(seed: u64, scenario: &mut Scenario) {
+    let rng = &mut seeded_rng(seed, "shared parameters", 0);
+    if all_nodes_stay_members(scenario) && chance(rng, 0.5) {
+        set_before_faults(rng, scenario);
+        set_in_competition(rng, scenario);
+    }
+}
+
+/// Sets a parameter while all nodes are well. Each has it on its disk then, so it must survive while any disk does.
+fn set_before_faults(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    let fault_times = scenario.faults.iter().map(|step| step.get_ref().at);
+    let mut times = fault_times.chain(scenario.operator.iter().map(|step| step.get_ref().at));
+    let begins_calmly = !scenario.forms_by_itself() && times.all(|at| at >= Span::from_secs(1));
+    let nodes = remaining_nodes(scenario);
+    if !begins_calmly || lost_disks(scenario).len() >= nodes.len() {
+        return;
+    }
+    let order = Order::SendToProxy {
+        node: pick(rng, &nodes).clone(),
+        words: config_set(EARLY_PARAMETER, EARLY_VALUE),
+    };
+    scenario.operator.insert(0, unspanned(OperatorStep { at: Span::default(), order }));
+    scenario.recovery.parameters.insert(EARLY_PARAMETER.to_owned(), Setting::Text(EARLY_VALUE.to_owned()));
+}
+
+/// Gives one parameter three values during the faults, at nodes that may be cut off from each other.
+fn set_in_competition(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    let has_sentinels = !scenario.sentinels.is_empty();
+    let loses_disks = !lost_disks(scenario).is_empty();
+    let skews_clocks =
+        faults(scenario).any(|fault| matches!(fault, Fault::ClockJump { .. } | Fault::ClockDrift { .. }));
+    // With Sentinel, a change can stay behind at a former primary until a later one replaces it. So the last change
+    // has to come after all failovers, and has to be the latest by every clock.
+    let may_stay_behind = has_sentinels && (skews_clocks || scenario.fault_phase.permanent);
+    if may_stay_behind || !takes_further_orders(scenario) {
+        return;
+    }
+    let nodes = remaining_nodes(scenario);
+    let duration_ms = scenario.fault_phase.duration.0.as_millis();
+    let [.., last_value] = COMPETING_VALUES;
+    let mut at_ms = 0;
+    for value in COMPETING_VALUES {
+        at_ms += below(rng, duration_ms / 4);
+        if has_sentinels && value == last_value {
+            append_order(scenario, duration_ms, Order::Settle);
+        }
+        let words = config_set(COMPETING_PARAMETER, value);
+        append_order(scenario, at_ms, Order::SendToProxy { node: pick(rng, &nodes).clone(), words });
+    }
+    // An earlier value may win if its clock is ahead, or if an attempt that has timed out arrives late. A change that
+    // only one node has accepted is lost with that node or its disk.
+    let may_lose_changes = loses_disks || !scenario.recovery.without.is_empty();
+    let keeps_order = faults(scenario).all(|fault| {
+        matches!(
+            fault,
+            Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::Disk { .. } | Fault::Bus { .. }
+        )
+    });
+    let mut winners = vec![last_value];
+    if may_lose_changes || !keeps_order {
+        winners = COMPETING_VALUES.to_vec();
+        winners.extend(may_lose_changes.then_some(DEFAULT_VALUE));
+    }
+    let winners = Setting::Several(winners.into_iter().map(str::to_owned).collect());
+    scenario.recovery.parameters.insert(COMPETING_PARAMETER.to_owned(), winners);
+}
+
+/// Whether each node belongs to the set-up in the end. Any other node gets no settings.
+fn all_nodes_stay_members(scenario: &Scenario) -> bool {
+    // Without a group or a manager, nobody brings a node back into the cluster that it has forgotten with its disk.
+    let has_outsiders = !scenario.is_managed()
+        && scenario
+            .cluster
+            .is_some_and(|spec| spec.spares > 0 || !spec.groups && !lost_disks(scenario).is_empty());
     let removes_node = |order: &Order| match order {
         Order::Send { words, .. } | Order::SendOnce { words, .. } => {
             words.iter().any(|word| ["DRAIN", "RESET", "FORGET"].contains(&word.as_str()))
         }
         _ => false,
     };
-    // No order is executed after `close`.
-    let ends_orders = |order: &Order| matches!(order, Order::Close { .. });
-    !may_lose_change && !has_unjoined_nodes && !orders(scenario).any(|it| removes_node(it) || ends_orders(it))
+    !has_outsiders && !orders(scenario).any(removes_node)
+}
+
+/// No order is executed after `close`.
+fn takes_further_orders(scenario: &Scenario) -> bool {
+    !orders(scenario).any(|order| matches!(order, Order::Close { .. }))
+}
+
+/// Adds an order for this time or later, and returns its time. An order waits while its node is down. So the new one
+/// comes last, where it delays no order that has to meet a fault.
+fn append_order(scenario: &mut Scenario, earliest_ms: u64, order: Order) -> u64 {
+    let last = scenario.operator.last().map(|step| step.get_ref().at).unwrap_or_default();
+    let at = Span::from_millis(earliest_ms).max(last);
+    scenario.operator.push(unspanned(OperatorStep { at, order }));
+    at.0.as_millis()
+}
+
+fn config_set(name: &str, value: &str) -> Vec<String> {
+    ["CONFIG", "SET", name, value].map(str::to_owned).to_vec()
+}
+
+/// A workload at `proxy-port`. It has the nodes and the timeout of the scenario's own clients, for which a limit of the
+/// outage was made.
+fn work_at_proxy(scenario: &Scenario, kind: WorkKind) -> Option<WorkSpec> {
+    let model = &scenario.clients.first()?.get_ref().work;
+    let mut work = WorkSpec::on_nodes(kind, model.write_to.clone(), model.timeout.0.as_millis());
+    work.proxy = true;
+    Some(work)
+}
+
+/// The nodes that no permanent fault takes away.
+fn remaining_nodes(scenario: &Scenario) -> Vec<String> {
+    let names = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
+    names.filter(|name| !scenario.recovery.without.contains(name)).collect()
+}
+
+fn lost_disks(scenario: &Scenario) -> Vec<&Fault> {
+    faults(scenario).filter(|fault| matches!(fault, Fault::PowerLoss { empty_disk: true, .. })).collect()
 }
 
 fn faults(scenario: &Scenario) -> impl Iterator<Item = &Fault> {

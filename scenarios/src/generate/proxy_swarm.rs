@@ -24,6 +24,7 @@ pub fn draw(seed: u64) -> Scenario {
     }
     add_plain_clients(seed, &mut scenario);
     features::add_cross_slot_transactions(seed, &mut scenario);
+    features::add_newest_commands_at_proxy(seed, &mut scenario);
     features::add_shared_parameters(seed, &mut scenario);
     scenario
 }

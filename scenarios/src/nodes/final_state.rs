@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_analysis::datasets::PING_BYTES;
 use squall_resp::Value;
-use squall_scenario_format::file::Scenario;
+use squall_scenario_format::file::{Scenario, Setting};
 use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView};
 use squall_sim::{
     Action, AnyClient, CONSUMER_GROUP, FinalData, History, Operation, Testbed, TestbedHost, claimed_list_key,
@@ -132,14 +132,18 @@ async fn check_parameters<H: TestbedHost>(
     scenario: &Scenario,
     nodes: &mut [NodeClient<H>],
 ) -> Result<(), String> {
-    for NodeClient { node, client, .. } in nodes {
-        for (name, expected) in &scenario.recovery.parameters {
+    for (name, expected) in &scenario.recovery.parameters {
+        let mut allowed = expected.config_lines(name);
+        for NodeClient { node, client, .. } in nodes.iter_mut() {
             let reply = client.call(&[b"CONFIG", b"GET", name.as_bytes()]).await;
             let value = reply.ok().and_then(|reply| reply_text(array(reply).pop()?));
             let value = value.ok_or_else(|| format!("{node} does not return its parameter {name}"))?;
-            if value != *expected {
-                return Err(format!("{node} has {name} {value} instead of {expected}"));
+            let found = Setting::Text(value).config_lines(name).concat();
+            if !allowed.contains(&found) {
+                return Err(format!("{node} has {found} instead of {}", allowed.join(" or ")));
             }
+            // Whichever of several values has won at this node must have won at the others too.
+            allowed = vec![found];
         }
     }
     Ok(())

@@ -227,18 +227,19 @@ pub(crate) async fn send_until_accepted<W: AsRef<str>>(
     commands: &[&[W]],
     deadline: Mono,
 ) -> bool {
-    send_to_until_accepted(host, node, host.world().address_of(node), commands, deadline).await
+    send_to_until_accepted(host, node, host.world().address_of(node), TIMEOUT, commands, deadline).await
 }
 
-/// The same at one of the node's addresses.
+/// The same at one of the node's addresses, with this timeout for each attempt.
 pub(crate) async fn send_to_until_accepted<W: AsRef<str>>(
     host: &impl TestbedHost,
     node: &str,
     address: Address,
+    timeout: Nanos,
     commands: &[&[W]],
     deadline: Mono,
 ) -> bool {
-    let mut client = Client::logged_in(host, vec![address], TIMEOUT);
+    let mut client = Client::logged_in(host, vec![address], timeout);
     let words = |command: &&[W]| translate_addresses(host.world(), command.iter().map(AsRef::as_ref));
     let commands: Vec<Vec<String>> = commands.iter().map(words).collect();
     let requests: Vec<Vec<&[u8]>> =

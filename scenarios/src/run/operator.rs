@@ -29,6 +29,9 @@ use crate::run::sentinel_process::sentinel_disagreement;
 
 /// A primary holds writes back for at most this time while its successor catches up.
 const HAND_OVER_TIMEOUT_MS: &str = "5000";
+/// The reply to a shared setting waits a second for a silent server. With the usual timeout of a second, the operator
+/// would give up just before each reply, for as long as any server is silent.
+const PROXY_ORDER_TIMEOUT: Nanos = Nanos::from_secs(3);
 /// If a step is not over after this time, the operator looks whether a server asks for help.
 const OVERDUE_AFTER: Nanos = Nanos::from_secs(6);
 
@@ -125,7 +128,7 @@ impl<H: TestbedHost> Operator<H> {
                 let Some(node) = self.roles.resolve(node) else { return false };
                 let mut address = host.world().address_of(&node);
                 address.port += 1;
-                send_to_until_accepted(host, &node, address, &[words], *deadline).await
+                send_to_until_accepted(host, &node, address, PROXY_ORDER_TIMEOUT, &[words], *deadline).await
             }
             Order::Restart { node, config } => {
                 let node = self.roles.resolve(node);

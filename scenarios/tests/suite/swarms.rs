@@ -78,7 +78,14 @@ fn swarms_draw_busy_servers_and_impatient_clients() {
 
 #[test]
 fn the_proxy_swarm_draws_the_features_of_the_proxy() {
-    let features = ["cluster-whole-databases", "proxy-split-transactions", "[recovery.parameters]"];
+    let features = [
+        "cluster-whole-databases",
+        "proxy-split-transactions",
+        "[recovery.parameters]",
+        "acllog-max-len",
+        "kind = \"members\"",
+        "name = \"jobs\"",
+    ];
     assert_draws(&find_source("proxy-swarm").expect("it is built in"), &features);
 }
 
@@ -89,13 +96,16 @@ fn a_parameter_that_has_not_reached_every_node_fails_the_run() {
             "node = [{{ name = 'a' }}, {{ name = 'b', replica_of = 'a' }}]
              server.proxy-port = 6380
              operator = [{{ at = '1s', do = '{order}', node = 'a', words = ['CONFIG', 'SET', 'slowlog-max-len', '7'] }}]
-             recovery.parameters.slowlog-max-len = '7'"
+             recovery.parameters.slowlog-max-len = ['128', '7']"
         );
         let scenario = Scenario::read("shared.toml", &text, &AllMeasures).expect("it is valid");
         let report =
             play("shared", &scenario, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(report.passed(), is_shared, "{report}");
-        assert_eq!(report.to_string().contains("b has slowlog-max-len 128 instead of 7"), !is_shared);
+        assert_eq!(
+            report.to_string().contains("b has slowlog-max-len 128 instead of slowlog-max-len 7"),
+            !is_shared
+        );
     }
 }
 

@@ -382,9 +382,15 @@ impl<H: TestbedHost> WorkloadClient<H> {
             WorkKind::Successors => {
                 return vec![successors::request(&mut self.rng, &self.workload, key, id.0)];
             }
+            WorkKind::Members if self.workload.proxy => {
+                return vec![
+                    members::plain_command(&mut self.rng, key),
+                    members::request(&mut self.rng, key),
+                ];
+            }
             WorkKind::Members => return vec![members::request(&mut self.rng, key)],
             WorkKind::CrossSlotTransactions if action == Action::Increment => {
-                return cross_slot::requests(key, id.0);
+                return cross_slot::requests(key, id.0, self.workload.database);
             }
             WorkKind::Promises => {
                 return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];
@@ -432,6 +438,11 @@ impl<H: TestbedHost> WorkloadClient<H> {
                     && merging::is_lost_race(&message) =>
             {
                 AttemptResult::Completed(Outcome::Done(Answer::Acknowledged))
+            }
+            Ok(Value::Error(message))
+                if kind == WorkKind::CrossSlotTransactions && cross_slot::rejects_keys(&message) =>
+            {
+                AttemptResult::GiveUp(format!("{}: {message}", merging::BROKEN_PROMISE))
             }
             Ok(Value::Error(message)) => {
                 client.switch_node();

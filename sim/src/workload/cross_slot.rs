@@ -4,6 +4,9 @@
 //! The transaction increments a pair of counters in one slot, as those of `transactions` do. So the usual checkers notice
 //! if that part is lost, repeated or torn. Between the increments it writes two scratch keys in other slots. The replies
 //! to those commands are known beforehand, and show whether each ran once and in order, and has its reply in its place.
+//!
+//! Database 0 cannot be whole. In any other, every second write is a script with the same commands, which declares none
+//! of its keys.
 
 use squall_resp::Value;
 
@@ -13,10 +16,17 @@ use super::requests::{Request, words};
 use super::values::pair_key;
 use crate::history::Outcome;
 
+const SCRIPT: &str = "local call, short, long, key, twin = redis.call, unpack(ARGV) \
+    return {call('MSET', short, '..', long, '....'), call('INCR', key), call('APPEND', long, '.'), \
+    call('APPEND', short, '.'), call('INCR', twin), call('DEL', short, long)}";
+
 /// The number of the operation is part of the scratch keys, so that their slots and shards vary.
-pub(super) fn requests(key: &str, operation: u64) -> Vec<Request> {
+pub(super) fn requests(key: &str, operation: u64, database: u32) -> Vec<Request> {
     let short = format!("scratch:{operation}:short");
     let long = format!("scratch:{operation}:long");
+    if database != 0 && operation.is_multiple_of(2) {
+        return vec![words(&["EVAL", SCRIPT, "0", &short, &long, key, &pair_key(key)])];
+    }
     vec![
         words(&["MULTI"]),
         words(&["MSET", &short, "..", &long, "...."]),
@@ -27,6 +37,12 @@ pub(super) fn requests(key: &str, operation: u64) -> Vec<Request> {
         words(&["DEL", &short, &long]),
         words(&["EXEC"]),
     ]
+}
+
+/// Whether an error rejects the combination of keys. If that counted as an ordinary refusal, a server that ran none of
+/// these writes would pass.
+pub(super) fn rejects_keys(error: &str) -> bool {
+    error.contains("hash to the same slot") || error.contains("non local key")
 }
 
 /// The outcome of a transaction whose EXEC has returned these replies.

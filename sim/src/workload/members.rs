@@ -4,6 +4,9 @@
 //! Each script records in a plain hash what its command should have done, and the next one compares the keys with that
 //! record. A failover or a crash loses a script only as a whole. So the two differ only if a command was executed,
 //! replicated, stored or migrated wrongly.
+//!
+//! Clients of `proxy-port` also send the commands outside of scripts, where the proxy has to route them and BZMOVE can
+//! block. Those go to other keys, which have no record, and must be equal on all copies.
 
 use rand_chacha::ChaCha8Rng;
 
@@ -72,6 +75,30 @@ const MEMBER_COUNT: u64 = 4;
 /// A member expires before its write has reached a replica, or during a typical fault, or after thirty days.
 const LIVES_MS: [&str; 5] = ["1", "200", "3000", "2592000000", "2592000000"];
 const STEPS: [&str; 8] = ["add", "add", "expire", "persist", "move", "move-lowest", "move-highest", "bless"];
+
+/// `@` stands for the prefix of the keys, `#` for a member, and `~` for its time to live. BZMOVE blocks for less than the
+/// time after which a reply counts as late.
+const PLAIN_COMMANDS: [&str; 11] = [
+    "SADDEX @set PX ~ MEMBERS 1 #",
+    "SPEXPIRE @set ~ MEMBERS 1 #",
+    "SEXPIRE @set 1 LT MEMBERS 1 #",
+    "SPERSIST @set MEMBERS 1 #",
+    "BLESS SET @set NO-EVICT",
+    "BLESS CLEAR @set NO-EVICT",
+    "ZADD @left # #",
+    "ZMOVE @right @left MAX",
+    "ZMOVEMEMBER @right @left MEMBERS 1 #",
+    "BZMOVE @left @right MIN 0.05 COUNT 4",
+    "BZMOVE @left @right MAX 0.05",
+];
+
+pub(super) fn plain_command(rng: &mut ChaCha8Rng, key: &str) -> Request {
+    let member = (1 + below(rng, MEMBER_COUNT)).to_string();
+    let life = pick(rng, &LIVES_MS);
+    let prefix = format!("{}:plain-", tagged(key));
+    let command = pick(rng, &PLAIN_COMMANDS).replace('#', &member).replace('~', life).replace('@', &prefix);
+    command.split(' ').map(|word| word.as_bytes().to_vec()).collect()
+}
 
 pub(super) fn request(rng: &mut ChaCha8Rng, key: &str) -> Request {
     let step = pick(rng, &STEPS);

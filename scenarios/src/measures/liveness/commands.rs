@@ -9,6 +9,8 @@ pub(super) fn only_adds_load(words: &[String]) -> bool {
     let Some(row) = row_of(words) else { return false };
     match row.full_name.as_str() {
         "eval" | "fcall" | "bgsave" | "bgrewriteaof" => true,
+        // No reply depends on the length of the slow log or of the ACL log.
+        "config|set" => matches!(words, [_, _, name, _] if name.ends_with("log-max-len")),
         // MIGRATE holds its keys until another server has answered.
         "migrate" => false,
         name if name.starts_with("debug") => {
