@@ -226,7 +226,7 @@ impl<H: Host, T: Target> Follower<'_, H, T> {
 
 impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
     fn new(follower: &'a Follower<'a, H, T>) -> Shipper<'a, H, T> {
-        let session = Session::continuous(follower.repository, follower.pace);
+        let session = Session::new(follower.repository, follower.pace);
         Shipper { follower, session, last: None, bridged: None }
     }
 

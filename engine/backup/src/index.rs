@@ -5,8 +5,10 @@
 //! one role. Only the seconds of a run can be restored.
 
 use serde::{Deserialize, Serialize};
+use squall_net::Host;
 use squall_node::check::{LogHistory, LogProgress, LogStop, LogTimes};
 
+use crate::names::fresh_session;
 use crate::origin::Origin;
 use crate::standing::Standing;
 
@@ -34,10 +36,11 @@ pub struct Backup {
     pub sharding: Option<Sharding>,
     #[serde(default)]
     pub standing: Standing,
-    /// The session of the continuous backup that made it. The name of an index is a hash of its content, and a continuous
-    /// backup removes the indexes that it has replaced. Without this field it could remove an equal one of another process.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub follower: Option<String>,
+    /// Random digits that no other index has; empty in those of earlier releases. The name of an index is a hash of
+    /// its content, so two processes that copy the same files at once would otherwise share a name. One of them could
+    /// then remove the backup that the other has confirmed, or bring it back after retention has removed its pieces.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub nonce: String,
     /// Whether the index and all pieces are encrypted. This is not stored, but follows from how the index is
     /// stored.
     #[serde(skip)]
@@ -140,7 +143,7 @@ pub struct History {
 
 impl Backup {
     /// A backup that has no files yet.
-    pub fn new(made: u64, origin: Origin, is_encrypted: bool) -> Backup {
+    pub fn new(host: &impl Host, made: u64, origin: Origin, is_encrypted: bool) -> Backup {
         Backup {
             format: FORMAT,
             made,
@@ -149,7 +152,7 @@ impl Backup {
             shards: Vec::new(),
             sharding: None,
             standing: Standing::default(),
-            follower: None,
+            nonce: fresh_session(host),
             is_encrypted,
         }
     }

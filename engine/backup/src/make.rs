@@ -76,7 +76,6 @@ pub(crate) struct Session<'a, H, T> {
     pub catalog: Catalog,
     /// The backup that the next one builds on.
     pub previous: Option<(IndexName, Backup)>,
-    is_continuous: bool,
 }
 
 /// The datasets of one shard.
@@ -103,12 +102,7 @@ pub async fn back_up<H: Host, T: Target>(
 impl<'a, H: Host, T: Target> Session<'a, H, T> {
     pub fn new(repository: &'a Repository<'a, H, T>, pace: &'a Pace<'a, H>) -> Session<'a, H, T> {
         let uploader = Uploader::new(repository);
-        Session { uploader, pace, catalog: Catalog::default(), previous: None, is_continuous: false }
-    }
-
-    /// A session whose backups are removed when the next one has replaced them.
-    pub fn continuous(repository: &'a Repository<'a, H, T>, pace: &'a Pace<'a, H>) -> Session<'a, H, T> {
-        Session { is_continuous: true, ..Session::new(repository, pace) }
+        Session { uploader, pace, catalog: Catalog::default(), previous: None }
     }
 
     pub async fn back_up(&mut self, source: &Source) -> Result<Made> {
@@ -147,8 +141,7 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         let newest = self.origin_to_continue(&origin);
         let is_other_dataset = origin.replaces(newest, repository.name(), source.is_new_dataset)?;
 
-        let mut backup = Backup::new(shards[0].opened_at, origin, repository.key.is_some());
-        backup.follower = self.is_continuous.then(|| self.uploader.lease.session.clone());
+        let mut backup = Backup::new(repository.host, shards[0].opened_at, origin, repository.key.is_some());
         backup.sharding = (layout.count > 1)
             .then(|| Sharding { layout: layout.to_string(), snapshot: source.snapshot.clone() });
         let previous = self.previous.as_ref().map(|(_, previous)| previous);

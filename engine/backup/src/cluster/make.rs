@@ -108,7 +108,8 @@ async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
         catalog.refresh(repository).await?;
         uploader.prepare().await?;
         let downloads = begin(host, dialer).await?;
-        let mut backup = Backup::new(host.now().unix_seconds(), Origin::default(), repository.key.is_some());
+        let mut backup =
+            Backup::new(host, host.now().unix_seconds(), Origin::default(), repository.key.is_some());
         backup.standing.shards = downloads.iter().map(|download| download.position.clone()).collect();
         let newest = catalog.newest().map(|(_, summary)| &summary.origin);
         let is_other_dataset = Cell::new(false);

@@ -80,6 +80,19 @@ fn an_interrupted_backup_does_not_exist() {
     });
 }
 
+/// With one name for both, a late write or removal of one backup's index would hit the other backup.
+#[test]
+fn simultaneous_backups_of_the_same_files_have_different_names() {
+    on_machine(async |machine| {
+        Log::begin(&machine).write(1);
+        let first = machine.back_up().await.unwrap();
+        // The second backup finds the target as it was just before the first one has written its index.
+        machine.remove(&format!("target/backups/{}", first.name));
+        assert!(machine.list().await.is_empty());
+        assert_ne!(machine.back_up().await.unwrap().name, first.name);
+    });
+}
+
 /// A restore that is interrupted leaves a directory in which no server starts.
 #[test]
 fn an_interrupted_restore_leaves_nothing_to_start_from() {
