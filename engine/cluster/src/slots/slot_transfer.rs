@@ -234,7 +234,9 @@ impl Cluster {
             self.migrating.remove(&slot);
         }
         match self.importing.get(&slot) {
-            Some(_) if owner == shard_primary => {
+            // The first claim that this replica hears may be that of its primary's successor. If it took that node for a
+            // new source, it would import the slot from its own primary for ever.
+            Some(_) if self.members.same_shard(owner, shard_primary) => {
                 self.importing.remove(&slot);
             }
             // A replica of the source has replaced it, and has the remaining keys.

@@ -289,3 +289,21 @@ fn a_reset_forgets_unconfirmed_owners() {
         });
     }
 }
+
+/// The target is replaced before its second replica has heard it claim the slot.
+#[test]
+fn the_claim_of_a_successor_ends_the_import_at_the_other_replicas() {
+    let mut world = World::with_formed_cluster(1, SHARDS, 2);
+    world.run_ms(3_000);
+    let source = world.node_id(SOURCE);
+    let target = world.node_id(TARGET);
+    let other_replica = TARGET + 2 * SHARDS;
+    world.set_slot(TARGET, slot(), SetSlot::Importing(source)).unwrap();
+    world.set_slot(TARGET, slot(), SetSlot::Owner(target)).unwrap();
+    assert!(world.cluster(other_replica).importing_from(slot()).is_some());
+    let successor = replace_at_once(&mut world, TARGET);
+    world.run_until("the other replica follows the successor", 10_000, |world| {
+        world.cluster(other_replica).myself().primary == Some(world.node_id(successor))
+    });
+    assert!(world.cluster(other_replica).importing_from(slot()).is_none());
+}
