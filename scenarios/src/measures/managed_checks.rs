@@ -38,6 +38,9 @@ struct Change {
     what: String,
     /// Why the cluster is not to blame if the step leaves too few copies.
     excuse: Option<Excuse>,
+    /// The copies of `shard` that went with their disks while these slots were already on their way. The move was
+    /// ordered with enough copies, and it ends as if the disks had been lost a moment after it.
+    lost_disks: usize,
 }
 
 /// What follows from going through the parts in order.
@@ -45,6 +48,8 @@ struct Change {
 struct Replay {
     copies: Vec<Copy>,
     changes: Vec<Change>,
+    /// For each machine: the disks that its shard has lost during its latest import.
+    lost_during_import: BTreeMap<String, usize>,
     /// The shard that owns each slot.
     owners: Vec<Option<ShardId>>,
     /// For each shard that has given away all its slots, when it did so.
@@ -70,7 +75,7 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
             .count()
     };
     let mut violations = Vec::new();
-    for Change { at, shard, former, what, excuse } in &replay.changes {
+    for Change { at, shard, former, what, excuse, lost_disks } in &replay.changes {
         let earlier = Mono(at.0.saturating_sub(TOLERANCE.0));
         let later = *at + TOLERANCE;
         let before = count(*former, earlier, earlier);
@@ -84,6 +89,8 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
             excuses.grant(Excuse::LateCopy, usize::from(count(*shard, *at, *at) < needed));
         } else if let Some(excuse) = excuse {
             excuses.grant(*excuse, 1);
+        } else if after + lost_disks >= needed {
+            excuses.grant(Excuse::LostDisk, 1);
         } else {
             violations.push(format!(
                 "{what} at {} ms, which left {after} of {before} copies",
@@ -130,6 +137,9 @@ impl Replay {
             match machines.get(part.node.as_str()) {
                 Some((before, place)) if (before.id, before.shard) == (part.id, shard) => {
                     copy = *place;
+                    if part.is_importing && !before.is_importing {
+                        replay.lost_during_import.remove(&part.node);
+                    }
                     new_slots.subtract(&before.slots);
                     let others = machines.values().map(|(other, _)| *other).filter(|it| it.node != part.node);
                     replay.withdraw_claim(before, part, &others.collect::<Vec<_>>());
@@ -146,6 +156,13 @@ impl Replay {
                         // A machine returns under another ID only if it has lost its disk.
                         (before.id != part.id).then_some(Excuse::LostDisk)
                     };
+                    if matches!(excuse, Some(Excuse::LostDisk)) {
+                        for (importer, _) in
+                            machines.values().filter(|(it, _)| it.shard == before.shard && it.is_importing)
+                        {
+                            *replay.lost_during_import.entry(importer.node.clone()).or_default() += 1;
+                        }
+                    }
                     if replay.owners.contains(&Some(before.shard)) {
                         let what = format!("{} left its shard", part.node);
                         replay.changes.push(Change {
@@ -154,6 +171,7 @@ impl Replay {
                             former: before.shard,
                             what,
                             excuse,
+                            lost_disks: 0,
                         });
                     }
                 }
@@ -211,8 +229,16 @@ impl Replay {
         if serving.contains(&shard) {
             self.served_until.remove(&shard);
         }
+        let lost_disks = self.lost_during_import.remove(node).unwrap_or(0);
         for former in formers {
-            self.changes.push(Change { at, shard, former, what: format!("{node} took slots"), excuse: None });
+            self.changes.push(Change {
+                at,
+                shard,
+                former,
+                what: format!("{node} took slots"),
+                excuse: None,
+                lost_disks,
+            });
             self.served_until.extend((!serving.contains(&former)).then_some((former, at)));
         }
         if !self.serving.is_empty() {

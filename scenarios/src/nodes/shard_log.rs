@@ -20,6 +20,8 @@ pub(crate) struct Part {
     pub slots: SlotSet,
     pub is_forgotten: bool,
     pub is_in_group: bool,
+    /// Whether a migration of slots to the node's shard is under way.
+    pub is_importing: bool,
 }
 
 /// The parts of all nodes, in the order of time.
@@ -44,9 +46,11 @@ impl ShardLog {
             let is_alone = cluster.members().all(|node| node.id == me.id || !node.has_joined());
             let slots = if is_alone { &none } else { &me.slots };
             let is_forgotten = cluster.is_forgotten();
-            if before
-                .is_none_or(|it| (it.has_copy, &it.slots, it.is_forgotten) != (has_copy, slots, is_forgotten))
-            {
+            let is_importing = cluster.migrations().is_importing();
+            if before.is_none_or(|it| {
+                (it.has_copy, &it.slots, it.is_forgotten, it.is_importing)
+                    != (has_copy, slots, is_forgotten, is_importing)
+            }) {
                 let (node, slots, is_in_group) = (node.clone(), slots.clone(), cluster.group().is_some());
                 latest.set(Some(parts.len()));
                 parts.push(Part {
@@ -58,6 +62,7 @@ impl ShardLog {
                     slots,
                     is_forgotten,
                     is_in_group,
+                    is_importing,
                 });
             }
         }
