@@ -62,7 +62,7 @@ impl Group {
     pub(crate) fn stand_for_election(&mut self, reason: VoteReason) {
         let me = self.me();
         let now = self.now;
-        if !self.may_be_elected() {
+        if !self.may_be_elected() || self.hindrances.cannot_lead {
             self.promise.election_deadline = now + self.options.timeout;
             self.step_down();
             return self.notice_removal();

@@ -9,6 +9,7 @@ use squall_clock::{Mono, Nanos, soonest};
 
 use crate::election::Election;
 use crate::founding::Founding;
+use crate::hindrances::Hindrances;
 use crate::lease::Promise;
 use crate::membership::Membership;
 use crate::message::MemberReport;
@@ -89,6 +90,7 @@ pub struct Group {
     pub(crate) has_data: bool,
     pub(crate) role: Role,
     pub(crate) promise: Promise,
+    pub(crate) hindrances: Hindrances,
     /// The elections in which this member has stood or voted since something was last committed. Each doubles
     /// the election timeout.
     pub(crate) failed_elections: u32,
@@ -176,6 +178,7 @@ impl Group {
             kept,
             has_data,
             role: Role::Founding(Founding::new(now)),
+            hindrances: Hindrances::default(),
             failed_elections: 0,
             pre_vote_answers: BTreeMap::new(),
             committed: 0,
@@ -297,6 +300,9 @@ impl Group {
                 self.handle_heartbeat(from, term, round, committed, Nanos::from_millis(timeout_ms));
                 self.reports = reports;
             }
+            // Without these messages, a primary whose script does not end loses its lease and steps down.
+            Message::HeartbeatReply { .. } | Message::Busy { leads: false, .. }
+                if self.hindrances.is_overdue => {}
             Message::HeartbeatReply { term, round } => {
                 self.handle_heartbeat_reply(from, is_short, term, round)
             }

@@ -108,6 +108,10 @@ impl Group {
             }
             self.check_readmission();
         }
+        // A primary whose lease rested on this member would keep its role, although it could commit nothing.
+        if self.hindrances.is_overdue {
+            return;
+        }
         self.send(from, Message::HeartbeatReply { term, round });
         self.repeat_ack();
     }
@@ -132,6 +136,8 @@ impl Group {
     /// When this member stands for election. That is never during its promise, because a candidate votes for
     /// itself.
     pub(crate) fn election_deadline(&self) -> Mono {
-        self.promise.election_deadline.max(self.promise.until)
+        // If a paused member won, all clients of the group would wait for the end of its pause.
+        let delay = if self.hindrances.is_paused { self.options.timeout } else { Nanos::ZERO };
+        self.promise.election_deadline.max(self.promise.until + delay)
     }
 }

@@ -39,7 +39,7 @@
 //! Raft assumes that storage is never lost. A group does not: `readmission` brings a short member back, and
 //! `recovery` chooses a primary when too many are short. `membership` adds and removes members. `stored` and
 //! `storage` keep `group.conf`, the file with a member's term and vote. `busy` keeps long commands from
-//! causing elections.
+//! causing elections, and `hindrances` keeps a member that cannot serve from blocking its group.
 //!
 //! The examples in the comments have three members A, B and C, unless they say otherwise. Numbered events
 //! show what would happen *without* the rule beside which they stand.
@@ -54,6 +54,7 @@ mod busy;
 mod election;
 mod founding;
 mod group;
+mod hindrances;
 mod invariants;
 mod lease;
 mod members;
@@ -68,6 +69,7 @@ mod storage;
 mod stored;
 
 pub use group::{Group, GroupEvent, GroupOptions, Service};
+pub use hindrances::Hindrances;
 pub use invariants::Observed;
 pub use members::{Member, MemberId, MemberList};
 pub use membership::Membership;

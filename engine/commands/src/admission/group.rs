@@ -1,14 +1,48 @@
 //! Requests at a member of a group. Only the primary works with data, and only while no other primary can exist. A
 //! replica answers reads of clients that have sent READONLY. In a cluster, the routing redirects all others to the
 //! primary.
+//!
+//! The members' own messages arrive as requests too. They touch no data, and **never wait** for what holds up clients,
+//! such as a script or CLIENT PAUSE. The others would take this member for dead, or miss its vote.
 
 use squall_dataset::error::READONLY;
 
 use super::Admission;
 use crate::node_status::GroupService;
 use crate::request::Request;
-use crate::table::{Flag, Flags};
-use crate::{CommandError, Hold, Session};
+use crate::session::Peer;
+use crate::table::{Call, Flag, Flags};
+use crate::{CommandError, Engine, Hold, Session};
+
+impl Engine {
+    /// Whether the session's next request may come from another member of the group. A member's new connection looks
+    /// like a client's until its first message, which follows at most an AUTH.
+    pub fn may_be_member(&self, session: &Session) -> bool {
+        let is_new =
+            session.peer == Peer::Client && session.commands_processed <= 1 && !session.is_subscribed;
+        self.node_status.group.is_some()
+            && (session.peer == Peer::Member || is_new)
+            && session.frontend.is_direct()
+            && session.transaction.is_none()
+    }
+
+    /// Whether the request is a message of the group, or a login that may precede one.
+    pub(super) fn is_from_member(&self, call: &Call<'_>, session: &Session) -> bool {
+        self.may_be_member(session)
+            && match call.row.command.name {
+                "auth" => true,
+                "replconf" => call.args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")),
+                _ => false,
+            }
+    }
+
+    /// Whether clients wait for a script. After `busy-reply-threshold` they are served again, for `-BUSY` and for
+    /// SCRIPT KILL.
+    #[inline(always)]
+    pub fn clients_wait_for_script(&self) -> bool {
+        self.scripts.is_suspended() && !self.scripts.exceeds_busy_threshold(&self.data)
+    }
+}
 
 impl GroupService {
     /// True if the request may show or change data.

@@ -61,15 +61,19 @@ impl Engine {
         if let Some(service) = &self.node_status.group
             && !session.is_primary_link()
         {
+            if self.is_from_member(call, session) {
+                return Ok(self.check_rights(call, session)?);
+            }
+            // The node has taken this request only because it could have been a member's.
+            if self.clients_wait_for_script() && self.may_be_member(session) {
+                return Err(Admission::Wait(Hold::Script));
+            }
             self.must_await_commit |= service.admit(request, session, self.routing.is_some())?;
             if !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
                 return Ok(());
             }
         }
-        if !session.authenticated && !call.has(Flag::NoAuth) {
-            return Err(CommandError::line(NO_AUTH).into());
-        }
-        self.check_permission(session, call)?;
+        self.check_rights(call, session)?;
         if self.scripts.is_suspended() && !call.has(Flag::AllowBusy) {
             return Err(self.scripts.busy_error().into());
         }
@@ -122,6 +126,15 @@ impl Engine {
             self.note_whole_databases();
         }
         Ok(())
+    }
+
+    /// Checks that the session has logged in, and that its user may make the call.
+    #[inline]
+    fn check_rights(&mut self, call: &Call<'_>, session: &Session) -> CommandResult {
+        if !session.authenticated && !call.has(Flag::NoAuth) {
+            return Err(CommandError::line(NO_AUTH));
+        }
+        self.check_permission(session, call)
     }
 
     /// MIGRATE, or a tool that does its work with DUMP and RESTORE, deletes its own key when it gets the reply.

@@ -14,7 +14,8 @@ use crate::table::{Argument, Flag, Group};
 use crate::{Command, CommandError, CommandResult, Context, Engine, Session};
 
 const ADMIN: &[Flag] = &[Flag::Admin, Flag::Stale, Flag::NoScript, Flag::NoMulti];
-const QUERY: &[Flag] = &[Flag::Loading, Flag::Stale];
+/// A member that is stuck in a script still tells clients where the primary is.
+const QUERY: &[Flag] = &[Flag::Loading, Flag::Stale, Flag::AllowBusy];
 const MEMBER: &[Argument] = &[Argument::string("host:port")];
 
 const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {

@@ -113,10 +113,27 @@ impl GroupState {
         }
     }
 
+    /// Keeps a change of the role for the end of the script. Of several changes of the followed primary only the last
+    /// matters, so the queue does not grow with each election during an endless script.
+    fn delay(&mut self, event: GroupEvent) {
+        let sets_upstream = |event: &GroupEvent| matches!(event, GroupEvent::Follow(_) | GroupEvent::Detach);
+        if event == GroupEvent::Detach {
+            while self.delayed.back().is_some_and(sets_upstream) {
+                self.delayed.pop_back();
+            }
+        }
+        self.delayed.push_back(event);
+    }
+
     /// Whether a reply that shows data up to `offset` has to wait.
     pub fn is_uncommitted(&self, offset: u64) -> bool {
         offset > self.group.committed()
     }
+}
+
+/// Whether this server is a member of a group, or can be made one by its cluster's manager.
+pub(crate) fn is_enabled(config: &Config) -> bool {
+    config.cluster_groups || !config.group_members.is_empty()
 }
 
 pub(crate) fn options(config: &Config) -> GroupOptions {

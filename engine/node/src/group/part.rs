@@ -78,10 +78,14 @@ impl GroupPart {
         }
         loop {
             let event = state.group.poll_event()?;
+            // The end of the script may give further clients output that shows its writes, so this is done twice.
+            if is_busy && event == GroupEvent::CloseUnanswered {
+                state.delay(GroupEvent::CloseUnanswered);
+            }
             if !is_busy || !changes_role(&event) {
                 return Some(event);
             }
-            state.delayed.push_back(event);
+            state.delay(event);
         }
     }
 

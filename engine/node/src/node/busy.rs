@@ -7,7 +7,7 @@ use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
 
 use super::Node;
-use crate::group::encode_message;
+use crate::group::{self, encode_message};
 
 /// For how many node timeouts a busy node counts as alive in its cluster.
 const BUSY_NODE_TIMEOUTS_MAX: u64 = 4;
@@ -43,7 +43,7 @@ impl Node {
                 let busy_time_max = Nanos(timeout.0.saturating_mul(BUSY_NODE_TIMEOUTS_MAX));
                 Some(SignOfLife { message: self.heartbeat_message(), timeout, busy_time_max })
             }
-            Audience::Group if config.cluster_groups || !config.group_members.is_empty() => {
+            Audience::Group if group::is_enabled(config) => {
                 let envelope =
                     self.subsystems.group_state.running().and_then(|state| state.group.busy_message());
                 Some(SignOfLife {

@@ -87,10 +87,6 @@ impl ReplicationControl for Subsystems {
     ) -> CommandResult {
         // The members of a group send each other their protocol messages as REPLCONF GROUP.
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")) {
-            // Without its members' answers the primary steps down. An endless script would otherwise block the group.
-            if self.slow_script.has_outlasted_group_patience(engine) {
-                return Err(CommandError::line("BUSY A script has run for longer than group-busy-timeout"));
-            }
             let is_primary_busy = self.group_state.receive(engine, session, args, reply)?;
             if is_primary_busy {
                 self.replication.excuse_silence(engine, engine.data.now.mono);

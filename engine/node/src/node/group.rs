@@ -5,7 +5,7 @@ use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest};
-use squall_group::{Address, Group, GroupEvent, Record, Stored, Term};
+use squall_group::{Address, Group, GroupEvent, Hindrances, Record, Stored, Term};
 use squall_resp::Reply;
 
 use super::subsystems::Subsystems;
@@ -13,6 +13,10 @@ use super::turn::Phase;
 use crate::effect::{DiskDone, Effect};
 use crate::group::{self, GroupPart, GroupState};
 use crate::state_file::FileOutcome;
+
+/// The error of a script that was in the way of a failover.
+const SCRIPT_STOPPED: &str =
+    "MASTERDOWN The script was stopped before any write, because the group has elected a new primary.";
 
 impl Subsystems {
     /// Handles the result of a disk operation on `group.conf`.
@@ -69,6 +73,7 @@ impl Subsystems {
 
     /// Tells the protocol how far this member's data goes, and carries out what it decides.
     pub fn poll_group(&mut self, engine: &mut Engine) {
+        self.review_hindrances(engine);
         let now = engine.data.now.mono;
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         if group.poll_timeout().is_some_and(|due| due <= now) {
@@ -96,6 +101,27 @@ impl Subsystems {
         }
         self.group_state.begin_turn(engine);
         self.inform_cluster(engine);
+    }
+
+    /// Tells the protocol what keeps this member from serving, and stops a script that holds up a failover.
+    fn review_hindrances(&mut self, engine: &mut Engine) {
+        let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
+        let is_paused = engine.data.client_pause().is_some();
+        if !engine.scripts.is_suspended() {
+            return group.set_hindrances(Hindrances { is_paused, ..Hindrances::default() });
+        }
+        let script_ms = self.slow_script.duration(engine.data.now.mono).as_millis();
+        let timeout_ms = engine.config.group_timeout_ms;
+        group.set_hindrances(Hindrances {
+            is_paused,
+            cannot_lead: !engine.scripts.is_stoppable(engine.data.role),
+            is_overdue: script_ms >= engine.config.group_busy_timeout_ms().max(timeout_ms),
+        });
+        // During a script this member can neither open a term nor follow a new primary, and the rest of the group may
+        // be no majority. A short script may finish, since it costs no more than the random delay of an election.
+        if group.lacks_opening() && script_ms >= timeout_ms / 4 {
+            engine.scripts.stop(engine.data.role, SCRIPT_STOPPED);
+        }
     }
 
     /// Tells the protocol where this member's stream ends, and how much of it the member may acknowledge.
@@ -143,6 +169,7 @@ impl Subsystems {
             GroupEvent::CloseUnanswered => {
                 self.close_unanswered_clients(engine);
                 self.send_clients_away(engine);
+                self.release_clients_behind_script(engine);
             }
             GroupEvent::Log { level, message } => self.effects.log(level, message),
         }
@@ -276,6 +303,19 @@ impl Subsystems {
     pub(super) fn close_unanswered_clients(&mut self, engine: &mut Engine) {
         let unanswered = self.effects.gate.committed.take_clients();
         self.close_without_reply(engine, unanswered);
+    }
+
+    /// Releases the clients that would wait for the end of a deposed primary's script, which may never come. The
+    /// script's own client gets no reply, because this member can no longer commit what the script writes.
+    fn release_clients_behind_script(&mut self, engine: &mut Engine) {
+        let Some(caller) = engine.scripts.suspended_client() else { return };
+        self.effects.warning(
+            "This former primary is still running a script. If that has written and never ends, \
+             restart the server with SHUTDOWN NOSAVE",
+        );
+        self.close_without_reply(engine, std::iter::once(caller));
+        self.replication.unblock_all(engine, &mut self.effects);
+        engine.disconnect_blocked_clients();
     }
 
     /// Disconnects the ordinary clients of a member that has stopped being the primary.

@@ -691,11 +691,8 @@ pub(super) fn may_execute(engine: &Engine, subsystems: &Subsystems, client: &Cli
     let session = &client.session;
     session.blocked.is_none()
         && !client.is_behind()
-        // Requests wait for a script at first. Later they are taken, for `-BUSY` and for SCRIPT KILL.
-        // A group's messages do not wait, or the primary would miss the answers to its heartbeats and step down.
-        && (!engine.scripts.is_suspended()
-            || session.peer == Peer::Member
-            || engine.scripts.exceeds_busy_threshold(&engine.data))
+        // The messages of a group never wait, and only admission can tell them from other requests.
+        && (!engine.clients_wait_for_script() || engine.may_be_member(session))
         && !session.close_after_reply
         && subsystems
             .shutdown

@@ -2,9 +2,9 @@
 //! After `busy-reply-threshold` other clients get `-BUSY`. The stream from a primary, snapshots and a
 //! shutdown by signal wait for the end of the script.
 
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 use squall_commands::config::ShutdownWish;
-use squall_commands::{Client, ClientId, Engine};
+use squall_commands::{Client, ClientId, Engine, Hold};
 
 use super::subsystems::Subsystems;
 use crate::effect::{Effect, LinkId};
@@ -47,6 +47,7 @@ impl Subsystems {
             && !std::mem::replace(&mut self.slow_script.has_announced_busy, true)
         {
             self.effects.warning("A slow script is running: others are told that the server is busy");
+            self.waiters.wake(|hold| hold == Hold::Script);
             self.effects.wake_all_clients(engine);
         }
     }
@@ -64,13 +65,9 @@ impl Subsystems {
 }
 
 impl SlowScript {
-    /// Whether the script has run for longer than a group waits for a busy member.
-    pub fn has_outlasted_group_patience(&self, engine: &Engine) -> bool {
-        let Some(resumed_at) = self.resumed_at.filter(|_| engine.scripts.is_suspended()) else {
-            return false;
-        };
-        let limit_ms = engine.config.group_busy_timeout_ms().max(engine.config.group_timeout_ms);
-        engine.data.now.mono.since(resumed_at).as_millis() >= limit_ms
+    /// For how long the suspended request has run, with all of its scripts. Zero if there is none.
+    pub fn duration(&self, now: Mono) -> Nanos {
+        self.resumed_at.map_or(Nanos::ZERO, |resumed_at| now.since(resumed_at))
     }
 
     /// Keeps the session of a disconnected client if the suspended script still needs it.

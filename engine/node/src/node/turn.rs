@@ -15,7 +15,7 @@ use super::subsystems::Subsystems;
 use super::{requests, shutdown};
 use crate::effect::Effect;
 use crate::persistence::Recorded;
-use crate::reply_gate;
+use crate::{group, reply_gate};
 
 /// The kinds of follow-up work, in the order of their priority.
 #[derive(Clone, Copy)]
@@ -68,7 +68,7 @@ impl Due {
     pub fn always(engine: &Engine) -> Due {
         if engine.config.shard.is_some() {
             Due(0).and(Phase::Shards)
-        } else if engine.config.cluster_groups || !engine.config.group_members.is_empty() {
+        } else if group::is_enabled(&engine.config) {
             Due(0).and(Phase::Commit)
         } else {
             Due(0)

@@ -185,7 +185,7 @@ impl Replication {
 
     /// Fails all waiting clients, because this server becomes a replica. Its history may be replaced, and
     /// their offsets would then name other writes.
-    pub(super) fn unblock_all(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    pub fn unblock_all(&mut self, engine: &mut Engine, effects: &mut Effects) {
         for (id, _) in std::mem::take(&mut self.wait_clients.clients) {
             effects.probe(Probe::WaitUnblocked);
             effects.answer(engine, id, |reply| reply.error(ROLE_CHANGED));

@@ -9,24 +9,24 @@ use crate::mesh::{A, B, C, Mesh, Server, assert_in_step, seconds};
 
 const MEMBERS: &str = "h:7000 h:7001 h:7002";
 
-fn group(settings: &[&str]) -> Mesh {
+pub fn group(settings: &[&str]) -> Mesh {
     let mut mesh = Mesh::of(3, &[&["--group-members", MEMBERS], settings].concat());
     mesh.run(seconds(2));
     assert_eq!(mesh.text(A, &["SET", "begun", "1"]), "OK", "{}", logs(&mesh));
     mesh
 }
 
-fn logs(mesh: &Mesh) -> String {
+pub fn logs(mesh: &Mesh) -> String {
     let lines = |(at, server): (usize, &Server)| format!("{at}:\n  {}\n", server.logs.join("\n  "));
     mesh.servers.iter().enumerate().map(lines).collect()
 }
 
-fn millis(count: u64) -> Nanos {
+pub fn millis(count: u64) -> Nanos {
     Nanos::from_millis(count)
 }
 
 /// The one member that takes writes.
-fn primary(mesh: &mut Mesh) -> usize {
+pub fn primary(mesh: &mut Mesh) -> usize {
     let leads = |mesh: &mut Mesh, at: usize| mesh.text(at, &["ROLE"]).contains("master");
     let leaders: Vec<usize> =
         [A, B, C].into_iter().filter(|at| !mesh.servers[*at].isolated && leads(mesh, *at)).collect();

@@ -42,7 +42,7 @@ use self::vm::{Vm, compiled_bytes};
 use crate::state::field_sets::FieldSets;
 use crate::state::transaction_budget::Ceiling;
 use crate::table::{Operands, Row};
-use crate::{ClientId, CommandError, Dataset, ProcessInfo};
+use crate::{ClientId, CommandError, Dataset, ProcessInfo, Role};
 
 /// The duration of a time slice in simulation, where computing takes no time: the next slice is due after it.
 pub(crate) const SLICE: Nanos = Nanos::from_millis(1);
@@ -256,6 +256,23 @@ impl Scripts {
                 && data.now.mono.since(script.started.mono)
                     >= Nanos::from_millis(data.config.busy_reply_threshold_ms)
         })
+    }
+
+    /// Whether ending the active script now would leave nothing half done. At a primary, the transaction around a
+    /// script may write even if the script does not.
+    pub fn is_stoppable(&self, role: Role) -> bool {
+        self.active
+            .as_ref()
+            .is_some_and(|script| !script.wrote && (script.transaction.is_none() || role == Role::Replica))
+    }
+
+    /// Makes the active script end with this error in its next slice, if it [is stoppable](Self::is_stoppable).
+    pub fn stop(&mut self, role: Role, error: &'static str) {
+        if self.is_stoppable(role)
+            && let Some(script) = &mut self.active
+        {
+            script.kill = Some(error);
+        }
     }
 
     /// The error for other clients while a script is suspended.

@@ -31,6 +31,8 @@ pub struct Server {
     observed: Observed,
     pub disk: MemoryDisk,
     pub logs: Vec<String>,
+    /// The clients whose connections the server has closed.
+    pub closed: Vec<ClientId>,
     /// Refuses connections.
     pub deaf: bool,
     /// Neither reaches the others nor is reached.
@@ -189,6 +191,11 @@ impl Mesh {
     /// Whether the client has received bytes that `reply` has not returned.
     pub fn has_output(&self, at: usize) -> bool {
         !self.servers[at].client_output.is_empty()
+    }
+
+    /// The connection that commands to this server use.
+    pub fn client(&self, at: usize) -> ClientId {
+        self.servers[at].client
     }
 
     /// Later commands to this server use another connection. The old one may still wait for a reply.
@@ -510,6 +517,7 @@ impl Mesh {
             Effect::Resolve(name) => unreachable!("no test has the seed {name}"),
             Effect::Connect { link, port, .. } => self.connect(at, link, usize::from(port) - FIRST_PORT),
             Effect::CloseClient(client) => {
+                self.servers[at].closed.push(client);
                 let wire =
                     self.wires.iter().find(|(_, wire)| wire.primary == at && wire.end == End::Client(client));
                 match wire.map(|(number, _)| *number) {
@@ -608,6 +616,7 @@ impl Server {
             observed: Observed::default(),
             disk,
             logs: Vec::new(),
+            closed: Vec::new(),
             deaf: false,
             isolated: false,
             hold_disk: false,

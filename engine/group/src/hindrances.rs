@@ -1,0 +1,31 @@
+//! Members that take part in the protocol, but cannot serve clients because of a long script or `CLIENT PAUSE`.
+//!
+//! Such a member still votes, and learns who the primary is. A hindrance only makes it stand later or drop a message.
+//! The protocol has to tolerate both anyway, so no hindrance can cause a stale read or a lost write.
+
+use crate::Group;
+
+/// What keeps a member from doing all of its part.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Hindrances {
+    /// The member's clients are paused, so it lets the others stand for election first.
+    pub is_paused: bool,
+    /// The member runs a script that cannot be stopped. It could not open a term, so it does not stand.
+    pub cannot_lead: bool,
+    /// A script has run for longer than `group-busy-timeout`, so the member helps to make no lease. If the group
+    /// depends on this member, its primary then steps down. An endless script would otherwise block it for good.
+    pub is_overdue: bool,
+}
+
+impl Group {
+    /// Reports what hinders this member from now on.
+    pub fn set_hindrances(&mut self, hindrances: Hindrances) {
+        self.hindrances = hindrances;
+    }
+
+    /// Whether a primary has been elected whose opening this member does not have yet. The group commits nothing until
+    /// a majority has it.
+    pub fn lacks_opening(&self) -> bool {
+        self.primary().is_some() && self.end.term < self.term()
+    }
+}
