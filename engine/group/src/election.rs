@@ -166,9 +166,8 @@ impl Group {
         // The sender has reached the proposed term already, and would refuse it every time. Catch up, so that
         // the next attempt proposes a term that is new to it.
         if own >= term {
-            self.adopt_term(own);
             self.promise.election_deadline = self.now + self.jitter();
-            return;
+            return self.adopt_term(own);
         }
         answers.insert(address, (is_short, log));
         if yes {
@@ -278,6 +277,20 @@ impl Group {
     fn election_timeout(&mut self) -> Nanos {
         let usual = self.heartbeat_period().0 + self.jitter().0;
         Nanos(usual.saturating_mul(1 << self.failed_elections.min(DOUBLINGS_MAX)))
+    }
+
+    /// Gives the election of a term that this member has just learned of time to finish, if elections keep failing.
+    /// Otherwise the growing timeout would never take effect:
+    ///
+    /// 1. A enters term 5, and its slow disk delays its requests for votes.
+    /// 2. B learns of the term from A's answer to a pre-vote, and stands for term 6 at once.
+    /// 3. B deposes A, and C does the same to B.
+    pub(crate) fn await_election(&mut self) {
+        // A single failure is usually a split vote, which the next attempt should settle without delay.
+        if self.failed_elections > 1 {
+            let finished_at = self.now + self.election_timeout();
+            self.promise.election_deadline = self.promise.election_deadline.max(finished_at);
+        }
     }
 
     /// Counts a vote for this member.

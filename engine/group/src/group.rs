@@ -558,6 +558,7 @@ impl Group {
         // 3. The request arrives, and B refuses it because it has no answer to compare.
         self.pre_vote_answers.retain(|_, (asked, _)| *asked >= term);
         self.step_down();
+        self.await_election();
     }
 
     /// Leaves the current role, and becomes a replica that knows no primary.

@@ -1,7 +1,9 @@
 //! Stories with known outcomes.
 
 use squall_clock::Nanos;
-use squall_group::{Envelope, Group, GroupEvent, GroupOptions, Kept, LogEnd, Message, Service};
+use squall_group::{
+    Envelope, Group, GroupEvent, GroupOptions, Kept, LogEnd, Message, Past, Service, Term, VoteReason,
+};
 
 use crate::server::Entry;
 use crate::world::{MILLISECOND, Persistence, SECOND, World};
@@ -247,6 +249,43 @@ fn members_with_slow_disks_elect_a_primary() {
         let (answered, until) = (world.answered, world.time + 6 * SECOND);
         world.run_until(until);
         assert!(world.answered > answered, "seed {seed}: {}", world.state());
+    }
+}
+
+#[test]
+fn after_failed_elections_a_member_gives_a_term_time_however_it_learns_of_it() {
+    let world = begun(3, Persistence::Always);
+    let primary = world.primary().expect("the group has begun");
+    let rival = world.servers[primary].group.clone().unwrap();
+    let mut voter = world.servers[(primary + 1) % 3].group.clone().unwrap();
+    let from_rival = |message| Envelope {
+        group: rival.group(),
+        from: rival.me(),
+        address: None,
+        is_short: false,
+        message,
+    };
+    let reason = VoteReason::Silence;
+    for _ in 0..6 {
+        let now = voter.poll_timeout().unwrap();
+        let term = Term(voter.term().0 + 1);
+        let end = LogEnd { term: rival.term(), offset: 1 << 40 };
+        voter.receive(from_rival(Message::RequestVote { term, end, reason }), now);
+    }
+    // The voter has lost patience with the sixth election, and begins a pre-vote.
+    let now = voter.poll_timeout().unwrap();
+    voter.timeout(now);
+    let term = Term(voter.term().0 + 1);
+    let end = LogEnd { term: Term(0), offset: 0 };
+    for message in [
+        Message::Outdated { term },
+        Message::RequestVote { term, end, reason },
+        Message::PreVoteReply { term, yes: false, own: term, end, past: Past::default() },
+    ] {
+        let mut member = voter.clone();
+        member.receive(from_rival(message.clone()), now);
+        assert_eq!(member.term(), term, "{message:?}");
+        assert!(member.poll_timeout().unwrap() > now + Nanos::from_secs(2), "{message:?}");
     }
 }
 
