@@ -45,6 +45,7 @@ mod real_servers;
 mod refusals;
 mod report_page;
 mod seeds;
+mod shared_memory_limit;
 mod shrinking;
 mod stacks;
 mod statistics;

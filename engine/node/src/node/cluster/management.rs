@@ -26,10 +26,7 @@ impl Subsystems {
             has_keys: !engine.data.keyspace.is_empty(),
             is_deleting: !lost_slots.is_empty(),
             memory_bytes: engine.counted_bytes() as u64,
-            memory_bytes_max: Some(
-                engine.config.maxmemory_bytes / engine.config.shard.map_or(1, |it| it.count.into()),
-            )
-            .filter(|max| *max > 0),
+            memory_bytes_max: memory_bytes_max(engine),
             group: group.or(self.group_state.is_configured().then(GroupFacts::default)),
         };
         // A node that is still reading its files would seem to have no keys or no group, so it reports
@@ -219,4 +216,14 @@ fn group_facts(group: &Group) -> GroupFacts {
         listed,
         address,
     }
+}
+
+/// The memory up to which the manager may fill this node, if there is a limit.
+///
+/// The shards of a server have one `maxmemory`, and each reports an equal share. It reports less if the others leave
+/// it less. Otherwise the manager would keep ordering a move to the emptiest shard of a full server, which fails.
+fn memory_bytes_max(engine: &Engine) -> Option<u64> {
+    let limit = engine.config.maxmemory_bytes;
+    let share = limit / engine.config.shard.map_or(1, |shard| shard.count.into());
+    (share > 0).then(|| share.min(engine.data.own_bytes_max(limit)))
 }
