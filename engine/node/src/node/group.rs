@@ -208,6 +208,9 @@ impl Subsystems {
         // Replies that wait show the data that is gone, and the new offsets say nothing about it.
         self.close_unanswered_clients(engine);
         crate::reply_gate::forget_commits(&mut engine.clients);
+        // This member acknowledges nothing until its append-only file has the new dataset. If that were left to the
+        // periodic work, the group's writes could wait for up to a second.
+        self.persistence.start_due_rewrite(engine, &mut self.effects);
         let parse = |line: String| {
             let mut words = line.splitn(3, ' ');
             let begin = words.next()?.parse().ok()?;

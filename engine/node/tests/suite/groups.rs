@@ -375,6 +375,24 @@ fn a_founder_that_lost_the_groups_records_takes_the_groups_data() {
     assert_in_step(&mut mesh, &[A, B, C]);
 }
 
+#[test]
+fn members_acknowledge_writes_right_after_a_full_sync() {
+    let mut mesh = Mesh::of(3, &["--appendonly", "yes", "--hz", "1"]);
+    assert_eq!(mesh.text(A, &["SET", "old", "1"]), "OK");
+    for at in [A, B, C] {
+        mesh.restart(at, &["--group-members", MEMBERS]);
+    }
+    for _ in 0..300 {
+        mesh.run(millis(10));
+        if mesh.has_logged(B, "dataset is in place") {
+            break;
+        }
+    }
+    mesh.send(A, &["INCR", "old"]);
+    mesh.run(millis(60));
+    assert_eq!(mesh.reply(A), Some(Value::Integer(2)), "{}", logs(&mesh));
+}
+
 /// Data that is not the group's may be the only copy.
 #[test]
 fn a_server_with_data_of_its_own_does_not_lose_it_to_a_group() {
