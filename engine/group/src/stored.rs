@@ -62,6 +62,37 @@ impl Stored {
         self.records.drain(..surplus);
     }
 
+    /// Adds the records that the loaded data has and this file lacks. `applied` has them in the order in which they
+    /// were applied. The data and this file are written independently, so without this:
+    ///
+    /// 1. B applies a record that removes C, and logs the writes after it. It crashes before `group.conf` is written.
+    /// 2. B restarts, and continues the stream behind the record.
+    /// 3. B counts majorities by the old list, and brings that list back if it is elected.
+    pub fn catch_up(&mut self, mut applied: Vec<(Record, u64, u64)>) {
+        applied.retain(|(record, ..)| record.group == self.group);
+        let stream_order = |(record, begin, _): &(Record, u64, u64)| (record.term, *begin);
+        // The file may just as well be ahead of the data, and a recovery relies on what it then remembers.
+        if applied.last().map(stream_order) <= self.records.last().map(stream_order) {
+            return;
+        }
+        let known = applied.iter().take_while(|entry| self.records.contains(entry)).count();
+        for (record, begin, end) in applied.into_iter().skip(known) {
+            // As after a full sync, only a number that is given from now on may readmit a short member. One that
+            // has voted in a recovery learns its number from the opening.
+            if (self.is_short || self.recovers_in == Some(record.term))
+                && let Some(member) = record.list.at(&self.address)
+            {
+                self.id = self.id.max(member.id);
+            }
+            // A vote leaves only when this file has it, so the member has given none in a term that the file lacks.
+            if record.term > self.term {
+                self.term = record.term;
+                self.vote = None;
+            }
+            self.remember(record, begin, end);
+        }
+    }
+
     /// The list of members that is in force for a log that ends at `end`. Records beyond the end do not
     /// count, because the log has lost them. If that leaves none, the oldest one is the best that is known.
     pub fn list_at(&self, end: LogEnd) -> Option<&MemberList> {

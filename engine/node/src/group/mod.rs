@@ -29,7 +29,7 @@ use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
 use squall_commands::node_control::ProcessInfo;
-use squall_group::{Address, Group, GroupEvent, GroupId, GroupOptions, Kept, LogEnd, Stored, Term};
+use squall_group::{Address, Group, GroupEvent, GroupId, GroupOptions, Kept, LogEnd, Record, Stored, Term};
 use squall_replication::{Position, ReplId, ReplOffset};
 
 pub(crate) use self::links::{MemberLinks, encode_message};
@@ -184,4 +184,20 @@ pub(crate) fn earlier_positions(group: &Group) -> Vec<Position> {
         }
     }
     earlier
+}
+
+/// A record with its offsets in the stream, as snapshots, rewinds and the append-only file carry it.
+pub(crate) fn record_text(record: &Record, begin: u64, end: u64) -> String {
+    format!("{begin} {end} {record}")
+}
+
+/// Reads the results of [`record_text`], and skips malformed ones.
+pub(crate) fn parse_records(texts: &[String]) -> Vec<(Record, u64, u64)> {
+    let parse = |text: &String| {
+        let mut words = text.splitn(3, ' ');
+        let begin = words.next()?.parse().ok()?;
+        let end = words.next()?.parse().ok()?;
+        Some((words.next()?.parse().ok()?, begin, end))
+    };
+    texts.iter().filter_map(parse).collect()
 }

@@ -10,7 +10,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_group::{Address, Envelope, GroupEvent, Message, Service};
 use squall_resp::{Args, Reply};
 
-use super::{GroupFile, GroupPart, GroupState};
+use super::{GroupFile, GroupPart, GroupState, record_text};
 use crate::effect::{Effects, LinkId};
 
 impl GroupPart {
@@ -95,7 +95,7 @@ impl GroupPart {
         let Some(GroupState { group, .. }) = self.running() else { return };
         let records = group.records().iter();
         engine.group_records =
-            records.map(|(record, begin, end)| format!("{begin} {end} {record}")).collect();
+            records.map(|(record, begin, end)| record_text(record, *begin, *end)).collect();
     }
 
     /// Whether replicas have to look for the primary elsewhere.

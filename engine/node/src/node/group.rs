@@ -56,7 +56,10 @@ impl Subsystems {
         if !self.is_up {
             return;
         }
-        let Some(saved) = reading.content.take() else { return };
+        let Some(mut saved) = reading.content.take() else { return };
+        if let Some(saved) = &mut saved {
+            saved.catch_up(group::parse_records(&engine.group_records));
+        }
         let position = self.replication.position().expect("a member counts offsets from its start on");
         let end = group::log_end(saved.as_ref().map(|saved| saved.group), position);
         let has_data = !engine.data.keyspace.is_empty();
@@ -186,7 +189,6 @@ impl Subsystems {
     /// Appends a record of the protocol to this primary's replication stream.
     fn write_record(&mut self, engine: &mut Engine, record: Record) {
         let (begin, end) = self.replication.write_record(engine, &mut self.effects, &record.to_string());
-        self.persistence.log.note_position(self.replication.position());
         self.record_applied(engine, record, begin, end);
     }
 
@@ -194,6 +196,9 @@ impl Subsystems {
     pub fn record_applied(&mut self, engine: &mut Engine, record: Record, begin: u64, end: u64) {
         let Some(state) = self.group_state.running_mut() else { return };
         self.replication.belong_to_group(group::replication_id(record.group, Term(0)));
+        // The append-only file can reach the disk before `group.conf`, so it needs the record too.
+        self.persistence.log.note_position(self.replication.position());
+        self.persistence.log.note_record(&group::record_text(&record, begin, end));
         state.group.recorded(record, begin, end, engine.data.now.mono);
         self.group_state.keep_records_for_snapshots(engine);
         self.group_state.publish(engine);
@@ -211,13 +216,7 @@ impl Subsystems {
         // This member acknowledges nothing until its append-only file has the new dataset. If that were left to the
         // periodic work, the group's writes could wait for up to a second.
         self.persistence.start_due_rewrite(engine, &mut self.effects);
-        let parse = |line: String| {
-            let mut words = line.splitn(3, ' ');
-            let begin = words.next()?.parse().ok()?;
-            let end = words.next()?.parse().ok()?;
-            Some((words.next()?.parse().ok()?, begin, end))
-        };
-        let records = records.into_iter().filter_map(parse).collect();
+        let records = group::parse_records(&records);
         let position = self.replication.position().expect("a dataset of a primary has a position");
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         let end = group::log_end(group.group(), position);

@@ -437,6 +437,9 @@ impl Subsystems {
             Outcome::Loaded(_) if self.log_reload.is_some() => self.log_reloaded(engine),
             Outcome::Loaded(loaded) => {
                 self.replication.restore(engine, &mut self.effects, loaded.as_deref());
+                if let Some(loaded) = loaded.as_deref().filter(|_| group::is_enabled(&engine.config)) {
+                    engine.group_records.clone_from(&loaded.aux.attachments.group_records);
+                }
                 // With `appendonly yes`, the base of a new append-only file is written before clients are
                 // served.
                 if self.persistence.log.is_beginning() {

@@ -393,6 +393,41 @@ fn members_acknowledge_writes_right_after_a_full_sync() {
     assert_eq!(mesh.reply(A), Some(Value::Integer(2)), "{}", logs(&mesh));
 }
 
+/// A crash can leave the data ahead of `group.conf`. B writes the records, C gets them in the stream, and A in a rewind.
+#[test]
+fn records_that_group_conf_lacks_after_a_crash_come_from_the_data() {
+    let records = |mesh: &Mesh, at: usize| -> Vec<String> {
+        let text = String::from_utf8_lossy(&mesh.servers[at].disk.files["group.conf"]);
+        text.lines().filter(|line| line.starts_with("record ")).map(str::to_owned).collect()
+    };
+    for rewrites in [false, true] {
+        let mut mesh = group(&["--appendonly", "yes", "--appendfsync", "always"]);
+        let old_files = [A, B, C].map(|at| mesh.servers[at].disk.files["group.conf"].clone());
+        assert_eq!(mesh.text(C, &["CLIENT", "PAUSE", "1000"]), "OK");
+        mesh.isolate(A);
+        mesh.send(A, &["SET", "lost", "1"]);
+        mesh.run(seconds(2));
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(2));
+        assert_eq!(mesh.text(B, &["GROUP", "REMOVE", "h:7002"]), "OK");
+        for (at, old_file) in old_files.into_iter().enumerate() {
+            mesh.isolate(at);
+            if rewrites {
+                mesh.another_client(at);
+                mesh.send(at, &["BGREWRITEAOF"]);
+            }
+            mesh.run(millis(200));
+            let expected = records(&mesh, at);
+            mesh.servers[at].disk.files.insert("group.conf".into(), old_file);
+            assert_ne!(records(&mesh, at), expected);
+            mesh.restart(at, &[]);
+            mesh.isolate(at);
+            mesh.run(millis(10));
+            assert_eq!(records(&mesh, at), expected, "member {at}, rewrites: {rewrites}");
+        }
+    }
+}
+
 /// Data that is not the group's may be the only copy.
 #[test]
 fn a_server_with_data_of_its_own_does_not_lose_it_to_a_group() {

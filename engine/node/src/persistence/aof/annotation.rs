@@ -1,5 +1,5 @@
 //! Annotations: the lines of the log that are not commands. Redis skips every line that begins with `#`, so
-//! it can still load a log that has them. This server writes eight kinds:
+//! it can still load a log that has them. This server writes nine kinds:
 //!
 //! ```text
 //! #TS:1700000000                     Redis's own: what follows was written in this second
@@ -7,6 +7,7 @@
 //! #ROLE:<primary or replica>         after the first #TS of a run: the server's role during that run
 //! #ENDED:1700000000                  the last line of a log that the server gave up in this second
 //! #LINEAGE:<40 hex digits, or ->     at the front of a base that is no RDB file: which dataset it is
+//! #RECORD:<text>                     a piece of a consensus group's record; an empty piece ends the record
 //! #SYNCED:<16 hex digits>            a group begins; the file's durable length when it was written
 //! #ID:<40 hex digits, or ->          what follows belongs to the replication history of this id
 //! #AT:<offset, or ->:<16 hex digits> the group ends; it brought the history to this offset
@@ -44,12 +45,14 @@ pub(crate) enum Annotation {
         is_primary: bool,
     },
     Ended(u64),
-    /// An unknown or malformed line, which is taken for another program's and skipped.
+    /// An unknown or malformed line, which is taken for another program's and skipped, or a [`record_piece`].
     Other,
 }
 
 /// The length limit of an annotation. The scanner reports a longer line as damage.
 pub(crate) const LINE_BYTES_MAX: usize = 1024;
+
+const RECORD_PREFIX: &[u8] = b"#RECORD:";
 
 impl Annotation {
     /// Parses a line without its terminator.
@@ -127,6 +130,21 @@ pub(crate) fn put_history(log: &mut BytesMut, id: Option<ReplId>) {
         Some(id) => log.extend_from_slice(format!("#ID:{id}\r\n").as_bytes()),
         None => log.extend_from_slice(b"#ID:-\r\n"),
     }
+}
+
+/// Writes a record of a consensus group in pieces, because a list of long host names would not fit into one line.
+pub(crate) fn put_record(log: &mut BytesMut, text: &str) {
+    for piece in text.as_bytes().chunks(LINE_BYTES_MAX / 2).chain([&b""[..]]) {
+        log.extend_from_slice(RECORD_PREFIX);
+        // The scanner would take a control character for damage.
+        log.extend(piece.iter().filter(|byte| !byte.is_ascii_control()));
+        log.extend_from_slice(b"\r\n");
+    }
+}
+
+/// The piece of a record in the line at the start of `input`, if it has one.
+pub(crate) fn record_piece(input: &[u8]) -> Option<&[u8]> {
+    input.strip_prefix(RECORD_PREFIX)?.split(u8::is_ascii_control).next()
 }
 
 /// Starts a group. The durable length has a fixed width, so that it can be filled in when the group ends.

@@ -319,6 +319,13 @@ impl AppendLog {
         }
     }
 
+    /// Notes a record of the consensus group. No replication offset beyond the record may have been appended yet.
+    pub fn note_record(&mut self, text: &str) {
+        if let Some(writer) = &mut self.writer {
+            writer.note_record(text);
+        }
+    }
+
     /// The position after the last recorded command.
     pub fn position(&self) -> LogPosition {
         self.writer.as_ref().map_or(self.last_end, Writer::end)

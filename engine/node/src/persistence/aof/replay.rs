@@ -9,6 +9,7 @@ use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{Args, Output};
 use squall_store::rdb::{Aux, NO_DATASET_ID, ReplicationAux};
 
+use super::annotation::record_piece;
 use super::scanner::{Damage, Item, Scanned, Scanner};
 use crate::persistence::Mark;
 
@@ -31,8 +32,10 @@ pub(super) struct Replay {
     last_history: Option<ReplId>,
     /// The database that is selected at `position`.
     db: usize,
-    /// The metadata of the base.
+    /// The metadata of the base, and the records of a consensus group that have followed it.
     base: Aux,
+    /// The pieces of the record that is being read.
+    record: Vec<u8>,
     limits: TailLimits,
     /// The last item says that the server had given up this log.
     pub has_ended: bool,
@@ -73,6 +76,7 @@ impl Replay {
             last_history: None,
             db: 0,
             base: Aux::default(),
+            record: Vec::new(),
             has_ended: false,
             limits: TailLimits {
                 truncated: engine.config.aof_load_truncated,
@@ -203,7 +207,17 @@ impl Replay {
     ) -> Result<(), String> {
         self.has_ended = item == Item::Ended;
         match item {
-            Item::Other | Item::Synced(_) | Item::Time(_) | Item::Role { .. } | Item::Ended => {}
+            Item::Other => match record_piece(rest) {
+                Some([]) => {
+                    let text = String::from_utf8(std::mem::take(&mut self.record));
+                    self.base.attachments.group_records.extend(text.ok());
+                }
+                Some(piece) => self.record.extend_from_slice(piece),
+                None => {}
+            },
+            // A record lies within one group of commands, so these pieces are left of a torn one.
+            Item::Synced(_) => self.record.clear(),
+            Item::Time(_) | Item::Role { .. } | Item::Ended => {}
             Item::DatasetId(dataset_id) => {
                 self.base.dataset_id = Some(dataset_id.map_or(NO_DATASET_ID.to_owned(), |id| id.to_string()));
             }

@@ -164,6 +164,9 @@ impl Replication {
         self.advance_full_sync(engine, effects);
         self.stream_db = stream_db;
         self.has_new_dataset = true;
+        for text in &group_records {
+            persistence.log.note_record(text);
+        }
         self.new_group_records = Some(group_records);
         // In the append-only file the changes are one transaction, so that a torn end leaves none of them.
         let mut unit = BytesMut::from(&b"*1\r\n$5\r\nMULTI\r\n"[..]);

@@ -1,6 +1,6 @@
-//! The annotations that the writer appends: notes of the time and the role, and the line that ends a log.
+//! The annotations that the writer appends: notes of the time, the role and records, and the line that ends a log.
 
-use super::super::annotation::{put_ended, put_time};
+use super::super::annotation::{put_ended, put_record, put_time};
 use super::super::time_notes::{Stamp, TimeNotes};
 use super::Writer;
 
@@ -48,6 +48,14 @@ impl Writer {
         put_time(&mut target.recorded, None);
         target.group_start = target.recorded.len();
         self.time_notes = TimeNotes::Untimed;
+    }
+
+    /// Notes a record of the consensus group that this server belongs to.
+    pub fn note_record(&mut self, text: &str) {
+        let position = self.position;
+        let target = self.last();
+        target.begin_group(position.map(|position| position.id), position);
+        put_record(&mut target.recorded, text);
     }
 
     fn put_note(&mut self, now: Option<Stamp>) {
