@@ -197,6 +197,22 @@ mod tests {
         assert!(matches!(linearizable(&history(&script)), Linearizability::Violated { .. }));
     }
 
+    #[test]
+    fn a_register_is_decided_although_many_writes_were_sent_twice() {
+        let mut script: Vec<_> = (0..40).map(|n| (n, 50, Action::Write, unknown())).collect();
+        script.extend((0..81).map(|n| (100 + 10 * n, 105 + 10 * n, Action::Read, read(n % 40 + 1))));
+        let mut history = history(&script);
+        for write in &mut history[..40] {
+            write.sends = 2;
+        }
+        assert_eq!(linearizable_keys(&history[..120])["key"], Linearizability::Linearizable);
+        // The last read needs a third attempt of its write.
+        assert_eq!(
+            linearizable_keys(&history)["key"],
+            Linearizability::Violated { first_unexplained: OpId(121) }
+        );
+    }
+
     proptest! {
         #[test]
         fn the_check_of_registers_agrees_with_an_exhaustive_search(

@@ -193,7 +193,8 @@ impl Search {
                 continue;
             }
             let next = apply(held, operations[operation]).filter(|next| {
-                self.visited.insert((placed.toggled(operation), self.unknown_increments_used, *next))
+                !self.is_redundant(operations, operation, held)
+                    && self.visited.insert((placed.toggled(operation), self.unknown_increments_used, *next))
             });
             match next {
                 Some(next) => {
@@ -210,6 +211,36 @@ impl Search {
             }
         }
         Linearizability::Linearizable
+    }
+
+    /// Whether placing this operation of a register next can be skipped, because a valid order that does so can be
+    /// rearranged into one that does not. Without this, a few dozen writes that have timed out exhaust the search.
+    fn is_redundant(&self, operations: &[&Operation], candidate: usize, held: KeyState) -> bool {
+        let KeyState::Register(value) = held else { return false };
+        let mut is_read_next = false;
+        let mut entry = &self.entries[self.entries[HEAD].after];
+        while entry.end.is_some() {
+            if let Outcome::Done(Answer::Value(read)) = operations[entry.operation].outcome
+                && operations[entry.operation].action == Action::Read
+            {
+                // A read changes nothing, so the first one that fits can always go first.
+                if read == value {
+                    return entry.operation != candidate;
+                }
+                is_read_next |= read == Some(operations[candidate].id.0);
+            }
+            // Unanswered attempts of one write are interchangeable, so they are used in their order.
+            let is_attempt = |number: usize| {
+                operations[number].id == operations[candidate].id && !operations[number].is_acknowledged()
+            };
+            if entry.operation < candidate && is_attempt(entry.operation) && is_attempt(candidate) {
+                return true;
+            }
+            entry = &self.entries[entry.after];
+        }
+        // A write of unknown outcome has no deadline. It can stand right before a read of its value, or at the end.
+        let are_replies_left = operations[entry.operation].is_acknowledged();
+        are_replies_left && !operations[candidate].is_acknowledged() && !is_read_next
     }
 
     /// The value after the next increment of unknown outcome, if one has started before `place` and this state has
