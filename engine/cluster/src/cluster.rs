@@ -470,6 +470,9 @@ impl Cluster {
         let open_slots = self.group.map(|_| (self.migrating.clone(), self.importing.clone()));
         self.drop_own_slots();
         (self.migrating, self.importing) = open_slots.unwrap_or_default();
+        // The new leader may have finished an import with a SETSLOT NODE that this node has sent but never applied.
+        // No later step or claim would close that slot here.
+        self.importing.retain(|slot, _| self.members.owner(*slot) != Some(primary));
         // A member of a group stays in its shard. What it knows of the primary's may be out of date.
         let shard =
             self.group.map(|group| group.shard).or(self.members.get(primary).and_then(|node| node.shard));
