@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 
 use squall_clock::{Mono, Nanos};
 use squall_cluster::{NodeId, ShardId, SlotSet};
+use squall_scenario_format::file::Order;
 
 use crate::excuses::{Excuse, Excuses};
 use crate::nodes::roles::SLOT_COUNT;
@@ -21,6 +22,14 @@ use crate::run::run_record::RunRecord;
 const TOLERANCE: Nanos = Nanos::from_millis(200);
 /// If all datasets differ by less than this, their sizes give the cluster no reason to move further slots.
 const SMALL_DATASET_BYTES: u64 = 100_000;
+
+/// A number of slots that have gone from one shard to another.
+struct Move {
+    at: Mono,
+    from: ShardId,
+    to: ShardId,
+    slots: u64,
+}
 
 /// The time in which one node has had the data of a shard. A node that is down still has its copy.
 struct Copy {
@@ -54,6 +63,10 @@ struct Replay {
     moved_slots: u64,
     /// The number of slots that had to move: an equal share for each shard that came or went.
     least_slots: u64,
+    /// When the operator has cancelled drains.
+    cancellations: Vec<Mono>,
+    /// The moves since the set of serving shards last changed, as far as no later move has undone them.
+    recent_moves: Vec<Move>,
 }
 
 /// Descriptions of all violations.
@@ -115,6 +128,10 @@ fn has_failed(record: &RunRecord, node: NodeId, times: RangeInclusive<Mono>) -> 
 impl Replay {
     fn of(record: &RunRecord) -> Replay {
         let mut replay = Replay { owners: vec![None; SLOT_COUNT as usize], ..Replay::default() };
+        let cancellations = record.completed_orders.iter().filter(|done| {
+            matches!(&done.order, Order::Send { words, .. } if words == &["CLUSTER", "DRAIN", "CANCEL"])
+        });
+        replay.cancellations = cancellations.map(|done| done.at).collect();
         // Moves count only once the cluster has settled for the first time. The many moves of its founding would
         // hide later waste.
         let is_settled =
@@ -168,6 +185,7 @@ impl Replay {
             }
             if settled.is_none_or(|settled| at <= settled) {
                 (replay.moved_slots, replay.least_slots) = (0, 0);
+                replay.recent_moves.clear();
             }
             machines.insert(&part.node, (part, copy));
         }
@@ -194,14 +212,33 @@ impl Replay {
         }
     }
 
+    /// Takes both ways out of `moved_slots` if this move undoes one from before a drain was cancelled. The operator has
+    /// asked for both, but `least_slots` counts neither, because the shard has never left.
+    fn discount_return(&mut self, mut latest: Move) {
+        // A giver that falls well below an equal share is being dissolved in place of the other, which is waste.
+        let kept_slots = self.owners.iter().filter(|owner| **owner == Some(latest.from)).count();
+        let keeps_its_share = kept_slots * self.serving.len() >= self.owners.len() * 9 / 10;
+        for earlier in &mut self.recent_moves {
+            let is_reverse = (earlier.from, earlier.to) == (latest.to, latest.from);
+            let is_cancelled = self.cancellations.iter().any(|at| (earlier.at..=latest.at).contains(at));
+            if keeps_its_share && is_reverse && is_cancelled {
+                let returned = earlier.slots.min(latest.slots);
+                earlier.slots -= returned;
+                latest.slots -= returned;
+                self.moved_slots -= 2 * returned;
+            }
+        }
+        self.recent_moves.push(latest);
+    }
+
     fn take_slots(&mut self, taker: &Part, slots: &SlotSet) {
         let Part { at, shard, ref node, .. } = *taker;
-        let mut formers = BTreeSet::new();
+        let mut formers: BTreeMap<ShardId, u64> = BTreeMap::new();
         for slot in slots.iter() {
             let former = self.owners[usize::from(slot.number())].replace(shard);
             if let Some(former) = former.filter(|former| *former != shard) {
                 self.moved_slots += 1;
-                formers.insert(former);
+                *formers.entry(former).or_default() += 1;
             }
         }
         let mut serving = self.owners.clone();
@@ -211,7 +248,8 @@ impl Replay {
         if serving.contains(&shard) {
             self.served_until.remove(&shard);
         }
-        for former in formers {
+        for (former, slots) in formers {
+            self.discount_return(Move { at, from: former, to: shard, slots });
             self.changes.push(Change { at, shard, former, what: format!("{node} took slots"), excuse: None });
             self.served_until.extend((!serving.contains(&former)).then_some((former, at)));
         }
@@ -220,6 +258,9 @@ impl Replay {
                 serving.difference(&self.serving).count().max(self.serving.difference(&serving).count());
             self.least_slots +=
                 u64::from(SLOT_COUNT) * changed as u64 / serving.len().max(self.serving.len()) as u64;
+        }
+        if serving != self.serving {
+            self.recent_moves.clear();
         }
         if is_whole || !self.serving.is_empty() {
             self.serving = serving;
