@@ -3,6 +3,7 @@
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::ZSet;
 use squall_store::budget::Budget;
+use squall_store::work::{self, Work};
 
 use super::area::Area;
 use super::coordinates::Coordinates;
@@ -53,6 +54,7 @@ fn search(context: &mut DataContext<'_>, source: usize, command: SearchCommand) 
         _ => Vec::new(),
     };
     if let Some(order) = query.order {
+        work::count(Work::Comparison, found.len() * found.len().max(1).ilog2() as usize);
         found.sort_by(|one, other| match order {
             Order::NearestFirst => one.distance_m.total_cmp(&other.distance_m),
             Order::FarthestFirst => other.distance_m.total_cmp(&one.distance_m),
