@@ -182,7 +182,8 @@ impl<H: Host> Client<H> {
         let mut replies = self.pipeline(&[&[words.as_slice()], requests].concat()).await?;
         let is_refused = matches!(replies.last(), Some(Value::Error(_)));
         match replies.remove(0) {
-            // A mistyped command must not pass for a heavy one.
+            // A mistyped command must not pass for a heavy one. If the operation has an error too, the node probably
+            // serves nothing at present, and the caller handles that.
             Value::Error(error)
                 if !is_refused && (error.starts_with("ERR") || error.starts_with("WRONGTYPE")) =>
             {

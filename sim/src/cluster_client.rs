@@ -18,6 +18,8 @@ use crate::testbed::{Testbed, TestbedHost};
 pub(crate) const SLOT_COUNT: u16 = 16_384;
 /// Redirects of one request before it fails, as in common libraries.
 const REDIRECTS_MAX: usize = 8;
+/// A MOVED that leaves the map with more ranges than this makes the client reload it.
+const PATCHED_RANGES_MAX: usize = 64;
 /// Nodes that are asked for the slot map before loading it fails.
 const MAP_ATTEMPTS_MAX: usize = 3;
 /// An error does not reload a map that is younger than this. Otherwise all clients would reload it all the time while
@@ -184,7 +186,7 @@ impl<H: TestbedHost> ClusterClient<H> {
         range.nodes.first().copied()
     }
 
-    /// Updates the slot's owner. Other slots may have moved as well, so the next request reloads the map.
+    /// Gives the slot a range of its own, with the new owner.
     fn apply_moved(&mut self, slot: u16, to: &Address) {
         let to = self.nodes.number_of(&to.host, to.port);
         let whole = self.ranges.range(slot..).next().map(|(last, range)| (*last, range.clone()));
@@ -198,8 +200,9 @@ impl<H: TestbedHost> ClusterClient<H> {
             }
         }
         self.ranges.insert(slot, SlotMapEntry { first: slot, nodes: vec![to] });
-        // Reloads only once per few redirects, so that a rebalanced cluster is not asked for each slot.
-        self.map_is_stale = self.ranges.len() > usize::from(SLOT_COUNT) / 256;
+        // Many small ranges suggest that many slots have moved. One reload then spares a redirect for each of the
+        // others.
+        self.map_is_stale = self.ranges.len() > PATCHED_RANGES_MAX;
     }
 
     /// Takes over the map of another session of this client, if that one has loaded it later.

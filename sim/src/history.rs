@@ -176,7 +176,7 @@ pub struct ReceivedMessage {
     pub event: Option<String>,
     /// The name of the subscriber.
     pub subscriber: String,
-    /// The node that delivered it, and the number of the subscriber's connection, counted from 1.
+    /// The node that delivered the message.
     pub node: String,
     /// The number of the subscriber's connection.
     pub connection: u64,
@@ -408,11 +408,12 @@ impl Operation {
 
     /// Whether a node served the operation. That a lock is taken, a limit reached, or a CAS lost, is an answer, too.
     pub fn is_served(&self) -> bool {
-        let is_taken = |reason: &String| {
+        let is_regular_answer = |reason: &String| {
             self.action == Action::Acquire && [LOCK_TAKEN, LIMIT_REACHED].contains(&reason.as_str())
                 || self.action == Action::Increment && CAS_LOST.contains(&reason.as_str())
         };
-        self.is_acknowledged() || matches!(&self.outcome, Outcome::Refused(reason) if is_taken(reason))
+        self.is_acknowledged()
+            || matches!(&self.outcome, Outcome::Refused(reason) if is_regular_answer(reason))
     }
 
     /// Whether the client gave up waiting for the reply.

@@ -114,7 +114,7 @@ pub trait Testbed: Clone + 'static {
     /// Undoes a change of `change_link`.
     fn undo_link_change(&self, from: MachineId, to: MachineId, number: u64);
 
-    /// The connections that `dialler` has opened to `acceptor`.
+    /// The connections that `initiator` has opened to `acceptor`.
     fn connections(&self, initiator: MachineId, acceptor: MachineId) -> Vec<ConnectionId>;
 
     /// Resets the connection at both ends.

@@ -234,6 +234,8 @@ impl WorldState {
         let Some(segment) = connection.pipe(side).in_flight.pop_front() else { return };
         let (from, to) = ends(connection, side);
         let receiver = connection.end(side.other()).state;
+        // A kernel that has forgotten the connection still answers, with a reset. Only a machine without power is
+        // silent.
         let listens = receiver != EndState::Forgotten || self.machines[to.index()].has_power();
         let pipe = connection.pipe(side);
         let gap = pipe.has_gap_before(&segment);
@@ -244,6 +246,7 @@ impl WorldState {
         }
         match receiver {
             EndState::Open => self.receive(id, side, segment),
+            // A closed end accepts the peer's FIN. Data causes a reset, because nobody will read it.
             EndState::Closed if segment.bytes.is_empty() => {}
             _ => self.send_reset(id, side),
         }
@@ -336,6 +339,7 @@ impl WorldState {
         }
         // Progress restarts the exponential backoff (RFC 6298, section 5).
         let attempt = if pipe.lost.len() < missing { 0 } else { attempt + 1 };
+        // `TCP_USER_TIMEOUT` takes the place of the limit on attempts.
         if user_timeout.map_or(attempt >= RETRANSMIT_ATTEMPTS_MAX, |timeout| time_before(attempt) >= timeout)
         {
             self.fail(id, side, io::ErrorKind::TimedOut);
@@ -376,6 +380,8 @@ impl WorldState {
                 due = *now + idle;
             } else {
                 keepalive.unanswered += 1;
+                // `unanswered` includes the probe that is due now. `TCP_USER_TIMEOUT` takes the place of the limit on
+                // probes, but at least one earlier probe must have failed.
                 let is_dead = match end.user_timeout {
                     Some(timeout) => keepalive.unanswered > 1 && now.since(end.last_received) >= timeout,
                     None => keepalive.unanswered > probes,

@@ -16,7 +16,9 @@ use crate::sentinel_group::SentinelGroup;
 pub const DEFAULT_PORT: u16 = 6379;
 /// A node keeps its copy of the user's `aclfile` under this name.
 pub const ACL_FILE: &str = "users.acl";
+/// The name of the testbed's ACL user, and also its password.
 const LOGIN: &str = "squall-testbed";
+/// The commands with which the testbed reads a node's state, and the digest of its data at one replication offset.
 pub const NEEDED_COMMANDS: [&str; 4] = ["info", "debug", "multi", "exec"];
 pub const TLS_PATHS: [&str; 6] = [
     "tls-cert-file",
@@ -172,12 +174,13 @@ impl Scenario {
             // A server takes its users from either redis.conf or an ACL file, so the login goes where they
             // are.
             text = self.acl_file(node).map_or_else(login_line, |_| format!("aclfile {ACL_FILE}\n"));
-            // A file that gives it to only some nodes has a mistake which a failover should show.
+            // Replicas use the testbed's login only if no node has a password for its primary. A file that gives one to
+            // only some nodes has a mistake, which a failover should show.
             if !self.sets_anywhere(&["masterauth", "primaryauth"]) {
                 let _ = write!(text, "masteruser {LOGIN}\nmasterauth {LOGIN}\n");
             }
         }
-        // The simulator knows the bus by its port.
+        // The simulator recognises the cluster bus by this port. By default, it would move with the node's own port.
         if self.port_of(&node.name) != DEFAULT_PORT {
             text.push_str("cluster-port 16379\n");
         }
@@ -234,13 +237,13 @@ impl Scenario {
     fn lockout_of(&self, spec: &NodeSpec) -> Option<&'static str> {
         let node = spec.name.as_str();
         // Simulated machines have addresses in 10.0.0.0/8. A leading `-` only marks an address as optional.
-        let is_public = |bind: &str| {
+        let is_reachable = |bind: &str| {
             bind.split(' ').any(|host| {
                 ["*", "0.0.0.0", "::", "::*", node].contains(&host.trim_start_matches('-'))
                     || host.starts_with("10.")
             })
         };
-        let is_needed = |line: &String| {
+        let renames_needed_command = |line: &String| {
             NEEDED_COMMANDS.iter().any(|name| line.to_lowercase().split(' ').next() == Some(name))
         };
         let replicates =
@@ -253,11 +256,11 @@ impl Scenario {
             "its replicas would speak plain text to tls-port; set tls-replication"
         } else if self.prefers_tls(node) && self.cluster.is_some() && !self.is_on(node, "tls-cluster") {
             "a cluster at tls-port needs tls-cluster"
-        } else if self.directive(node, "bind").is_some_and(|bind| !is_public(&bind)) {
+        } else if self.directive(node, "bind").is_some_and(|bind| !is_reachable(&bind)) {
             "with this bind, no other machine reaches it"
         } else if self.is_on(node, "protected-mode") && self.login().is_none() {
             "with protected-mode and no password, no other machine reaches it"
-        } else if self.directives(node, "rename-command").iter().any(is_needed) {
+        } else if self.directives(node, "rename-command").iter().any(renames_needed_command) {
             "rename-command takes away one of INFO, DEBUG, MULTI and EXEC, with which the testbed judges a node"
         } else if self.directive(node, "enable-debug-command").is_some()
             && !self.is_on(node, "enable-debug-command")

@@ -33,6 +33,7 @@ impl Amount {
         match (self, other) {
             (Amount::Count(one), Amount::Count(other)) => Amount::Count(one + other),
             (Amount::Time(one), Amount::Time(other)) => Amount::Time(one.max(other)),
+            // An event that only one group has seen has that group's value.
             (Amount::Never, known) | (known, Amount::Never) => known,
             _ => Amount::Unknown,
         }
@@ -42,6 +43,7 @@ impl Amount {
     pub fn of(self, what: &str) -> String {
         match self {
             Amount::Count(1) => {
+                // The first word that ends in `s` is taken for the noun. `replies` becomes `replys`, and then `reply`.
                 let singular = format!("{what} ").replacen("ies ", "ys ", 1).replacen("s ", " ", 1);
                 format!("1 {}", singular.trim_end())
             }

@@ -24,6 +24,7 @@ use crate::scenario_error::{ScenarioError, closest_name, line_number};
 const BASE_CONFIG: &str = "bind *\nprotected-mode no\nenable-debug-command yes\nsave \"\"\n";
 /// The faults may last this long. A longer duration is probably a typo.
 const FAULT_SECONDS_MAX: u64 = 24 * 3600;
+// These limits keep a mistyped number from exhausting the memory or the time of a run.
 const CLIENTS_MAX: u32 = 10_000;
 const CLUSTER_NODES_MAX: u32 = 200;
 const SENTINELS_MAX: u32 = 100;
@@ -239,6 +240,7 @@ impl Checker<'_> {
             if let Some(primary) = &spec.watch {
                 self.check_node_name(group.span(), primary)?;
             }
+            // Only the settings are checked here, so any address and port will do.
             let primary = Address { host: "10.0.0.1".to_owned(), port: 1 };
             if let Err(error) = parse_sentinel_file("", spec.file_text(1, &primary).as_bytes(), &[]) {
                 let message = format!("the configuration of the sentinels is invalid: {error}");
@@ -403,6 +405,7 @@ impl Checker<'_> {
         for name in &self.scenario.recovery.without {
             self.check_node_name(self.find_text("without"), name)?;
         }
+        // Unlike faults, orders may also be given while the nodes recover.
         let end = self.scenario.fault_phase.duration.0 + self.scenario.recovery.within.0;
         for step in &self.scenario.operator {
             let order = &step.get_ref().order;
@@ -566,6 +569,7 @@ impl Checker<'_> {
         let Some(text) = self.text.get(table.start..).filter(|_| !field.is_empty()) else { return table };
         let mut begin = table.start;
         for (number, line) in text.split_inclusive('\n').enumerate() {
+            // A header with a dot, such as `[clients.work]`, begins a subtable of this table.
             let is_header = line.starts_with('[') && (line.starts_with("[[") || !line.contains('.'));
             // The next table may have a field of the same name, so the search ends there, unless the range
             // reaches the end of the file. The first line is this table's own header.
@@ -575,9 +579,9 @@ impl Checker<'_> {
             // The field `at` must match neither the end of `killed_at` nor a word in a value.
             let is_set = |(at, _): &(usize, &str)| {
                 let before = line[..*at].chars().next_back();
-                let is_word =
+                let continues_a_word =
                     before.is_some_and(|before| before.is_alphanumeric() || matches!(before, '_' | '-'));
-                !is_word && line[at + field.len()..].trim_start().starts_with('=')
+                !continues_a_word && line[at + field.len()..].trim_start().starts_with('=')
             };
             if let Some((at, _)) = line.match_indices(field).find(is_set) {
                 return begin + at..begin + at + field.len();

@@ -18,6 +18,7 @@ use crate::file::Scenario;
 const DEFAULT_SECONDS: i64 = 1_767_225_600;
 /// A run begins at least this long after a certificate became valid, so that a clock may be a little behind.
 const MARGIN_SECONDS: i64 = 60;
+/// How many levels below the current folder are searched for certificates.
 const FOLDER_DEPTH_MAX: u32 = 3;
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
@@ -63,6 +64,7 @@ impl Scenario {
     }
 }
 
+/// Tells when the newest certificate at `path`, or up to `depth` levels below it, became valid, in seconds since 1970.
 fn newest_below(path: &Path, depth: u32) -> Option<i64> {
     if path
         .extension()

@@ -22,6 +22,11 @@ pub use crate::procedures::ConfigFile;
 pub use crate::setting::Setting;
 pub use crate::site_spec::SiteSpec;
 
+/// In a file without a `duration`, a fault without `for` counts as lasting this long.
+const OPEN_FAULT_SECONDS: u64 = 10;
+/// In such a file, the time of faults ends this long after the last fault, order or backup.
+const TIME_AFTER_LAST_STEP: Nanos = Nanos::from_secs(5);
+
 /// The names of primaries begin with `a`, those of each primary's first replica with `b`, and so on.
 const ROWS: &[u8] = b"abcdefghijklmnopqrstuvw";
 
@@ -499,14 +504,14 @@ impl Scenario {
             self.nodes.push(Spanned::new(0..0, node));
         }
         for group in &mut self.clients {
-            let address = group.span();
+            let place = group.span();
             let mut changed = group.get_ref().clone();
             let work = &mut changed.work;
             work.cluster.get_or_insert(true);
             if work.write_to.is_empty() {
                 work.write_to.clone_from(&members);
             }
-            *group = Spanned::new(address, changed);
+            *group = Spanned::new(place, changed);
         }
     }
 
@@ -517,11 +522,12 @@ impl Scenario {
             return;
         }
         let faults = self.faults.iter().map(Spanned::get_ref);
-        let faults = faults.map(|step| step.at.0.0 + step.lasting.unwrap_or(Span::from_secs(10)).0.0);
+        let faults =
+            faults.map(|step| step.at.0.0 + step.lasting.unwrap_or(Span::from_secs(OPEN_FAULT_SECONDS)).0.0);
         let orders = self.operator.iter().map(|step| step.get_ref().at.0.0);
         let backups = self.backups.iter().map(|step| step.get_ref().at.0.0);
         let last = faults.chain(orders).chain(backups).max().unwrap_or(0);
-        self.fault_phase.duration = Span(Nanos(last) + Nanos::from_secs(5));
+        self.fault_phase.duration = Span(Nanos(last) + TIME_AFTER_LAST_STEP);
     }
 
     /// Tells whether a zone or a fault names the user's program.
@@ -595,7 +601,6 @@ impl Bound {
     /// Returns the bound as a number of this unit: a count, nanoseconds or bytes. Zero needs no unit.
     pub fn number_in(&self, unit: Unit) -> Result<u64, String> {
         match (self, unit) {
-            // Zero is the same in every unit, so it needs none.
             (Bound::Count(0), _) => Ok(0),
             (Bound::Count(count), Unit::Count | Unit::Bytes) => Ok(*count),
             (Bound::Count(count), Unit::Time) => Err(format!("{count} has no unit")),

@@ -23,6 +23,7 @@ impl Scenario {
         let primary_of = |name: &&str| {
             self.nodes.iter().map(Spanned::get_ref).find(|spec| spec.name == *name)?.replica_of.as_deref()
         };
+        // The limit ends the walk in a file whose replicas follow each other in a cycle.
         std::iter::successors(Some(node), primary_of).take(self.nodes.len()).last().unwrap_or(node)
     }
 
@@ -48,6 +49,8 @@ impl Scenario {
         if !self.has_independent_primaries() {
             return None;
         }
+        // The keys of a group follow from its kind of work and its database. This maps those to the first replica set
+        // at which they are used.
         let mut homes = BTreeMap::new();
         self.clients.iter().find_map(|group| {
             let work = &group.get_ref().work;
@@ -57,11 +60,11 @@ impl Scenario {
                 let advice = "write_to and read_from must name the nodes of one of them";
                 return Some((group, format!("`{own}` and `{other}` are independent primaries; {advice}")));
             }
-            // Clients that append have a key each.
             let other = *homes.entry((work.kind.name_and_meaning().0, work.database)).or_insert(own);
             let message = format!(
                 "clients use the same keys at `{other}` and `{own}`; give each group its own `database`"
             );
+            // Clients that only append have a key each, so their groups share none.
             (other != own && !work.kind.is_append_only()).then_some((group, message))
         })
     }

@@ -235,6 +235,7 @@ impl Answers {
             return String::new();
         }
         let mut text = "\n[[operator]]\nat = \"15s\"\ndo = \"promote\"\nnode = \"b\"\n".to_owned();
+        // The fault lasts from 10 s to 30 s, so the old primary is told a second after its return.
         let old_primary = (self.trouble != Trouble::Loss).then_some((31, "a"));
         for (at, node) in self.nodes()[2..].iter().map(|node| (15, node.as_str())).chain(old_primary) {
             let _ = write!(

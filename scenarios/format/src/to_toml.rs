@@ -30,6 +30,7 @@ impl Scenario {
         for number in (0..lines.len()).rev() {
             let line = lines.remove(number);
             let is_needed = match line {
+                // One empty line stays between two tables.
                 "" => lines.get(number).is_some_and(|next| !next.is_empty()),
                 // Faults and zones refer to names.
                 _ => line.starts_with("name = "),

@@ -36,6 +36,7 @@ impl World {
         let mut epochs = BTreeMap::new();
         for cluster in self.running() {
             let me = cluster.myself();
+            // Voters are the primaries with slots. The higher epoch wins a disputed slot, so theirs have to differ.
             if me.is_voter()
                 && let Some(other) = epochs.insert(me.config_epoch, me.id)
             {

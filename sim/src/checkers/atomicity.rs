@@ -1,5 +1,6 @@
-//! Atomicity of transactions and scripts. They always change the two halves of a pair together, so no read may see
-//! different halves, neither during the run nor at its end.
+//! Atomicity of transactions and scripts. A *pair* is two counters, its *halves*, which the clients change only
+//! together, in one transaction or script. So the halves must never differ, neither in a read nor at the end of the
+//! run. A client that reads different halves records the answer as `Torn`.
 
 use crate::history::{Answer, FinalData, OpId, Operation, Outcome};
 

@@ -118,6 +118,8 @@ impl ClusterView {
 
     /// What all nodes must agree on: the primary of each replica, the owners of slots, and the configuration epochs.
     fn summary(&self) -> Vec<MemberSummary<'_>> {
+        // An entry in a handshake has a provisional ID, and one without an address cannot be reached. Each node has its
+        // own such entries, so they are no disagreement.
         let rows = self.members.iter().filter(|(_, member)| !member.is_unconfirmed);
         rows.map(|(id, member)| (id.as_str(), member.primary.as_deref(), member.epoch, &member.slots[..]))
             .collect()
@@ -250,6 +252,7 @@ pub fn double_votes(votes: &[crate::cluster_bus::Vote]) -> Vec<(String, u64)> {
 
 /// Members of a view that are not in `known`, so they joined without a command of an operator.
 pub fn unexpected_members(views: &[ObservedView], known: &BTreeSet<String>) -> BTreeSet<String> {
+    // The provisional ID of a node in a handshake is never in `known`.
     let named = |view: &ClusterView| {
         let members = view.members.iter().filter(|(_, member)| !member.is_unconfirmed);
         members.map(|(id, _)| id.clone()).collect::<Vec<_>>()
@@ -257,7 +260,8 @@ pub fn unexpected_members(views: &[ObservedView], known: &BTreeSet<String>) -> B
     views.iter().flat_map(|observed| named(&observed.view)).filter(|id| !known.contains(id)).collect()
 }
 
-/// All slots at which a range of these views begins. Ownership can change only there.
+/// The first slot of each range in these views, the slot after each range, and slot 0. The owner stays the same from
+/// one of these slots to the next, so comparing them compares all slots.
 fn boundaries(views: &[&ObservedView]) -> BTreeSet<u16> {
     let members = views.iter().flat_map(|observed| observed.view.members.values());
     let ranges = members.flat_map(|member| &member.slots);

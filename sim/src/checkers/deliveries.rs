@@ -35,15 +35,16 @@ pub fn check_deliveries(history: &[Operation], final_data: &FinalData) -> Delive
         let times = deliveries.get(&put.id.0).copied().unwrap_or(0);
         // Append-only workloads have no consumers, so they are skipped.
         let Some(waiting) = final_data.undelivered.get(&put.key) else { continue };
-        let waiting = waiting.contains(&put.id.0);
-        if matches!(put.outcome, Outcome::Refused(_)) && (times > 0 || waiting) {
+        let is_queued = waiting.contains(&put.id.0);
+        if matches!(put.outcome, Outcome::Refused(_)) && (times > 0 || is_queued) {
             report.resurrected.push(put.id);
         }
         // An entry that the stream has lost is a lost write, not a missing delivery.
         let is_in_stream =
             final_data.appended.get(&put.key).is_some_and(|entries| entries.contains(&put.id.0));
         let must_be_delivered = put.is_acknowledged() && (put.action == Action::Put || is_in_stream);
-        if must_be_delivered && times == 0 && !waiting {
+        if must_be_delivered && times == 0 && !is_queued {
+            // Nobody knows which element an unanswered pop took, so each excuses any one of its queue.
             match pops_without_reply.get_mut(put.key.as_str()).filter(|left| **left > 0) {
                 Some(left) => *left -= 1,
                 None => report.missing.push(put.id),

@@ -1,6 +1,8 @@
 //! Fencing tokens. The holder of a lock writes to a resource twice: when it has got the lock, and before it releases
 //! it. The resource refuses a token below the highest one that it has seen. No other holder may write between two
 //! accepted writes of one holder; that happens if a token is given out twice.
+//!
+//! The resource is only a model: its writes are derived from the acquisitions and releases in the history.
 
 use std::collections::BTreeMap;
 
@@ -23,12 +25,14 @@ struct ResourceWrite<'a> {
     lock: &'a str,
     hold: OpId,
     token: i64,
+    /// Whether this is the write before the release.
     is_second: bool,
 }
 
 /// Plays the writes of all holders at their resources.
 pub fn check_fencing(history: &[Operation]) -> FencingReport {
     let mut report = FencingReport::default();
+    // For each lock, the last write that its resource has accepted. That write has the highest token so far.
     let mut accepted: BTreeMap<&str, ResourceWrite<'_>> = BTreeMap::new();
     for write in resource_writes(history) {
         let last = accepted.entry(write.lock).or_insert(write);

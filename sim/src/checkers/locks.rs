@@ -20,6 +20,7 @@ pub struct LockOverlap {
 
 /// Returns a pair for each hold that began during another client's hold.
 pub fn lock_overlaps(holds: &[LockHold]) -> Vec<LockOverlap> {
+    // A hold is empty if its lease was over when the reply arrived. That client never believed that it had the lock.
     let mut ordered: Vec<&LockHold> = holds.iter().filter(|hold| hold.from < hold.until).collect();
     ordered.sort_by_key(|hold| (hold.from, &hold.holder));
     // For each lock, the hold with the latest end so far.

@@ -78,6 +78,7 @@ pub fn check_memory(samples: &[MemorySample]) -> MemoryReport {
             0 => 0,
             output => output.max(sample.backlog_max),
         };
+        // The backlog is a part of the same buffer, so it may grow with the stream that a slow replica still needs.
         let backlog_max = match sample.backlog_max {
             0 => 0,
             own => own.max(stream_max),

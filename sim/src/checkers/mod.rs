@@ -1,6 +1,17 @@
 //! The checkers of a run. Each checks one property, using only what clients and operators can observe, and returns a
 //! measurement rather than a yes or no: asynchronous replication may lose a bounded window of writes, and no more.
 //! The tests of each checker include a violation that it must find.
+//!
+//! # Terms
+//!
+//! - The **history** lists the operations of all clients in the order of their starts. They are numbered from 1, and a
+//!   write stores its own number, so each value names the operation that wrote it.
+//! - An operation is **acknowledged** if its client got a successful reply, and **refused** if it surely had no effect.
+//!   Otherwise its outcome is **unknown**: it may take effect at any later time, or never.
+//! - A client may send an operation of unknown outcome again. Each such **attempt** may take effect, and
+//!   `Operation::sends` counts them.
+//! - A **register** is a key that is overwritten and read. A **counter** is one that is incremented by one and read.
+//! - The **final data** is what the servers hold after all clients have stopped.
 
 mod atomicity;
 mod cluster_view;

@@ -50,6 +50,7 @@ pub fn check_pubsub(
         longest_gap: longest_subscription_gap(subscriptions),
         ..Default::default()
     };
+    // For each subscriber, connection, message and keyspace event: how often it was received.
     let mut times: BTreeMap<(&str, u64, OpId, Option<&str>), u32> = BTreeMap::new();
     // For each subscriber, connection, channel and publishing node: the latest start of a publication whose message
     // was received.
@@ -57,16 +58,8 @@ pub fn check_pubsub(
     let mut repeated = BTreeSet::new();
     let mut reordered = BTreeSet::new();
     let mut resurrected = BTreeSet::new();
-    for ReceivedMessage {
-        message,
-        channel,
-        event,
-        subscriber: listener,
-        node,
-        connection,
-        subscribed_at: since,
-        ..
-    } in received
+    for ReceivedMessage { message, channel, event, subscriber, node, connection, subscribed_at, .. } in
+        received
     {
         // A cache may evict a key before it expires. Either way it ends once.
         let event = event.as_deref().map(|event| if event == "evicted" { "expired" } else { event });
@@ -82,19 +75,23 @@ pub fn check_pubsub(
             resurrected.insert(*message);
             continue;
         };
-        let count = times.entry((listener, *connection, *message, event)).or_default();
+        let count = times.entry((subscriber, *connection, *message, event)).or_default();
         *count += 1;
         if *count > publication.sends {
             repeated.insert(*message);
         }
-        // A message that was sent twice may have been published at any time, and first at another node than the one
-        // that replied. A message that this node published before the subscription began can return to it over
-        // another node's replication stream after a restart.
-        let is_echo = publication.node == *node && publication.completed.is_some_and(|done| done < *since);
+        // Three kinds of messages have no place in the order:
+        // - One that was sent twice may have been published at any time, and first at another node than the one that
+        //   replied.
+        // - An *echo* was published at the subscriber's node before the subscription began. After a restart, it can
+        //   return there over another node's replication stream.
+        // - A keyspace event such as `expired` happens long after its write.
+        let is_echo =
+            publication.node == *node && publication.completed.is_some_and(|done| done < *subscribed_at);
         if publication.sends > 1 || is_echo || event.is_some() {
             continue;
         }
-        let latest = latest.entry((listener, *connection, channel, &publication.node)).or_default();
+        let latest = latest.entry((subscriber, *connection, channel, &publication.node)).or_default();
         // A publication without a reply may have happened at any time after it was sent.
         let answered = publication.completed.filter(|_| publication.is_acknowledged());
         if answered.is_some_and(|completed| completed < *latest) {
@@ -108,6 +105,8 @@ pub fn check_pubsub(
     report
 }
 
+/// The acknowledged messages that a subscriber should have received, but did not. A subscription that ends within
+/// [`DELIVERY_TIME_MAX`] of the acknowledgement proves nothing, since the message may still have been on its way.
 fn missed(history: &[Operation], received: &[ReceivedMessage], subscriptions: &[Subscription]) -> Vec<OpId> {
     // Of a write's events, only `set` is required. The key may expire after the subscription has ended.
     let received =

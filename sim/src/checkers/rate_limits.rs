@@ -1,4 +1,7 @@
 //! Rate limits: no window admits more requests than its limit. Each window has a key of its own, which names the limit.
+//!
+//! A request that the limiter turns down is recorded as refused, so the acknowledged requests are the admitted ones.
+//! One without a reply does not count, because its client has not gone ahead.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +22,7 @@ pub fn check_rate_limits(history: &[Operation]) -> RateLimitReport {
     let mut windows: BTreeMap<&str, u64> = BTreeMap::new();
     for request in history.iter().filter(|request| request.is_acknowledged()) {
         let limit = request.key.rsplit_once(LIMIT_MARK).and_then(|(_, limit)| limit.parse::<u64>().ok());
+        // Keys without a limit in their name belong to other workloads.
         let Some(limit) = limit else { continue };
         let admitted = windows.entry(&request.key).or_default();
         *admitted += 1;

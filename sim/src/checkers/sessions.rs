@@ -33,7 +33,8 @@ pub fn check_sessions(history: &[Operation]) -> SessionViolations {
     let mut found = SessionViolations::default();
     let mut last_read: BTreeMap<(&str, &str), WriteInterval> = BTreeMap::new();
     let mut last_write: BTreeMap<(&str, &str), WriteInterval> = BTreeMap::new();
-    // A client runs one operation at a time, so the order of the starts is the order of the session.
+    // A session runs one operation at a time, so the order of the starts is its order. If a client has several
+    // sessions, the caller has to give each a client name of its own.
     for operation in history {
         let session = (operation.client.as_str(), operation.key.as_str());
         match (operation.action, &operation.outcome) {
@@ -46,6 +47,7 @@ pub fn check_sessions(history: &[Operation]) -> SessionViolations {
                     None => Some(WriteInterval { began: Mono(0), acknowledged: Some(Mono(0)) }),
                     Some(number) => write_of(history, *number).map(written),
                 };
+                // A value that nobody has written has no age. The check of linearizability reports it.
                 let Some(seen) = seen else { continue };
                 if last_read.get(&session).is_some_and(|before| is_older(seen, *before)) {
                     found.non_monotonic.push(operation.id);

@@ -38,7 +38,7 @@ pub fn stale_reads(history: &[Operation]) -> StaleReads {
             keys.entry(&operation.key).or_default().by_start.push((operation.invoked, completed));
         }
     }
-    keys.values_mut().for_each(Writes::index);
+    keys.values_mut().for_each(Writes::prepare_lookups);
     let mut report = StaleReads::default();
     for read in history {
         let Outcome::Done(Answer::Value(value)) = read.outcome else { continue };
@@ -47,14 +47,15 @@ pub fn stale_reads(history: &[Operation]) -> StaleReads {
         // value never count as stale.
         let write_of_value =
             value.and_then(|number| history.get(usize::try_from(number).ok()?.checked_sub(1)?));
-        let written_by = match (value, write_of_value) {
+        let written_at_latest = match (value, write_of_value) {
+            // A missing key counts as a value that was written before all others.
             (None, _) => Some(Mono(0)),
             (Some(_), Some(write)) if write.is_acknowledged() && write.sends == 1 => write.completed,
             _ => None,
         };
-        let overwritten = written_by
+        let overwritten = written_at_latest
             .zip(keys.get(read.key.as_str()))
-            .and_then(|(written_by, key)| key.overwritten(written_by));
+            .and_then(|(written_at_latest, key)| key.overwritten(written_at_latest));
         if let Some(overwritten) = overwritten.filter(|overwritten| *overwritten < read.invoked) {
             report.stale.push((read.id, read.invoked.since(overwritten)));
         }
@@ -63,7 +64,8 @@ pub fn stale_reads(history: &[Operation]) -> StaleReads {
 }
 
 impl Writes {
-    fn index(&mut self) {
+    /// Brings `by_start` into its documented form. Until then, it has each write's own completion.
+    fn prepare_lookups(&mut self) {
         self.by_start.sort();
         let mut earliest = Mono(u64::MAX);
         for (_, completed) in self.by_start.iter_mut().rev() {

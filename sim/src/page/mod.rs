@@ -127,6 +127,7 @@ impl TimelineView<'_> {
         let number = self.timeline.machines.iter().position(|name| name == machine);
         let own = self.timeline.status_changes.iter().filter(|change| Some(change.machine.index()) == number);
         let mut stops: Vec<StateSpan> = Vec::new();
+        // A stop lasts until the next change of the status. `u64::MAX` marks one whose end is not known yet.
         for change in own {
             if let Some(open) = stops.last_mut().filter(|stop| stop.until == Mono(u64::MAX)) {
                 open.until = change.at;

@@ -9,6 +9,9 @@ use super::TimelineView;
 use crate::history::{Action, Answer, Operation, Outcome};
 use crate::machine::MachineId;
 
+/// Stands in a column of times for something that has not happened.
+const NEVER: i64 = -1;
+
 /// The operations on the page, in the order in which they are added. The first one has the number 1.
 pub struct OperationTable<'a> {
     view: TimelineView<'a>,
@@ -16,14 +19,17 @@ pub struct OperationTable<'a> {
     stopped: Mono,
     journeys: Journeys,
     words: StringTable,
+    /// The columns for client, node, key, action and answer, as numbers in `words`.
     names: [Vec<u32>; 5],
+    /// The columns for an operation's start, and for the times from there until its end, the arrival of its request and
+    /// the departure of its reply. All are in microseconds.
     times: [Vec<i64>; 4],
     outcomes: Vec<u8>,
 }
 
-/// What the client of an operation learnt.
+/// What the client of an operation learnt. `page.js` knows the variants by their numbers, so their order is fixed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Kind {
+enum OutcomeCode {
     Acknowledged,
     Refused,
     Unknown,
@@ -64,15 +70,15 @@ impl<'a> OperationTable<'a> {
     ) {
         let (name, argument) = text.split_once(' ').unwrap_or((text, ""));
         let (kind, words) = match end {
-            Some((_, Some(error))) => (Kind::Refused, error),
-            Some((_, None)) => (Kind::Acknowledged, "answered"),
-            None => (Kind::Unknown, "no reply"),
+            Some((_, Some(error))) => (OutcomeCode::Refused, error),
+            Some((_, None)) => (OutcomeCode::Acknowledged, "answered"),
+            None => (OutcomeCode::Unknown, "no reply"),
         };
         let answered = end.map(|(at, _)| at);
         self.push(machine, [client, node, argument, name, words], sent, answered, kind);
     }
 
-    /// Adds such a command with its reply. `texts` and `times` are those of both.
+    /// Adds a program's command that was answered. `texts` and `times` have the command first, and then its reply.
     pub fn add_answered_command(
         &mut self,
         machine: &str,
@@ -87,11 +93,11 @@ impl<'a> OperationTable<'a> {
             [client, node, argument, name, texts[1]],
             times[0],
             Some(times[1]),
-            Kind::Acknowledged,
+            OutcomeCode::Acknowledged,
         );
     }
 
-    /// Adds such a command whose connection was closed before its reply came. `times` are those of both.
+    /// Adds a program's command that got no reply. `times` says when it was sent, and when its connection was closed.
     pub fn add_abandoned_command(
         &mut self,
         machine: &str,
@@ -102,13 +108,13 @@ impl<'a> OperationTable<'a> {
     ) {
         let (name, argument) = text.split_once(' ').unwrap_or((text, ""));
         let lane = [client, node, argument, name, "no reply before the connection ended"];
-        self.push(machine, lane, times[0], Some(times[1]), Kind::Unknown);
+        self.push(machine, lane, times[0], Some(times[1]), OutcomeCode::Unknown);
     }
 
     /// `lane`: client, node, key, action and answer.
-    fn push(&mut self, machine: &str, lane: [&str; 5], begun: Mono, ended: Option<Mono>, kind: Kind) {
+    fn push(&mut self, machine: &str, lane: [&str; 5], begun: Mono, ended: Option<Mono>, kind: OutcomeCode) {
         let (arrived, left) = self.journeys.find(machine, lane[1], begun, ended.unwrap_or(self.stopped));
-        let took = ended.map_or(-1, |ended| ended.since(begun).as_micros() as i64);
+        let took = ended.map_or(NEVER, |ended| ended.since(begun).as_micros() as i64);
         for (column, word) in self.names.iter_mut().zip(lane) {
             column.push(self.words.number(word));
         }
@@ -148,7 +154,7 @@ fn action_name(action: Action) -> &'static str {
     }
 }
 
-fn describe(operation: &Operation) -> (Kind, String) {
+fn describe(operation: &Operation) -> (OutcomeCode, String) {
     match &operation.outcome {
         Outcome::Done(answer) => {
             let text = match answer {
@@ -160,11 +166,11 @@ fn describe(operation: &Operation) -> (Kind, String) {
                 Answer::Taken(None) => "no element".to_owned(),
                 Answer::Taken(Some(value)) => format!("the element of #{value}"),
             };
-            (Kind::Acknowledged, text)
+            (OutcomeCode::Acknowledged, text)
         }
-        Outcome::Refused(reason) => (Kind::Refused, reason.clone()),
-        Outcome::Unknown(reason) => (Kind::Unknown, reason.clone()),
-        Outcome::Pending => (Kind::Pending, "no reply".to_owned()),
+        Outcome::Refused(reason) => (OutcomeCode::Refused, reason.clone()),
+        Outcome::Unknown(reason) => (OutcomeCode::Unknown, reason.clone()),
+        Outcome::Pending => (OutcomeCode::Pending, "no reply".to_owned()),
     }
 }
 
@@ -190,15 +196,16 @@ impl Journeys {
         Journeys { messages }
     }
 
-    /// Microseconds from `from` until the request reached the node, and until the reply left; -1 for what never
-    /// happened.
+    /// Microseconds from `from` until the request reached the node, and until the reply left, or [`NEVER`]. Messages do
+    /// not name their operations, so the first one to the node is taken for the request, and the last one that came
+    /// back for the reply.
     fn find(&self, client: &str, node: &str, from: Mono, until: Mono) -> (i64, i64) {
         let between = |path: &str| {
             let all = self.messages.get(path).map(Vec::as_slice).unwrap_or_default();
             let first = all.partition_point(|(sent, _)| *sent < from);
             &all[first..all.partition_point(|(sent, _)| *sent <= until).max(first)]
         };
-        let micros = |at: Option<Mono>| at.map_or(-1, |at| at.since(from).as_micros() as i64);
+        let micros = |at: Option<Mono>| at.map_or(NEVER, |at| at.since(from).as_micros() as i64);
         let request = between(&path(client, node)).first().map(|(_, received)| *received);
         let reply = between(&path(node, client)).iter().rfind(|(_, received)| *received <= until);
         (micros(request), micros(reply.map(|(sent, _)| *sent)))

@@ -19,6 +19,7 @@ impl World {
         let machines = self.machine_ids();
         for &id in &machines {
             self.pause(id);
+            // A clock that is slow by a million parts per million stands still.
             self.set_clock_drift(id, -1_000_000);
             machines.iter().filter(|other| **other != id).for_each(|other| self.cut(id, *other));
         }

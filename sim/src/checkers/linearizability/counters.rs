@@ -23,21 +23,24 @@ pub(super) fn check(operations: &[&Operation]) -> Option<Linearizability> {
     answered.sort_by_key(|(count, operation)| (*count, operation.action == Action::Read, operation.invoked));
     unanswered.sort_unstable();
     let mut unanswered = unanswered.into_iter();
-    let mut held = 0;
+    let mut current_count = 0;
+    // An operation takes effect after its own start, and after the start of each one that precedes it in the order.
     let mut earliest_effect = Mono(0);
     for (count, operation) in answered {
-        let before = count - i64::from(operation.action == Action::Increment);
-        while held < before
+        let required_count = count - i64::from(operation.action == Action::Increment);
+        while current_count < required_count
             && let Some(invoked) = unanswered.next()
         {
-            held += 1;
+            current_count += 1;
             earliest_effect = earliest_effect.max(invoked);
         }
         earliest_effect = earliest_effect.max(operation.invoked);
-        if held != before || operation.completed < Some(earliest_effect) {
+        // The count is too high if two increments have returned one value, and too low if there are too few unanswered
+        // increments to fill a gap.
+        if current_count != required_count || operation.completed < Some(earliest_effect) {
             return Some(Linearizability::Violated { first_unexplained: operation.id });
         }
-        held = count;
+        current_count = count;
     }
     Some(Linearizability::Linearizable)
 }

@@ -58,17 +58,20 @@ pub fn linearizable(history: &[Operation]) -> Linearizability {
         Outcome::Pending | Outcome::Unknown(_) => operation.action != Action::Read,
     };
     let operations: Vec<&Operation> = history.iter().filter(happened).collect();
-    let counts = |operation: &&Operation| {
+    let is_of_counter = |operation: &&Operation| {
         operation.action == Action::Increment || matches!(operation.outcome, Outcome::Done(Answer::Count(_)))
     };
-    if operations.iter().any(counts) {
+    if operations.iter().any(is_of_counter) {
         return check_counter(&operations);
     }
     let verdict = registers::check(&operations);
     let writes = || operations.iter().filter(|operation| operation.action == Action::Write);
-    let once = writes().map(|write| write.id).collect::<BTreeSet<_>>().len() == writes().count();
+    let is_each_write_sent_once =
+        writes().map(|write| write.id).collect::<BTreeSet<_>>().len() == writes().count();
     match verdict {
-        Linearizability::Violated { .. } if !once => {
+        // `registers` supposes that a value is written once. A second attempt can rightly bring an overwritten value
+        // back, which only the search can explain.
+        Linearizability::Violated { .. } if !is_each_write_sent_once => {
             search::check(&operations, search::KeyState::Register(None))
         }
         _ => verdict,

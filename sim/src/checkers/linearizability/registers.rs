@@ -44,6 +44,7 @@ fn completion(operation: &Operation) -> Option<Mono> {
 /// Whether some order explains all replies that had arrived by `until`.
 fn is_explained(history: &[&Operation], until: Mono) -> bool {
     let end = |operation: &Operation| completion(operation).filter(|end| *end <= until);
+    // A missing key counts as a value that was written before the first operation.
     let mut values = BTreeMap::from([(None, Zone { written: None, first_end: None, last_start: None })]);
     for write in history.iter().filter(|operation| operation.action == Action::Write) {
         let written = Some(write.invoked);
@@ -62,6 +63,7 @@ fn is_explained(history: &[&Operation], until: Mono) -> bool {
             _ => return false,
         }
     }
+    // The register has held the value of a *span* for a known interval. The other values need only one *moment*.
     let (mut spans, moments): (Vec<Zone>, Vec<Zone>) =
         values.into_values().partition(|zone| zone.first_end < zone.last_start);
     spans.sort_unstable_by_key(|span| span.first_end);

@@ -35,6 +35,7 @@ struct HistoryEntry {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 struct LinearizedSet(u128);
 
+/// The search can take exponential time. After this many steps, the key is reported as undecided.
 const STEPS_MAX: u64 = 2_000_000;
 
 /// The value after the operation, if its reply is consistent with the value before it.
@@ -117,6 +118,8 @@ impl Search {
         for (number, operation) in operations.iter().enumerate() {
             let is_acknowledged = operation.is_acknowledged();
             times.push((operation.invoked, false, number));
+            // A write of unknown outcome may take effect at any later time, so it ends after everything else. Such an
+            // increment gets no end, because it goes into `unknown_increments`.
             if is_acknowledged || operation.action != Action::Increment {
                 times.push((
                     operation.completed.filter(|_| is_acknowledged).unwrap_or(Mono(u64::MAX)),
@@ -222,6 +225,7 @@ impl Search {
     ) -> Option<KeyState> {
         let begins = *self.unknown_increments.get(self.unknown_increments_used)?;
         let KeyState::Counter(count) = held else { return None };
+        // Once the counter has passed a value that a remaining operation needs, that operation can never be placed.
         if self.expected_counts.first().is_some_and(|(awaited, _)| *awaited <= count) {
             return None;
         }

@@ -95,6 +95,7 @@ impl<'a> Search<'_, 'a> {
             edges.filter(|edge| self.pattern.begins_with(edge.dependency) && self.is_within_component(edge))
         {
             let length_to_beat = shortest.as_ref().map_or(usize::MAX, Vec::len);
+            // No cycle is shorter than two edges, since no transaction depends on itself.
             if length_to_beat == 2 || visits > VISITS_PER_NODE * nodes.len() {
                 break;
             }

@@ -123,6 +123,7 @@ impl<'a> Inference<'_, 'a> {
                     if transaction.operation.is_acknowledged() =>
                 {
                     let reader = Reader::Transaction(number);
+                    // An isolated transaction reads the list as it found it at its start, followed by its own appends.
                     let mut external = None;
                     let contradiction =
                         match (elements.strip_suffix(own.as_slice()), found_at_start.get(list)) {
@@ -154,6 +155,7 @@ impl<'a> Inference<'_, 'a> {
     fn order_versions(&mut self, list: &'a str, history: &ListHistory<'a>) {
         let empty = Version { written: None, first_reader: Reader::Final, successors: BTreeMap::new() };
         let mut versions = vec![empty];
+        // Each transaction that has read the list, with the version that it found at its start.
         let mut versions_found = Vec::new();
         for read in &history.reads {
             let path = self.add_versions(list, history, read, &mut versions);
@@ -174,6 +176,7 @@ impl<'a> Inference<'_, 'a> {
                     self.report(AnomalyKind::IntermediateRead, &both, reason);
                 }
             }
+            // The reader has not seen the next element, so it comes before that element's writer.
             for successor in version.successors.values().take(BRANCHES_MAX) {
                 if let Some((element, writer)) = versions[*successor].written {
                     self.graph.add(reader, writer, Dependency::Anti { list, element });
@@ -272,6 +275,7 @@ impl<'a> Inference<'_, 'a> {
             } else if self.observed.contains(&append.transaction) {
                 "was seen by a read"
             } else {
+                // Nothing shows that this transaction has committed.
                 continue;
             };
             let reason = format!("{writer} {evidence}, but its {element} is not in {list} at the end");
