@@ -12,11 +12,12 @@ pub struct Version {
     /// The number of the process.
     pub start: u32,
     pub is_primary: bool,
-    /// A hash of the replication ID, and the offset. A node that has never had a replica counts none.
+    /// A hash of the replication ID, and the offset. `None` at a primary that has never had a replica, since it keeps
+    /// no replication stream.
     pub position: Option<(u64, u64)>,
     /// Shows a write where there is no offset.
     pub unsaved_changes: u64,
-    /// Zero for an empty dataset.
+    /// Zero for an empty dataset. `None` if no digest was taken of this version.
     pub digest: Option<u64>,
 }
 

@@ -73,6 +73,7 @@ pub struct ReplicationSample<'a> {
 pub struct CompletedOrder {
     /// When the operator began to give it.
     pub began: Mono,
+    /// When it was completed.
     pub at: Mono,
     pub order: Order,
     /// The machines that the order named, or that had the named roles when it was given.
@@ -96,6 +97,8 @@ impl CompletedOrder {
             Order::Restart { .. } | Order::RollingRestart { .. } | Order::Upgrade { .. } => true,
             Order::Failover { how, .. } => *how != FailoverMode::Agreed,
             Order::Send { words, .. } | Order::SendOnce { words, .. } => {
+                // The word comes second in CLUSTER FAILOVER and SENTINEL FAILOVER. The options are not read, so each
+                // such command counts as a forced one.
                 let is_failover = words.iter().take(2).any(|word| word.eq_ignore_ascii_case("failover"));
                 is_failover || words.first().is_some_and(|word| word.eq_ignore_ascii_case("replicaof"))
             }

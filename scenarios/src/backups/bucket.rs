@@ -34,6 +34,7 @@ impl Bucket {
         if self.free_bytes(now).is_some_and(|free| content.len() as u64 > free) {
             return Err(StorageFault::Full.error("403 QuotaExceeded"));
         }
+        // Replacing an object falls under the write-once rule, and takes the object out of the archive.
         self.remove(&name, now)?;
         self.objects.insert(name, content);
         Ok(())

@@ -40,6 +40,7 @@ impl Backups {
     /// Retention is the way out of a full store, so the room for one announcement has to suffice.
     pub(super) fn judge_failed_retention(&self, client: &StoreClient, error: &BackupError) {
         let room = client.trouble.get().room_at_refusal;
+        // Without `room`, the quota has refused at most a lease, which is no cause for a failure.
         if error.is(StorageFault::Full) && room.is_none_or(|bytes| bytes >= ANNOUNCEMENT_BYTES) {
             self.accuse(format!("a full store cannot be pruned: {error}"));
         }

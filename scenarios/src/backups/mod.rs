@@ -5,6 +5,15 @@
 //! - `network`: how a backup of a cluster reaches its nodes;
 //! - `check`: after the run, restores all that was reported or is listed; `truth`: what the restored data has to be;
 //!   `spare_server`: loads it.
+//!
+//! # Terms
+//!
+//! - A backup consists of **pieces**, which hold its data and may be shared with other backups, and of an **index**,
+//!   which lists them. A backup exists as long as its index does.
+//! - A **span** is a range of seconds to each of which a backup's log can be restored.
+//! - **Retention** removes old backups. Its **collector** then announces and removes the pieces that no index needs.
+//! - A **lease** is an object by which a job tells collectors that it is at work.
+//! - A **continuous** backup (`--follow`) works in rounds, each of which **ships** a new backup in place of its last.
 
 mod bucket;
 mod check;

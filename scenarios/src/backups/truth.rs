@@ -22,7 +22,7 @@ impl Recorded {
         self.ends_of_seconds.iter().any(|(seconds, held)| seconds.contains(&second) && *held == digest)
     }
 
-    /// Whether any node has held this data.
+    /// Whether any node has held this data. The empty dataset always counts as held.
     pub(super) fn was_ever_held(&self, digest: Digest) -> bool {
         digest == EMPTY
             || self.nodes.values().flat_map(|node| &node.states).any(|state| state.digest == digest)
@@ -69,6 +69,8 @@ impl Recorded {
 
     /// Whether one primary has gone on from the data `older` to `newer`, and no primary has held `older` since.
     pub(super) fn is_outdated(&self, older: Digest, newer: Digest) -> bool {
+        // When a primary went on to `newer`, and until when any primary held `older`. A term that ends with `older`
+        // counts as holding it for ever, because nothing shows that its primary has moved on.
         let mut succeeded_at = None;
         let mut last_held = Mono(0);
         for node in self.nodes.values() {

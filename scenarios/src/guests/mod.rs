@@ -1,5 +1,8 @@
 //! Real programs and servers as machines of a simulated world. `squall-guest` runs them; this module says what they are
 //! started with, and what they can reach.
+//!
+//! Such a process is a *guest*. A *halt* ends the run without a verdict, because a guest cannot start, is stuck, or has
+//! done something that the simulator cannot model.
 
 mod program;
 pub(crate) mod project;
@@ -201,6 +204,7 @@ impl Guests {
 
     /// The machine that has this address, or had it before a `change-address`.
     fn machine_at(&self, address: SocketAddrV4) -> Option<MachineId> {
+        // A change of address alters only the second octet.
         let lasting = |ip: Ipv4Addr| [0, 2, 3].map(|at| ip.octets()[at]);
         let mut machines = self.0.world.machine_ids().into_iter();
         machines.find(|id| lasting(self.0.world.address(*id)) == lasting(*address.ip()))

@@ -138,6 +138,7 @@ impl SimulatedProgram {
         self.0.wiretap.started();
         let who = format!("the program `{}`", last_line(&spec.description()));
         let status = guests.run(&host, &who, &command, Rc::new(self.clone())).await;
+        // Under a supervisor, a single exit is no failure. `malfunction` reports a program that keeps ending.
         if spec.restart {
             self.0.supervision.exited(self.world().now());
             restart_after_exit(&host);
@@ -193,6 +194,7 @@ impl SimulatedProgram {
         Some(Peer { machine, port: address.port() })
     }
 
+    /// Where a connection really leads. `None` if the address lies outside the simulated world.
     fn destination(&self, to: SocketAddrV4) -> Option<SocketAddrV4> {
         let Some((endpoint, purpose)) = self.purpose_of(to) else {
             return (to.ip().is_loopback() || self.0.guests.machine_at(to).is_some()).then_some(to);
@@ -228,6 +230,7 @@ impl Guest for SimulatedProgram {
         match &*self.0.end.borrow() {
             Some((_, end)) => *end == ProgramEnd::Passed,
             None => {
+                // Without `ready`, a program that ends by itself, such as a migration, is ready only at its end.
                 self.has_started()
                     && (self.is_background() || self.0.spec.ready.is_some())
                     && self.unmet_readiness().is_none()
@@ -254,6 +257,8 @@ impl Guest for SimulatedProgram {
     }
 
     fn stop(&self) {
+        // A service has no exit status to tell that it never found its server, so it would pass without having been
+        // tested. One that runs its own server at that port may only have dialed too early.
         let has_only_tried_localhost = self.0.has_dialed_localhost.get()
             && self.traffic().borrow().commands.is_empty()
             && !self.world().listens_at(self.0.machine, DEFAULT_PORT);

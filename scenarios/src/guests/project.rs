@@ -50,6 +50,8 @@ pub(crate) fn results_in(folder: &Path) -> Vec<PathBuf> {
     names
 }
 
+/// Whether `squall` has written this. A file is recognized by a mark near its beginning, and a folder if it is a saved
+/// run, or if its first entry is one or is the summary of a hunt.
 fn is_result(path: &Path) -> bool {
     if let Ok(mut entries) = std::fs::read_dir(path) {
         let is_saved_run =

@@ -25,6 +25,7 @@ use crate::run::processes::restart_after_exit;
 
 /// Each request to a guest costs as much as hundreds of simulated events.
 const POLL_INTERVAL: Nanos = Nanos::from_millis(250);
+/// The exit status of a Rust program that has panicked.
 const PANIC_STATUS: i32 = 101;
 /// A server that exits before this time has not accepted its configuration.
 const STARTED_BY: Mono = Mono(Nanos::from_millis(500).0);
@@ -97,6 +98,7 @@ impl Guests {
             let text = group.file_text(world.address_of(&host.name()).port, &address)
                 + "protected-mode no\n"
                 + &guests.0.scenario.sentinel_access_config(&group);
+            // Each disk gets the file once. Writing it again would erase the sentinel's votes and its current primary.
             let disk = Some(world.disk_replacements(host.machine()));
             let file = (written_to.replace(disk) != disk).then_some(("sentinel.conf", text.into_bytes()));
             let command =
@@ -153,6 +155,8 @@ impl Guests {
         });
         exits.note_start(&host);
         let status = self.run(&host, &who, &command, process.clone()).await;
+        // A fault ends this task together with the process, so a signal here is the server's own crash, which fails the
+        // run. A later exit with an error may be the right answer to a fault, and is only noted.
         if status.signal().is_some() || server.is_squall && status.code() == Some(PANIC_STATUS) {
             self.0.record.borrow_mut().crashes.push(format!("{who} crashed ({status})"));
         } else if !status.success() && host.now().mono < STARTED_BY {
@@ -162,6 +166,7 @@ impl Guests {
         if !status.success() {
             exits.note_failure(&host, &who, &status.to_string(), &process.last_lines);
         }
+        // After a clean exit the server stays down, unless an upgrade has installed another one meanwhile.
         if !status.success() || self.0.installed.on(&host.name()) != Some(server) {
             restart_after_exit(&host);
         }

@@ -242,6 +242,7 @@ impl Tap for CommandCounter {
             *self.machine.0.other_connections.borrow_mut().commands_by_port.entry(self.port).or_default() +=
                 1;
         }
+        // What is left is no array of RESP, so the connection speaks another protocol.
         state.take_if(|input| !input.is_empty());
     }
 

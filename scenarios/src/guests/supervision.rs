@@ -8,7 +8,7 @@ use squall_sim::{MachineId, World};
 
 use crate::load;
 
-/// What the loop around `ready.run` prints at last.
+/// The loop around `ready.run` prints this line when the command has succeeded.
 const PROBE_PASSED: &str = "squall: the readiness probe has passed";
 /// A service has recovered once it has run this long.
 const STABLE_AFTER: Nanos = Nanos::from_secs(5);
@@ -47,6 +47,7 @@ impl Supervision {
     /// Notes a line of output, and returns what the program itself has printed of it.
     pub(super) fn read<'a>(&self, spec: &ProgramSpec, line: &'a str) -> Option<&'a str> {
         let Some(ready) = &spec.ready else { return Some(line) };
+        // The probe shares the program's output, so its mark may follow an unfinished line of the program.
         let before_mark = line.strip_suffix(PROBE_PASSED);
         let own = before_mark.unwrap_or(line);
         self.has_passed_probe.update(|passed| passed || before_mark.is_some());

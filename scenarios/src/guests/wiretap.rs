@@ -64,6 +64,7 @@ impl Wiretap {
 
     pub(super) fn sent_datagram(&self) {
         self.0.traffic.borrow_mut().datagrams += 1;
+        // A datagram counts as a connection that sends once and is closed at once.
         self.tap(None).sent(&[]);
     }
 
@@ -91,6 +92,7 @@ impl Wiretap {
         Box::new(Connection { wiretap: self.clone(), log })
     }
 
+    /// Changes the number of open connections. A change of zero only notes that the program was active now.
     fn count_connections(&self, change: isize) {
         self.0.connections.update(|(open, _)| (open.saturating_add_signed(change), self.0.world.now()));
     }

@@ -143,6 +143,7 @@ fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> 
     // A run that has tested nothing gives the reason as its last failure. A hunt counts that apart from findings.
     let inconclusive = report.nothing_tested.and_then(|reason| Some((reason, failures.pop()?)));
     let mut anomalies = BTreeMap::new();
+    // A halted run has not read its final data, so its measures are unknown and would all look like anomalies.
     if report.halt.is_none() {
         anomalies = report.anomalies_of_clients();
     }

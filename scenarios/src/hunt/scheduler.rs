@@ -1,5 +1,7 @@
 //! Chooses the next seed of a hunt: mostly a new one, and sometimes another variant of a family that has reached rare
 //! events. An event is a coverage probe of a node, or something that has happened to a program.
+//!
+//! The lower bits of a seed name its *family*, and the upper bits its *variant* within that; see [`swarm::family_of`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +11,8 @@ use crate::run::seeds::{Seeds, Shard};
 
 /// One of this many seeds is a new variant of a promising family.
 const REVISIT_EVERY: u64 = 4;
+/// Each variant that was played lowers its family's priority by this factor, so that other families get their turn.
+const PRIORITY_DECAY: f64 = 0.8;
 const FAMILIES_MAX: usize = 128;
 
 /// The seeds to run.
@@ -51,7 +55,7 @@ impl SeedScheduler {
     /// The rarity of the family's events; decreases with each variant that was run.
     fn priority(&self, family: &Family) -> f64 {
         let rarity: f64 = family.events.iter().map(|event| 1.0 / self.reached[event] as f64).sum();
-        rarity * 0.8_f64.powi(i32::try_from(family.variant).unwrap_or(i32::MAX))
+        rarity * PRIORITY_DECAY.powi(i32::try_from(family.variant).unwrap_or(i32::MAX))
     }
 
     /// Notes the events of a seed. If there are too many families, only the more promising half is kept.

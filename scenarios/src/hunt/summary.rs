@@ -15,6 +15,7 @@ use crate::measures::judged_share::{shortfall, too_little_judged};
 use crate::report::NothingTested;
 use crate::report::json::tallies_json;
 
+/// Further kinds of failures are dropped, and their seeds are not counted as failed. The hunt has failed by then.
 const FINDINGS_MAX: usize = 50;
 /// The rows `not judged` can name keys, of which a program may have any number.
 const UNJUDGED_KINDS_MAX: usize = 50;

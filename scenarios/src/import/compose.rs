@@ -29,6 +29,7 @@ pub(super) fn read(files: &[PathBuf], stack: &mut Stack) -> Result<Vec<Service>,
         .collect();
     let mut variables = parse_env_file(&read_text(&folder.join(".env")).unwrap_or_default(), &of_shell);
     variables.extend(of_shell);
+    // Compose adds the override file by itself only to a file with one of the usual names.
     let is_default = files.len() == 1 && STACK_FILES.iter().any(|name| first.ends_with(name));
     let overrides = ["override.yaml", "override.yml"].map(|extension| first.with_extension(extension));
     let (mut reader, mut whole) = (Reader { variables, stack, folder }, Value::Null);
@@ -137,6 +138,7 @@ impl Reader<'_> {
                 let mut unset = Vec::new();
                 let with_defaults = expand(text, &Variables::new(), &mut Vec::new());
                 *text = expand(text, &self.variables, &mut unset);
+                // The text now has a value that the compose file itself does not show.
                 if *text != with_defaults {
                     self.stack.note_secrets(ENVIRONMENT);
                 }
@@ -295,6 +297,7 @@ impl Reader<'_> {
             list => Ok(Some(texts(list))),
         };
         let (entry_point, command) = (words("entrypoint")?, words("command")?);
+        // As in Compose, a service's own entry point also discards the image's command.
         let command = command.or(entry_point.is_none().then_some(image.command)).unwrap_or_default();
         Ok(Service {
             name: name.to_owned(),

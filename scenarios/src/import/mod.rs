@@ -145,7 +145,8 @@ fn in_shell(script: &str) -> Vec<String> {
 }
 
 impl Service {
-    /// Where a path of the container is on this computer. The innermost mount counts, and of equal ones the last.
+    /// Where a path of the container is on this computer. Mounts in which the path exists are preferred. Among them the
+    /// innermost counts, and of equal ones the last.
     fn local(&self, path: &str) -> Option<PathBuf> {
         let path = joined(&Path::new("/").join(&self.working_dir), path);
         let found = self.mounts.iter().filter_map(|(inside, outside)| {
@@ -171,6 +172,7 @@ impl Service {
         let begins_line = |word: &str| {
             self.script().is_some_and(|script| script.lines().any(|line| line.trim_start().starts_with(word)))
         };
+        // The name also occurs as an argument, as in `psql -U postgres`. It is a call only where a command begins.
         let is_called = |at: usize| {
             at == 0
                 || ends_command(&words[at - 1])
@@ -226,6 +228,7 @@ impl Stack {
         let ports =
             self.moved.iter().map(|(host, old, new)| (format!("{host}:{old}"), format!("{host}:{new}")));
         for (old, new) in names.chain(ports).filter(|(old, _)| !old.is_empty()) {
+            // Only whole words are replaced, so that `10.0.0.1` leaves `10.0.0.12` alone.
             let is_end =
                 |letter: char| !(letter.is_alphanumeric() || "-_.".contains(letter) || old.contains(letter));
             for spec in self.scenario.programs.iter_mut().map(Spanned::get_mut) {
@@ -287,6 +290,7 @@ impl Stack {
             {
                 let mut changed = self.scenario.programs[number].get_ref().clone();
                 changed.after.push(job.name.clone());
+                // Only PostgreSQL has a user. It must not wait for a job such as a migration, which needs it.
                 if changed.user.is_none() && self.scenario.program_fault(&changed).is_none() {
                     *self.scenario.programs[number].get_mut() = changed;
                 }

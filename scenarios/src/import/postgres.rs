@@ -40,6 +40,7 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
     while let Some(option) = options.next() {
         match options.next_if(|value| !value.starts_with('-')) {
             Some(value) if option == "-p" || value.starts_with("port=") => port = value.replace("port=", ""),
+            // Paths are those of the container, and do not exist here.
             value
                 if option == "-D"
                     || option.contains('/')

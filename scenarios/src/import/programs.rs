@@ -13,10 +13,12 @@ pub(super) const VOLUMES: &str = "/var/tmp/squall-volumes";
 /// What some images start.
 const ENTRY_POINTS: [(&str, &str); 3] =
     [("memcached", "memcached -u nobody"), ("nats", "nats-server"), ("etcd", "etcd")];
-/// They describe the image's own interpreter.
+/// These variables describe the image's own interpreter, and would hide that of this computer.
 const OF_THE_IMAGE: [&str; 4] = ["PATH", "HOME", "VIRTUAL_ENV", "JAVA_HOME"];
+/// A service with one of these words in its name probably ends by itself.
 const JOB_WORDS: [&str; 8] =
     ["migrate", "migration", "migrations", "migrator", "init", "setup", "seed", "bootstrap"];
+/// The shell's own words, which are no programs on PATH.
 const SHELL_WORDS: [&str; 10] = ["cd", "exec", "set", "while", "until", "for", "if", "export", ".", "exit"];
 
 pub(super) fn is_test(name: &str) -> bool {
@@ -58,6 +60,8 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
         probe = None;
     }
     let is_named_as_job = is_test(name) || name.split(['-', '_']).any(|word| JOB_WORDS.contains(&word));
+    // A service that ends fails the run, and so does a job that does not. The name is only a guess, which a port or a
+    // health check overrules.
     let background =
         !(service.is_job || is_named_as_job && service.port.is_none() && service.probe.is_none());
     if !background && !service.is_job {
@@ -115,7 +119,7 @@ impl Placed<'_> {
         }
         let program = words.first()?.clone();
         match self.1.join(&program).metadata() {
-            // The Dockerfile makes it executable.
+            // A script that only the Dockerfile makes executable needs an interpreter here.
             Ok(file) if program.contains('/') && file.permissions().mode() & 0o100 == 0 => {
                 words.insert(0, "bash".to_owned())
             }

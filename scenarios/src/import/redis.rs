@@ -132,6 +132,7 @@ pub(super) fn add_servers<'a>(stack: &mut Stack, services: &'a [Service]) -> Vec
         let given = creators.iter().find_map(|creator| {
             creator.words.join(" ").split_once("--cluster-replicas ")?.1.get(..1)?.parse().ok()
         });
+        // Without `--cluster-replicas`, six nodes are the usual three shards with one replica each.
         let replicas: u16 = given.unwrap_or((members.len() >= 6).into());
         let primaries = (members.len() as u16).div_ceil(replicas + 1);
         let spec = ClusterSpec {
@@ -166,7 +167,7 @@ fn add_sentinels(
         port: lines.port().or(Some(26_379)),
         ..SentinelGroup::default()
     };
-    // Those of Redis.
+    // These are the defaults of Redis. Those of a scenario are shorter.
     group.config.extend(
         [("down-after-milliseconds", 30_000), ("failover-timeout", 180_000)]
             .map(|(name, value)| (name.to_owned(), Setting::Number(value))),
@@ -204,6 +205,7 @@ fn setting(values: Vec<String>) -> Setting {
         [one] => one
             .parse()
             .ok()
+            // A value such as the password `007` has to stay a text.
             .filter(|number: &i64| number.to_string() == *one)
             .map_or(Setting::Text(one.clone()), Setting::Number),
         _ => Setting::Several(values),
@@ -234,6 +236,7 @@ impl Lines {
                     .map(|(name, default)| variable(name).map_or(default, String::as_str));
             lines.read(&format!("sentinel monitor {set} {host} 6379 {quorum}"));
         }
+        // The last two programs are sentinels whatever their configuration says.
         if service.arguments_of(&PROGRAMS[5..]).is_some() {
             lines.read("sentinel");
         }
@@ -308,6 +311,7 @@ impl Lines {
         for (name, words) in self
             .0
             .iter()
+            // `add_servers` has turned these into the set-up of the scenario.
             .filter(|(name, _)| !["replicaof", "slaveof", "cluster-enabled"].contains(&name.as_str()))
         {
             let mut value = words.iter().map(|word| config_word(word)).collect::<Vec<_>>().join(" ");

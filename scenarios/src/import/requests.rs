@@ -35,6 +35,7 @@ pub struct LoadOptions {
 pub(super) fn add_load(stack: &mut Stack, services: &[Service], options: &LoadOptions) -> Result<(), String> {
     let is_asked_for = options.file.is_some() || options.to.is_some();
     let has_test = services.iter().any(|it| programs::is_test(&it.name) && stack.program(&it.name).is_some());
+    // The stack's own tests are its load.
     if has_test && !is_asked_for {
         return Ok(());
     }
@@ -61,6 +62,7 @@ pub(super) fn add_load(stack: &mut Stack, services: &[Service], options: &LoadOp
         (Err(error), _) if options.file.is_some() => {
             return Err(error.replace("in `host`", "with --load-host"));
         }
+        // A file that was only found by its name must not keep the stack from being imported.
         (result, _) => {
             result.err().iter().for_each(|error| stack.note(LOAD, format!("not used: {error}")));
             spec.file = None;
@@ -81,6 +83,7 @@ fn receiver(stack: &Stack, services: &[Service], options: &LoadOptions) -> Resul
         return Err(format!("the stack has a service called `{LOAD}` already"));
     }
     find_on_path("curl").ok_or("it needs curl, which is not on this computer")?;
+    // Only PostgreSQL has a user, and it speaks no HTTP.
     let mut programs =
         services.iter().filter(|it| stack.program(&it.name).is_some_and(|spec| spec.user.is_none()));
     let Some(wanted) = options.to.as_deref() else {

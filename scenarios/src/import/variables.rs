@@ -24,6 +24,7 @@ pub(super) fn expand(text: &str, known: &Variables, unset: &mut Vec<String>) -> 
             continue;
         }
         let (name, rule) = reference.split_at(name_len(reference));
+        // `${A-x}` is x if A is unset, and `${A+x}` is x if it is set. With a colon, an empty value counts as unset.
         let value = known.get(name).filter(|value| !(value.is_empty() && rule.starts_with(':')));
         match (rule.strip_prefix(':').unwrap_or(rule).split_at_checked(1), value) {
             (Some(("-", other)), None) | (Some(("+", other)), Some(_)) => {

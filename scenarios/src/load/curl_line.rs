@@ -63,7 +63,8 @@ pub(super) fn read<'a>(
     let mut words = words.into_iter().skip(1);
     while let Some(word) = words.next() {
         let ends_with_option = |option: &&str| {
-            // Short options can be joined, as in `-sH`.
+            // Short options can be joined, as in `-sH`. A longer word is taken for an option with its value attached.
+            // So is `-XPUT`, which would otherwise seem to end with `-T`.
             let is_joined =
                 option.len() == 2 && word.starts_with('-') && !word.starts_with("--") && word.len() <= 5;
             word == *option || is_joined && word.ends_with(&option[1..]) && !word.starts_with("-X")
@@ -125,6 +126,7 @@ fn plain_command(command: &str) -> Result<String, String> {
                 return Err(format!("`${name}` needs a shell; write its value in its place"));
             }
             (None, '\'' | '"') => quote = Some(letter),
+            // The 2 of `2>` belongs to the redirection.
             (None, '|' | ';' | '>') => return Ok(plain.trim_end_matches(" 2").to_owned()),
             (None, '&' | '#') if plain.ends_with(' ') => break,
             _ => {}

@@ -34,6 +34,7 @@ pub(super) fn read(entries: &[Value], spec: &LoadSpec) -> Result<Load, String> {
     for (entry, number) in entries.iter().zip(1..) {
         let address =
             entry["request"]["url"].as_str().ok_or(format!("entry {number} has no `request.url`"))?;
+        // Status 101 begins a WebSocket, which cannot be repeated as a single request.
         let is_upgrade = entry["response"]["status"] == 101;
         if !address.starts_with("http://") && !address.starts_with("https://") || is_upgrade {
             continue;

@@ -86,6 +86,7 @@ impl Reader {
         if trimmed.is_empty() && request.body.is_none() {
             return Ok(());
         }
+        // These methods have no body, so the line is more likely a mistyped request.
         if matches!(request.method.as_str(), "GET" | "HEAD") && !trimmed.is_empty() {
             return Err(unexpected());
         }

@@ -62,6 +62,7 @@ impl<'a> Operation<'a> {
             let has_example = [holder, &holder["schema"]].iter().any(|it| {
                 ["example", "examples", "x-example"].iter().any(|keyword| it.get(keyword).is_some())
             });
+            // An invented value for an optional parameter would only risk a refusal.
             if parameter["required"] != true && !has_example && matches!(place, "query" | "header" | "cookie")
             {
                 continue;
@@ -160,6 +161,7 @@ impl<'a> Operation<'a> {
     /// The `requestBody` of version 3.
     fn add_body(&self, request: &mut Request) -> Result<(), String> {
         let body = self.documents.resolve(&self.operation["requestBody"])?;
+        // JSON is preferred to a form, and a form to multipart. `false` sorts first.
         let preference = |content_type: &str| {
             [content_type.contains("json"), content_type == FORM, content_type == MULTIPART].map(|is| !is)
         };

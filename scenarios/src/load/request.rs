@@ -144,6 +144,7 @@ pub(super) fn keep_one_host(
         let is_of_the_stack = |host: &str| is_local(host) || without_port(host) == without_port(to);
         let port = |host: &str| host[without_port(host).len()..].to_owned();
         // A recording begins with the application's page, so other sites are third parties.
+        // The first rule that any host meets decides: the receiver at its port, the receiver at any port, or that site.
         let rules: [&dyn Fn(&str) -> bool; 3] =
             [&|host| is_of_the_stack(host) && port(host) == port(to), &is_of_the_stack, &|host| {
                 site(host) == site(first)

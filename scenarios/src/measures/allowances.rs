@@ -71,6 +71,7 @@ fn unanswered_pops(run: &CheckedRun<'_>) -> usize {
 
 /// The last command may exceed a limit, and memory is freed in blocks.
 fn memory_slack(run: &CheckedRun<'_>) -> usize {
+    // Adding the slack to each sample takes it away from each limit.
     let mut samples = run.record.memory.clone();
     for sample in &mut samples {
         for bytes in [&mut sample.dataset, &mut sample.backlog, &mut sample.stream, &mut sample.bus_link] {
@@ -82,6 +83,7 @@ fn memory_slack(run: &CheckedRun<'_>) -> usize {
 
 /// After a restart, a node's old messages can return to it over another node's replication stream.
 fn echoed_messages(run: &CheckedRun<'_>) -> usize {
+    // If every subscription begins at time zero, no message is older than its subscription.
     let mut received = run.record.received_messages.clone();
     received.iter_mut().for_each(|message| message.subscribed_at = Default::default());
     let reordered = check_pubsub(&run.record.history, &received, &[]).reordered;
@@ -90,6 +92,7 @@ fn echoed_messages(run: &CheckedRun<'_>) -> usize {
 
 /// A message may still be on its way when a subscription ends.
 fn ending_subscriptions(run: &CheckedRun<'_>) -> usize {
+    // The checker spares the last `DELIVERY_TIME_MAX` of a subscription. Prolonging each by that undoes it.
     let mut subscriptions = run.record.subscriptions.clone();
     for subscription in &mut subscriptions {
         subscription.until = subscription.until + DELIVERY_TIME_MAX;

@@ -195,12 +195,12 @@ impl SampleChanges {
     }
 }
 
-/// The growth of a counter. A smaller value means that the process has restarted.
+/// The growth of a counter within one process. A smaller value means that the counter was reset in between.
 fn gained(was: u64, is: u64) -> u64 {
     if is >= was { is - was } else { is }
 }
 
-/// The offsets of all nodes. A node without replicas so far has no offset.
+/// The offset in each sample, sorted by the time of the request.
 fn positions(samples: &[StateSample]) -> Vec<OffsetSample> {
     let mut positions: Vec<OffsetSample> = samples
         .iter()

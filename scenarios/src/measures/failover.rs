@@ -19,11 +19,13 @@ struct Promotion<'a> {
 
 /// The address that a replica names while it knows no primary.
 const NO_PRIMARY: &str = "?";
-/// A hand-over that was ordered takes less than this.
+/// A hand-over that was ordered takes less than this. It also serves as the margin around `Promotion::since`, which may
+/// be the time of a sample and so lie before both the promotion and its cause.
 const HAND_OVER_MAX: Nanos = Nanos::from_secs(5);
 
 /// The failover time of the first unplanned promotion that has led to an acknowledged write.
 pub(crate) fn failover(record: &RunRecord) -> Option<Nanos> {
+    // If the operator promotes any node, the first such order is the only candidate.
     let ordered = record.completed_orders.iter().find_map(|order| Some((order.at, order.promoted()?)));
     let promotions = match ordered {
         Some((since, node)) => {
@@ -91,6 +93,7 @@ fn answered_fault<'a>(record: &'a RunRecord, promotion: &Promotion<'_>) -> Optio
         let (left, right) = fault.fault.sides();
         left.contains(&name) || right.contains(&name)
     };
+    // If the predecessor is not known, any fault may have hit it.
     let hits = |fault: &InjectedFault| promotion.predecessor.is_none_or(|name| names(fault, name));
     let stops = before.iter().filter(|fault| stops_service(&fault.fault));
     earliest_active(stops.clone().filter(|fault| hits(fault)), promotion.since)
@@ -122,6 +125,7 @@ fn stops_service(fault: &Fault) -> bool {
         | Fault::ChangeAddress { .. }
         | Fault::Pause { .. }
         | Fault::CpuStall { .. } => true,
+        // A disk that is only slow, or damages data silently, leaves its node in service.
         Fault::Disk { state, .. } => state.stalled || state.read_only || !state.fails.is_empty(),
         Fault::Link { .. }
         | Fault::Reset { .. }

@@ -56,6 +56,7 @@ impl Lag {
         let tracks = record.offsets.as_deref().or(sampled.as_deref()).unwrap_or_default();
         let streams = Streams::of(tracks);
         let mut lag = Lag { peak_at_most: sampled.is_some().then_some(Nanos::ZERO), ..Lag::default() };
+        // For each node, its previous step. Only a node that was a replica then has been waiting for writes.
         let mut last: BTreeMap<&str, (&Track, u64)> = BTreeMap::new();
         for track in tracks {
             for step in &track.steps {
@@ -106,6 +107,7 @@ impl Lag {
         let waited = streams.0.get(before.replid.as_str()).filter(|_| before.start == track.start);
         if let Some(stream) = waited {
             self.peak_bytes = self.peak_bytes.max(stream.offset_at(step.earliest).saturating_sub(from));
+            // The replica has turned to another history. Its wait for the next write of the old one ends here.
             if let Some(write) = stream.writes_beyond(from).first().filter(|_| before.replid != track.replid)
             {
                 self.add_wait(*write, step);
@@ -143,6 +145,7 @@ impl<'a> Streams<'a> {
             for step in &track.steps {
                 match stream.steps.last().map(|last| step.offset.saturating_sub(last.offset)) {
                     Some(0) => continue,
+                    // The first offset is only where the stream begins. A PING is recognized by its length.
                     None | Some(PING_BYTES) => {}
                     Some(_) => stream.writes.push(*step),
                 }
@@ -155,6 +158,7 @@ impl<'a> Streams<'a> {
     /// The writes that lead from one position to a later one, also through promotions. `None` if none do.
     fn writes_between(&self, (origin, from): (&str, u64), (replid, until): (&str, u64)) -> Option<Vec<Step>> {
         let (mut writes, mut replid, mut until) = (Vec::new(), replid, until);
+        // Goes back from promotion to promotion. The limit ends the walk if the streams form a cycle.
         for _ in 0..self.0.len() {
             let stream = self.0.get(replid)?;
             writes.extend(stream.writes_beyond(from).iter().take_while(|write| write.offset <= until));

@@ -28,6 +28,7 @@ impl PhaseLatencies {
                 at if at < last => &mut phases.during,
                 _ => &mut phases.after,
             };
+            // The time that a blocking pop waits at an empty queue says nothing about the server.
             phase.0.extend(record.latency_of(operation).filter(|_| !waits_for_elements(operation)));
         }
         for phase in [&mut phases.before, &mut phases.during, &mut phases.after] {

@@ -71,6 +71,8 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
     };
     let mut violations = Vec::new();
     for Change { at, shard, former, what, excuse } in &replay.changes {
+        // A copy counts before the step if it existed a little earlier. It counts after the step if it outlasts the
+        // step, even if it is seen only a little later.
         let earlier = Mono(at.0.saturating_sub(TOLERANCE.0));
         let later = *at + TOLERANCE;
         let before = count(*former, earlier, earlier);
@@ -94,6 +96,7 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
     let sizes = || record.memory.iter().map(|sample| sample.dataset);
     let has_even_data = sizes().max().unwrap_or(0) - sizes().min().unwrap_or(0) < SMALL_DATASET_BYTES;
     let Replay { moved_slots, least_slots, .. } = replay;
+    // The limit applies only if a shard has come or gone. Otherwise no number of necessary moves is known.
     let slots_max = least_slots * 3 / 2;
     if least_slots > 0 && moved_slots > slots_max {
         if has_even_data {
@@ -146,6 +149,7 @@ impl Replay {
                         // A machine returns under another ID only if it has lost its disk.
                         (before.id != part.id).then_some(Excuse::LostDisk)
                     };
+                    // Leaving a shard without slots endangers no data.
                     if replay.owners.contains(&Some(before.shard)) {
                         let what = format!("{} left its shard", part.node);
                         replay.changes.push(Change {
@@ -216,6 +220,7 @@ impl Replay {
             self.served_until.extend((!serving.contains(&former)).then_some((former, at)));
         }
         if !self.serving.is_empty() {
+            // A shard that takes another's place needs one share of the slots, not two.
             let changed =
                 serving.difference(&self.serving).count().max(self.serving.difference(&serving).count());
             self.least_slots +=

@@ -40,10 +40,15 @@ pub use values::Measures;
 /// The measures that need the exact times of replication offsets.
 pub(crate) const LAG_MEASURES: [&str; 4] = ["lag-p50", "lag-p99", "peak-lag", "peak-lag-bytes"];
 
-/// It fails a run unless the scenario bounds it.
+/// Unlike other harm, a silent consumer fails even a run that is not strict, unless the scenario bounds this measure.
 pub(crate) const SILENT_CONSUMERS: &str = "silent-consumers";
 
-/// Each needs a calibration in `tests/suite/calibration`.
+/// All measures. Each needs a calibration in `tests/suite/calibration`.
+///
+/// A value fails a run if it breaks an `[[expect]]`. Without one, a value above zero does so if its row says
+/// `must_be_zero`, or if it says `finding` and the scenario is strict. `harm` and `anomaly` only decide what reports
+/// and hunts mention. The fields of [`Measure`] explain the other methods, and `Report::new` has the further causes of
+/// a failure.
 pub const MEASURES: &[Measure] = &[
     measure("acknowledged-writes", "writes that a node acknowledged", |run| {
         run.operations(|operation| operation.is_write() && operation.is_acknowledged())
@@ -314,6 +319,7 @@ pub const MEASURES: &[Measure] = &[
     .harm("requests over the limit"),
     measure("non-linearizable-keys", "registers and counters whose history is not linearizable", |run| {
         match run.keys(|verdict| matches!(verdict, Linearizability::Violated { .. })) {
+            // An undecided key may hide a violation, so it must not pass for none.
             Amount::Count(0) if run.keys(is_undecided) != count(0) => Amount::Unknown,
             violated => violated,
         }

@@ -55,6 +55,7 @@ impl Measures {
             let is_always_judged = measure.must_be_zero.is_some() || measure.is_finding;
             is_known && (is_always_judged || is_of_programs || is_wanted(measure.name))
         };
+        // The clients of a run that never began have not started. Its harm must not be reported as unknown.
         let can_change = |measure: &Measure| measure.harm.is_none() || !record.never_began();
         let applicable = MEASURES.iter().filter(|it| it.subject.is_in(scenario) && can_change(it));
         let wanted = || MEASURES.iter().filter(is_wanted);
@@ -101,6 +102,7 @@ impl Measures {
 
     /// The value of a measure; `Unknown` if it was not computed.
     pub fn get(&self, name: &str) -> Amount {
+        // `Never` leaves the other amount as it is.
         self.without_programs(name).together(self.of_programs(name, |_| true).unwrap_or(Amount::Never))
     }
 
@@ -126,6 +128,7 @@ impl Measures {
                 self.findings.proof(name, is_chosen),
             );
         }
+        // So programs count only for `at_most = 0`, or if they alone can change the measure.
         match self.applies_without_programs(name) && !matches!(expectation.at_most, Some(Bound::Count(0))) {
             true => (self.without_programs(name), self.proof(name).to_vec()),
             false => (self.get(name), self.proof_with_programs(name)),

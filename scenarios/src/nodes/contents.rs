@@ -126,7 +126,7 @@ impl Key {
     /// Notes the reply to [`value_request`].
     fn set_value(&mut self, kind: &str, reply: Value) {
         let value = match (kind, reply) {
-            // Servers encode the same registers differently.
+            // Servers encode the same HyperLogLog differently, so its value is not compared.
             (_, Value::Bulk(text)) if text.starts_with(b"HYLL") => return,
             ("set", Value::Array(members)) => sorted(members),
             ("hash", Value::Array(words)) => {
@@ -181,6 +181,7 @@ async fn read_keys<'a>(
     let mut found = Vec::new();
     for (name, replies) in names.iter().zip(replies.chunks(3)) {
         // A replica of a cluster redirects requests for keys outside its slots, which another check counts.
+        // PTTL is -1 for a key without a time to live, and -2 for one that is gone.
         let [Value::Simple(kind), Value::Integer(time_left @ -1..), expires_at] = replies else { continue };
         let mut key =
             Key { lives_until: (*time_left >= 0).then_some(began_at + time_left), ..Key::default() };

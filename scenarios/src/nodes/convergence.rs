@@ -43,6 +43,7 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
     if let Some(silent) = concerned.iter().find(|name| !states.iter().any(|(node, _)| node == *name)) {
         return Some(format!("{silent} does not answer"));
     }
+    // A cluster that runs itself may agree between two steps of its plan, but has not come to rest then.
     let pending = |(node, state): &&(String, NodeState)| {
         Some(format!("the plan of {node} says `{}`", state.managed.as_ref()?.pending.as_ref()?))
     };
@@ -54,6 +55,7 @@ pub(crate) fn disagreement(scenario: &Scenario, states: &[(String, NodeState)]) 
         None if scenario.has_independent_primaries() => disagreement_of_replica_sets(scenario, &states),
         None if scenario.nodes.is_empty() || agree_on_primary(&states) => None,
         None => Some("not all follow one primary".to_owned()),
+        // A node that is gone for good stays in the views as failed. That is accepted once it owns no slots.
         Some(_) if scenario.fault_phase.permanent && !scenario.recovery.without.is_empty() => {
             let states: Vec<_> = states.iter().map(|state| without_departed(state, &states)).collect();
             let states: Vec<_> = states.iter().collect();
@@ -102,6 +104,7 @@ fn without_departed(
 
 /// Each of several independent primaries is judged alone, with its replicas. An order may have joined it to another.
 fn disagreement_of_replica_sets(scenario: &Scenario, states: &[&(String, NodeState)]) -> Option<String> {
+    // The sets in which a primary has been found. A second one is a split brain.
     let mut led = BTreeSet::new();
     states.iter().find_map(|(node, state)| {
         let set = scenario.replica_set_of(node);
@@ -133,11 +136,12 @@ pub fn agree_on_primary(states: &[&(String, NodeState)]) -> bool {
         && states.iter().all(|(_, state)| state.is_primary || state.link_up && !state.syncing)
 }
 
-/// A node that has not joined yet forms a cluster by itself.
+/// Checks that all nodes of a cluster have the same, healthy view. A spare that has not joined is left out, since it
+/// forms a cluster by itself.
 pub fn agree_on_views(states: &[&(String, NodeState)]) -> Result<(), String> {
-    let met = |state: &&&(String, NodeState)| state.1.view.as_ref().is_none_or(|view| !is_alone(view));
+    let has_joined = |state: &&&(String, NodeState)| state.1.view.as_ref().is_none_or(|view| !is_alone(view));
     let mut first: Option<&ClusterView> = None;
-    for (node, state) in states.iter().filter(met) {
+    for (node, state) in states.iter().filter(has_joined) {
         let Some(view) = &state.view else { return Err(format!("{node} says nothing of its cluster")) };
         if let Some(flaw) = view_problem(view, state) {
             return Err(format!("{node} {flaw}"));

@@ -49,7 +49,8 @@ impl DatasetLog {
         observer
     }
 
-    /// `begin` is not known while the programs start. An early crash can take their first writes, too.
+    /// Notes the periods before the planned crashes, in which each version gets a digest. While the programs start,
+    /// `begin` is not known yet. If a crash comes early enough to take their first writes, all that time counts.
     pub(crate) fn expect_faults(&self, begin: Option<Mono>, plan: &FaultPlan) {
         let crashes = plan
             .steps

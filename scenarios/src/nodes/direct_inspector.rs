@@ -58,6 +58,7 @@ impl NodeInspector for DirectInspector {
 /// keys may still expire, so the log's intake may grow by the size that the dataset had when the log was first seen
 /// stuck at this position. `known` is the result of the previous call.
 fn check_stuck_log(node: &Node, known: Option<StuckLog>) -> Option<StuckLog> {
+    /// Room for what was under way when the log got stuck.
     const SLACK_BYTES: u64 = 64 << 10;
     let (written, intake_bytes) = node.intake_of_stuck_log()?;
     let stuck = known.filter(|known| known.written == written).unwrap_or_else(|| StuckLog {
@@ -82,6 +83,7 @@ fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<Node
     }
     let status = node.replication_status()?;
     let view = node.cluster().map(|cluster| views.read(cluster));
+    // A node of a cluster has no state to report until it has its view.
     (view.is_some() == clustered).then(|| NodeState {
         is_primary: status.is_primary,
         primary: status.follows.unwrap_or_default(),

@@ -59,6 +59,7 @@ pub(crate) fn watch_recovery<W: Testbed>(
     world.watch(INTERVAL, move |now| {
         at_each_look();
         let count = faults.injected_count();
+        // The count also shows a fault that has begun and ended between two looks.
         if count != faults_seen || !faults.is_idle() {
             faults_seen = count;
             calm_since = None;

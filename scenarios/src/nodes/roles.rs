@@ -147,8 +147,8 @@ impl RoleDirectory {
     }
 }
 
-/// The owner of the slot: among the nodes that claim it, the one with the highest epoch. If its owner has failed, the
-/// owner that other nodes name.
+/// The owner of the slot: of those that the running nodes name, the one with the highest epoch, even if it is down. At
+/// equal epochs, a node that claims the slot itself is preferred.
 fn owner_of(views: &BTreeMap<String, Arc<ClusterView>>, slot: u16) -> Option<String> {
     let claims = views.values().filter_map(|view| {
         let owner = view.owner(slot)?;

@@ -12,10 +12,12 @@ use squall_net::Host;
 use squall_sim::SimHost;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A running process appends a write within this time. Longest is the wait for the sync of the previous increment.
+/// A running process appends a write to its log within this time. It takes longest when the log moves to a new file,
+/// and has to wait for the sync of the previous one.
 const APPEND_DELAY: Nanos = Nanos::from_millis(5);
 
-/// The longest step of a clock, or standstill of a process, whose seconds a backup may offer.
+/// The longest step of a clock, or standstill of a process, whose seconds a backup may offer. It equals the server's
+/// `SILENCE_SECONDS_MAX`.
 const CLOCK_STEP_SECONDS_MAX: u64 = 10;
 
 pub(crate) type Digest = [u8; 20];
@@ -91,6 +93,7 @@ impl StateObserver {
         history.has_times = node.config().aof_timestamp_enabled;
         let at = self.host.world().now();
         let start = self.host.world().start_count(self.host.machine());
+        // This turn shows that the process is still running, so it has logged the states that are old enough.
         let waiting =
             history.states.iter_mut().rev().take_while(|it| it.start == start && it.logged_by.is_none());
         waiting

@@ -32,6 +32,7 @@ const RANDOM_PORTS: PortRange = PortRange(20_000, 28_999);
 impl Addresses {
     /// Free ports for a server at `ip`; `drawn` is a random number.
     pub(super) fn of_server(self, ip: Ipv4Addr, drawn: u16) -> Result<ServerAddress, String> {
+        // In a given range, each bus port follows its client port. A random start leaves a thousand ports to try.
         let (PortRange(first, last), bus_offset) = match self.ports {
             Some(range) => (range, 1),
             None => (PortRange(RANDOM_PORTS.0 + drawn % 8_000, RANDOM_PORTS.1), BUS_PORT_OFFSET),

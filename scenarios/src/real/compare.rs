@@ -62,6 +62,7 @@ const LINES: &[Line] = &[
 ];
 
 impl Comparison {
+    /// Whether each run has passed by itself. A difference between the columns fails nothing.
     pub fn passed(&self) -> bool {
         self.columns.iter().flat_map(|column| &column.reports).all(Report::passed)
     }

@@ -180,6 +180,7 @@ impl Guest for RealGuest {
     }
 
     fn stop(&self) {
+        // A service is meant to run until now. Any other program should have ended by itself.
         if !self.has_ended() {
             self.set_end(if self.is_background() { ProgramEnd::Passed } else { ProgramEnd::stopped() });
         }

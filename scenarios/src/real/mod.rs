@@ -163,6 +163,7 @@ async fn run(
     let running = tokio::task::spawn_local(runner.run());
     while !running.is_finished() {
         if stop.is_requested() {
+            // The first ^C is the regular end of `squall serve`, and the run goes on to its report.
             if guests.iter().any(|guest| guest.finish_serving()) {
                 stop.withdraw();
                 continue;
@@ -206,6 +207,7 @@ fn server(scenario: &Scenario, spec: &NodeSpec, samples: &Samples) -> Program<Re
             let text = server::config_text(&scenario, &spec, &address, primary.as_ref(), &directory);
             let text = world.server().fit_config(text);
             let mut files = first_files(&world, &scenario, &spec, &samples.roles, NodesConfFormat::Plain);
+            // A restart has to find the files as the last process has left them.
             if world.start_count(id) > 1 {
                 files.clear();
             }

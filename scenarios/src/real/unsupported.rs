@@ -6,6 +6,10 @@ use std::fmt;
 use squall_scenario_format::file::Scenario;
 use squall_sim::{Fault, FaultStep, WorkKind};
 
+/// A `cpu_speed` near 1.0 describes this machine, for a comparison. One below this stands for a larger load, which real
+/// processes would not feel.
+const CPU_SPEED_MIN: f64 = 0.2;
+
 /// A part of a scenario that real processes do not support.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnsupportedFault {
@@ -30,9 +34,8 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
     }));
     let mut programs = scenario.programs.iter().map(toml::Spanned::get_ref);
     let needs_machines = programs.any(|spec| spec.ready.is_some() || spec.restart || spec.user.is_some());
-    // A speed near 1.0 describes this machine, for a comparison. A much slower core stands for a larger load.
     let mut speeds = scenario.nodes.iter().filter_map(|node| scenario.cpu_speed_of(node.get_ref()));
-    let has_slow_core = speeds.any(|speed| speed < 0.2);
+    let has_slow_core = speeds.any(|speed| speed < CPU_SPEED_MIN);
     let simulated = [
         (has_slow_core, "cpu_speed below 0.2", "real processes run at the speed of this machine"),
         (
@@ -78,7 +81,8 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
     found
 }
 
-/// The match is exhaustive, so every new fault needs a decision here.
+/// Why real processes cannot have the fault, and what to use instead. The match is exhaustive, so every new fault needs
+/// a decision here.
 pub fn unsupported_fault(fault: &Fault) -> Option<(&'static str, &'static str)> {
     match fault {
         Fault::Cut { .. }

@@ -273,6 +273,7 @@ impl RealWorld {
             self.sleep(PROCESS_POLL_INTERVAL).await;
         };
         self.annotate(&name, format_args!("the process ended: {status}"));
+        // A fault aborts this task before it kills the process, so this failure is the server's own.
         if !status.success() {
             self.record_failure(format!(
                 "the server of {name} ended: {status}\n    {}",
@@ -341,7 +342,7 @@ impl RealWorld {
 
     fn close_proxy_listeners(&self, id: MachineId) {
         let listeners = std::mem::take(&mut self.state().machine(id).proxy_listeners);
-        listeners.into_iter().for_each(|door| door.abort());
+        listeners.into_iter().for_each(|listener| listener.abort());
     }
 
     fn process_ended(&self, id: MachineId, start: u32) {
@@ -602,7 +603,7 @@ impl Testbed for RealWorld {
     fn flip_bit(&self, id: MachineId, path: &str, offset: u64) -> io::Result<()> {
         let file = self.directory(id).join(path);
         let mut bytes = std::fs::read(&file)?;
-        let byte = usize::try_from(offset / 8).ok().and_then(|address| bytes.get_mut(address));
+        let byte = usize::try_from(offset / 8).ok().and_then(|index| bytes.get_mut(index));
         *byte.ok_or(io::ErrorKind::UnexpectedEof)? ^= 1 << (offset % 8);
         std::fs::write(&file, bytes)
     }

@@ -47,6 +47,7 @@ impl FinishedRun {
     pub fn junit_case(&self) -> NamedCase {
         let status = match self.passed() {
             true => Status::Passed,
+            // In JUnit, a failure is a verdict. A run that has not reached one is an error.
             false if self.panicked || self.halt.is_some() || self.tested_nothing => Status::Error,
             false => Status::Failed,
         };

@@ -22,6 +22,7 @@ pub struct Coverage {
 /// A replica that became a primary between two samples.
 struct Promotion<'a> {
     node: &'a str,
+    /// The promotion has happened between these two times.
     after: Mono,
     before: Mono,
 }
@@ -57,6 +58,7 @@ fn promotions(record: &RunRecord) -> Vec<Promotion<'_>> {
 }
 
 fn is_under_traffic(record: &RunRecord, promotion: &Promotion<'_>) -> bool {
+    // Simulated clients start with the faults, so only an operation after the promotion has to be shown.
     if record.history.last().is_some_and(|operation| operation.invoked >= promotion.before) {
         return true;
     }

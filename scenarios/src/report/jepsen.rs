@@ -139,6 +139,7 @@ impl Export {
         let invoked = times[0].max(free_from);
         let completed = times[1].max(invoked);
         let (kind, value, error) = match outcome {
+            // A counter of Jepsen has one value, so a reply with two different halves cannot be given as a result.
             Outcome::Done(Answer::Torn(..)) => (":info", &call.argument, Some(outcome.to_string())),
             Outcome::Done(_) => (":ok", &call.result, None),
             Outcome::Refused(reason) => (":fail", &call.argument, Some(reason.clone())),

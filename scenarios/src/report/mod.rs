@@ -1,5 +1,16 @@
 //! The result of a run: failures, a summary for people ([`summary`]), and JSON for programs ([`json`]). A report does
 //! not depend on the computer that made it; only [`WallTime`] does.
+//!
+//! # The verdict
+//!
+//! A run has passed if it has no failures. `Report::new` collects them in this order:
+//!
+//! 1. What kept the run from its course: a crashed server, an abort, or a program that failed or missed the faults.
+//! 2. What the checkers have found: unserved or silent programs, violated invariants, and unmet expectations.
+//! 3. In a strict scenario, the *harm*: damage such as a doubled write, which no expectation bounds.
+//!
+//! A run is *inconclusive* if a guest has halted it, or if it would pass but has tested nothing or too little. The
+//! reason is then its only failure, so that no caller takes it for a pass.
 
 pub mod artefacts;
 pub mod coverage;
@@ -184,6 +195,7 @@ impl Report {
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
         failures
             .extend(record.undone_decisions.iter().cloned().map(|(text, proof)| Failure::new(text, proof)));
+        // Real servers report no probes. With any of them, `covers` is named as not judged instead.
         let has_probes = record.guests.servers.is_empty();
         if has_probes {
             failures.extend(unreached_probes(scenario, record.probes));
@@ -421,10 +433,12 @@ fn guest_servers(scenario: &Scenario, record: &RunRecord) -> Option<String> {
 
 /// The programs that have not met the first fault or order of the scenario.
 fn missed_faults(scenario: &Scenario, seed: u64, record: &RunRecord) -> Vec<String> {
+    // `phase_end` is zero if the faults never began.
     if record.programs.is_empty() || record.phase_end == Mono(0) {
         return Vec::new();
     }
     let faults = scenario.fault_plan(seed).steps.into_iter().map(|step| {
+        // These two hit only the connections of one moment. Any other fault without `for` lasts as long as all do.
         let is_instant = matches!(step.fault, Fault::Reset { .. } | Fault::Blackhole { .. });
         let lasting = step.lasting.map(|lasting| lasting.0).or(is_instant.then_some(Nanos::ZERO));
         (step.at.0, lasting.map_or(scenario.fault_phase.duration.0, |lasting| step.at.0 + lasting))
@@ -460,6 +474,7 @@ fn invariant_violations(measures: &Measures) -> Vec<Failure> {
     failures.extend(measures.cluster.violations().cloned().map(Failure::without_proof));
     for measure in MEASURES {
         let amount = measures.get(measure.name);
+        // An unknown amount fails too, since it does not show that the invariant has held.
         if let Some(violation) = measure.must_be_zero.filter(|_| amount != Amount::Count(0)) {
             failures
                 .push(Failure::new(format!("{amount} {violation}"), measures.proof(measure.name).to_vec()));
@@ -482,6 +497,7 @@ fn refuted_by_samples(lag: &Lag, measure: &str, [at_least, at_most]: [Option<u64
     let (unit, lower, upper) = match measure {
         "peak-lag" => (Unit::Time, lag.peak.0, lag.peak_at_most.map(|bound| bound.0)),
         "peak-lag-bytes" => (Unit::Bytes, lag.peak_bytes, None),
+        // Samples say nothing about the quantiles. The report names such expectations as not judged.
         _ => return None,
     };
     if let Some(limit) = at_most.filter(|limit| lower > *limit) {

@@ -22,7 +22,8 @@ pub struct Recording {
     server: Option<String>,
     /// Hashes of what its guests have read.
     inputs: Value,
-    /// Threads have had streams of their own since recordings have `anomalies`.
+    /// Whether the run had guests whose threads shared one stream of entropy, as in earlier versions. Recordings of
+    /// those versions are recognized by their lack of the field `anomalies`.
     pub(crate) has_shared_entropy: bool,
 }
 

@@ -71,8 +71,9 @@ impl fmt::Display for Report {
             write!(f, "{transactions}")?;
         }
         self.write_anomalies(f)?;
-        // Only the story names faults that the seed has drawn.
+        // The verdict already gives the only failure of an inconclusive run.
         let failures = if self.is_inconclusive() { &[] } else { &self.failures[..] };
+        // Only the story names faults that the seed has drawn.
         let has_story =
             !self.story.is_empty() && (!failures.is_empty() || self.options.contains("--random-faults"));
         if has_story || !failures.is_empty() {
@@ -219,6 +220,7 @@ impl Report {
             ));
         }
         let seconds = |name| get(name).as_f64().unwrap_or(0.0);
+        // If reads have failed for about as long as writes, the row of the outage says it all.
         if seconds("longest-write-outage") >= seconds("longest-outage") + 1.0 {
             rows.push(("read-only", format!("{} at most without a write", get("longest-write-outage"))));
         }

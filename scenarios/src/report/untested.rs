@@ -11,6 +11,9 @@ use crate::measures::{Measures, measure_by_name};
 use crate::run::program::{ProgramEnd, ProgramRun};
 use crate::run::run_record::RunRecord;
 
+/// The lowest statuses of HTTP that blame the request, and the server.
+const FIRST_CLIENT_ERROR: u16 = 400;
+const FIRST_SERVER_ERROR: u16 = 500;
 /// A program may try a command once or twice to learn something, as with an XGROUP CREATE of an existing group.
 const REFUSALS_MIN: usize = 3;
 
@@ -37,7 +40,8 @@ impl NothingTested {
     }
 }
 
-/// The HTTP requests of the load, which is every program that does not talk to a node itself.
+/// The HTTP requests of the load. That is every program which neither talks to a node, nor accepts connections, nor
+/// only prepares the start of the others.
 #[derive(Default)]
 struct Requests {
     /// The number of responses with each status.
@@ -68,6 +72,7 @@ impl Requests {
                     *requests.statuses.entry(status).or_default() += 1;
                     requests.note_result(at);
                 }
+                // A request that was still under way when its program ended has not failed.
                 let end = connection.broken.or(connection.closed).filter(|end| *end < program.ended);
                 if let Some(end) = end.filter(|_| connection.statuses.is_empty()) {
                     requests.unanswered += 1;
@@ -119,6 +124,7 @@ fn has_reached_a_node(scenario: &Scenario, record: &RunRecord, program: &Program
             && command.error().is_none()
             && (command.access.uses_keys_or_channels() || command.sent >= record.begin)
     };
+    // Traffic that cannot be read may have been work. It is reported as not judged, and not as missing.
     let is_unreadable = connections.iter().any(|it| it.unreadable.is_some() && is_node(scenario, &it.peer));
     is_unreadable || program.traffic.commands.iter().any(is_work)
 }
@@ -162,6 +168,7 @@ fn has_another_subject(scenario: &Scenario, record: &RunRecord) -> bool {
     if has_test && record.first_trouble().is_none() {
         return true;
     }
+    // An author who aims a fault at a program tests that program. A drawn fault shows no such intent.
     let mut hit_machines = record.injected_faults.iter().flat_map(|fault| &fault.machines);
     let hits_a_program = hit_machines.any(|hit| record.programs.iter().any(|it| it.machine == *hit));
     hits_a_program && !scenario.options.contains("--random-faults")
@@ -186,7 +193,8 @@ pub(super) fn nothing_tested(scenario: &Scenario, record: &RunRecord) -> Option<
     // Requests that fail only from a fault on have tested that fault.
     let failed_before_the_faults = record.first_trouble().is_none_or(|at| requests.first_result < Some(at));
     // A 404 may be the right answer about a missing key. Without any access to data, it is a mistyped address.
-    let lowest_failure = if has_accessed_data(scenario, record) { 500 } else { 400 };
+    let lowest_failure =
+        if has_accessed_data(scenario, record) { FIRST_SERVER_ERROR } else { FIRST_CLIENT_ERROR };
     if requests.have_all_failed_from(lowest_failure) && failed_before_the_faults {
         let text = format!("every request failed ({})", requests.describe());
         return Some((NothingTested::EveryRequestFailed, text));
@@ -245,7 +253,7 @@ pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: 
         parts.push("the use of Redis: no node has done any work for a program".to_owned());
     }
     let requests = Requests::of(scenario, record);
-    if requests.have_all_failed_from(400) {
+    if requests.have_all_failed_from(FIRST_CLIENT_ERROR) {
         parts.push(format!("a request that succeeds: the load got {}", requests.describe()));
     }
     for program in &record.programs {

@@ -41,6 +41,7 @@ impl VariantRow<'_> {
         }
     }
 
+    /// The cell in the column `expectations`.
     fn verdict(&self) -> String {
         match self.runs - self.passed {
             0 if self.variant.scenario.expectations.is_empty() => "none".to_owned(),
@@ -72,6 +73,7 @@ impl VariantRow<'_> {
         spread(self.figures.values(measure)).map(|[_, median, _]| median)
     }
 
+    /// An unknown amount counts as harm, so that a variant is never recommended for what could not be measured.
     fn is_harmed(&self, measure: &Measure) -> bool {
         measure.harm.is_some()
             && self.figures.values(measure.name).iter().any(|value| *value != Amount::Count(0))

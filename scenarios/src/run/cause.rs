@@ -6,6 +6,7 @@ use squall_clock::{Mono, Nanos};
 const LINE_SHOWN_MAX: usize = 200;
 /// An error that the program has outlived by more than this has not ended it.
 const SHUTDOWN_MAX: Nanos = Nanos::from_secs(2);
+/// The beginnings of the lines that runtimes and build tools print around an error.
 const FRAMING: [&str; 11] = [
     "Node.js v",
     "npm ",
@@ -36,6 +37,7 @@ pub fn cause(output: &[(Mono, String)], ended: Mono) -> Option<String> {
     let (last_at, last) = *lines.last()?;
     let recent =
         || lines.iter().rev().take_while(|(at, _)| last_at.since(*at) <= SHUTDOWN_MAX).map(|(_, line)| *line);
+    // `FAILED (failures=1)` is the total of unittest, while pytest names the test after that word.
     let fatal = recent()
         .find(|line| FATAL.iter().any(|start| line.starts_with(start)) && !line.starts_with("FAILED ("));
     let error =

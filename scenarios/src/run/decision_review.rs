@@ -82,6 +82,7 @@ fn abandoned_periods(orders: &[CompletedOrder]) -> Vec<AbandonedPeriod<'_>> {
 impl AbandonedPeriod<'_> {
     /// Whether the operation is an acknowledged write that may have been executed in this period.
     fn overlaps(&self, write: &Operation) -> bool {
+        // Only a promotion can miss earlier writes. A backup has all that were acknowledged before it began.
         let delay = if self.node.is_some() { REPLICATION_DELAY } else { Nanos::ZERO };
         write.action == Action::Append
             && write.is_acknowledged()

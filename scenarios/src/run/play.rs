@@ -78,6 +78,7 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
     let files = run.outcome.guests.inputs.files.iter();
     report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
+    // A run that was only judged too little has no failure that anybody would want to replay.
     let has_failed = !report.passed() && report.nothing_tested != Some(NothingTested::TooLittleJudged);
     if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && has_failed {
         let again = keep(None)?;

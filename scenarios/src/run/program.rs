@@ -69,6 +69,7 @@ pub(crate) async fn await_services(
         let shared: Vec<SharedTraffic> = guests.iter().map(|guest| guest.traffic()).collect();
         let borrowed: Vec<_> = shared.iter().map(|traffic| traffic.borrow()).collect();
         let traffic: Vec<&Traffic> = borrowed.iter().map(|traffic| &**traffic).collect();
+        // A busy worker always has a fresh claim open. Only those that were already old when this wait began count.
         open_claims(&traffic).iter().any(|claim| claim.at + SLACK < since)
     };
     while guests.iter().any(|guest| is_running_service(&guest)) {
@@ -79,6 +80,7 @@ pub(crate) async fn await_services(
         if !(awaits_service || may_await_claims && has_open_claims()) {
             return;
         }
+        // Each look reads all traffic, so the looks get rarer as the wait goes on.
         world.sleep(CONSUMERS_POLL_INTERVAL.max(Nanos(waited.0 / 4))).await;
     }
 }
@@ -172,7 +174,8 @@ impl ProgramRun {
         }
     }
 
-    /// Whether its machine has a name of the user's.
+    /// Whether the program has a name from the scenario's file. The machine of `--exec` is called `program`, and one of
+    /// `--exec-in` begins with that and ends with its zone.
     fn is_declared(&self) -> bool {
         let rest = self.machine.strip_prefix(PROGRAM);
         !rest.is_some_and(|rest| {

@@ -179,6 +179,8 @@ impl RunRecord {
         };
         // A sample does not tell whether it was taken before or after an upgrade.
         self.digests.retain(|sample| kinds_on(&sample.node).min() == kinds_on(&sample.node).max());
+        // Digests are compared within one replication ID, so adding the server to the ID keeps them apart. The final
+        // digests of a real Squall keep theirs, and are compared with those of simulated nodes.
         let of_others = |sample: &&mut DatasetSample| kinds_on(&sample.node).next_back() != Some(SQUALL);
         for sample in self.digests.iter_mut().chain(self.final_datasets.iter_mut().filter(of_others)) {
             if let Some(kind) = kinds_on(&sample.node).next_back() {
@@ -259,9 +261,11 @@ impl RunRecord {
         let served =
             asked.clone().filter(|asked| asked.is_served()).filter_map(|asked| asked.completed).min();
         let waited = served.map_or(Nanos::ZERO, |served| served.since(first));
-        let is_late =
+        // If a write has failed before the first one was served, the nodes were unable to serve until then. Otherwise
+        // they may have been able from the end of the faults, and only the wait for that first reply counts.
+        let has_failed_before =
             asked.any(|asked| !asked.is_served() && served.is_some_and(|served| asked.invoked < served));
-        let serves = if is_late { served.unwrap_or(end) } else { end + waited };
+        let serves = if has_failed_before { served.unwrap_or(end) } else { end + waited };
         Some(agreed.max(serves).since(end))
     }
 }

@@ -57,6 +57,7 @@ const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
 const SETTLED_FOR: Nanos = Nanos::from_secs(3);
 /// Clients go on for this time after the recovery, so that a subscriber at `proxy-port` that has fallen silent misses messages.
 const LISTENING: Nanos = Nanos::from_millis(1_500);
+/// The default of `jitter` in `[faults]`.
 const JITTER: Nanos = Nanos::from_secs(1);
 /// Clients must finish their last operation within this time.
 const CLIENTS_FINISH_TIMEOUT: Nanos = Nanos::from_secs(300);
@@ -281,6 +282,7 @@ impl<W: Testbed> Runner<W> {
     async fn run_phases(&self, record: &mut RunRecord) -> Result<(), String> {
         self.form_cluster().await?;
         let agreement = self.await_agreement(self.scenario_at_start(), SYNC_TIMEOUT, None);
+        // A cluster that forms by itself does so during the faults.
         if !self.scenario.forms_by_itself() && agreement.await.is_none() {
             let reason = self.disagreement.borrow_mut().take().unwrap_or_default();
             return Err(format!("the nodes were not in sync after {} s: {reason}", SYNC_TIMEOUT.as_secs()));
@@ -364,7 +366,7 @@ impl<W: Testbed> Runner<W> {
         self.samples.datasets.expect_faults(None, &self.scenario.fault_plan(self.world.seed()));
         start_in_order(&self.world, &self.scenario, &self.guests).await?;
         let deadline = if self.scenario.fault_phase.from_start { Mono(0) } else { self.deadline_of_guests() };
-        // A service may never speak to a node.
+        // A service may never speak to a node, so services are awaited only if no other program runs.
         let has_foreground = self.foreground().any(|guest| !guest.has_ended());
         let awaited = || self.guests.iter().filter(|guest| !(has_foreground && guest.is_background()));
         let are_at_work = || awaited().all(|guest| guest.has_sent() || guest.has_ended());
@@ -632,7 +634,7 @@ impl<W: Testbed> Runner<W> {
     async fn await_final_state(&self) -> Result<FinalState, String> {
         let (scenario, history) = (Rc::clone(&self.scenario), self.history.clone());
         let deadline = self.world.now() + CATCH_UP_TIMEOUT;
-        // Squall's own digest covers all data.
+        // Squall's own digest covers all data. That of another server does not, and an upgrade may bring one in.
         let compares_keys = self.real_servers.iter().any(|server| !server.is_squall)
             || self.scenario.upgrades().next().is_some();
         let found = run_on_machine(&self.world, self.observer, move |host| {

@@ -31,6 +31,7 @@ pub(crate) async fn start_in_order(
         let has_unstarted = started.contains(&None);
         let mut is_done = !has_unstarted;
         for (((machine, spec), guest), since) in specs.iter().zip(guests).zip(&started) {
+            // With `from_start`, the faults are meant to hit programs that are not ready yet.
             let delays_faults = spec.ready.is_some() && !scenario.fault_phase.from_start;
             let delays_programs =
                 has_unstarted && specs.iter().any(|(_, other)| other.after.contains(&spec.name));

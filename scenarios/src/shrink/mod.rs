@@ -117,6 +117,8 @@ struct Cause {
     covered: usize,
 }
 
+/// How often the duration of one fault is halved in a round.
+const HALVINGS_MAX: usize = 8;
 const FAULT_PHASE_MIN: Nanos = Nanos::from_secs(1);
 /// A round tries every reduction once. The result is small enough after this many rounds.
 const ROUNDS_MAX: usize = 6;
@@ -314,7 +316,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             }
         }
         for number in 0..self.best.faults.len() {
-            for _ in 0..8 {
+            for _ in 0..HALVINGS_MAX {
                 let mut candidate = self.best.clone();
                 let mut step = candidate.faults[number].get_ref().clone();
                 let Some(lasting) = step.lasting else { break };
@@ -458,6 +460,7 @@ fn failure_unless_stopped(scenario: &Scenario, seed: u64, stop: &StopSignal) -> 
 impl Failed {
     fn of(scenario: &Scenario, outcome: Result<Report, RunFailure>) -> Option<Failed> {
         let report = match outcome {
+            // Removing all traffic makes a run inconclusive, which must not pass for the original failure.
             Ok(report) if report.passed() || report.nothing_tested.is_some() => return None,
             Ok(report) => report,
             Err(RunFailure { message }) => {

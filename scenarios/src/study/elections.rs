@@ -42,6 +42,8 @@ impl ElectionParameters {
     fn scenario(self) -> Scenario {
         let ElectionParameters { quick, timeout_ms, primaries, replicas, fault } = self;
         let quick = if quick { "yes" } else { "no" };
+        // A failure begins at 3 s and lasts three node timeouts and 2 s, which is ample for an election. The clients go
+        // on for another timeout and a second, while the old primary returns.
         let lasting = 6_000 + 4 * timeout_ms;
         let fault = match fault {
             PrimaryFault::PowerLoss => {

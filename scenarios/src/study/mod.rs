@@ -2,6 +2,10 @@
 //! studies, [`own_file`] makes one of any scenario file. The results are the same for the same commit, whatever the
 //! number of threads: `runs.csv` (every run), `points.csv` (mean and confidence interval of each point), a figure for
 //! each curve, and a page with all of it.
+//!
+//! A *sweep* varies one parameter. Each of its values is a *point*, and the points of one *series* form a curve. A
+//! study fails if any run does. A run is in *doubt* if it has tested nothing, or if too little was judged for one of
+//! its values. Too many such runs make the study inconclusive.
 
 mod elections;
 mod figure;
@@ -238,6 +242,7 @@ impl StudyPlan {
                 Some(NothingTested::TooLittleJudged) => {}
                 Some(_) => run.doubt = texts.next(),
             }
+            // The zeros of a run that did no work would make the point look better than it is.
             if !report.has_figures {
                 return run;
             }
@@ -298,7 +303,7 @@ impl Outcome {
     pub(crate) fn gossip_measurement(&self) -> Option<&GossipMeasurement> {
         match self {
             Outcome::Run(_) | Outcome::Value(_) => None,
-            Outcome::GossipMeasurement(census) => Some(census),
+            Outcome::GossipMeasurement(measurement) => Some(measurement),
         }
     }
 }

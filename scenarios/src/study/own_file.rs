@@ -79,6 +79,8 @@ pub fn plan_of_file(
         return Err("a study of a file needs --vary, such as --vary links.latency=1ms,10ms".to_owned());
     };
     let mut file: Table = toml::from_str(&found.text).map_err(|error| error.to_string())?;
+    // A study moves the parameters beyond the values for which the file's demands were written. `reaches` is the old
+    // name of `covers`.
     for demand in ["expect", "covers", "reaches"] {
         file.remove(demand);
     }
@@ -167,6 +169,7 @@ fn outcomes(measures: &[String], scenarios: &[Scenario]) -> Result<Vec<StudyOutc
             let close = close.map(|close| format!("; did you mean `{close}`?")).unwrap_or_default();
             format!("there is no measure called `{name}`{close}")
         })?;
+        // A varied parameter may give the measure its subject at only some of the points, and that is enough.
         if !scenarios.iter().any(|scenario| measure.is_in(scenario)) {
             measure.check_subject(&scenarios[0], None)?;
         }

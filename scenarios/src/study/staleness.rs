@@ -92,6 +92,7 @@ fn sweeps() -> Vec<Sweep> {
 
 /// The percentage of stale reads this long after a write: the tail of the link's log-normal distribution.
 fn stale_by_model(after_ms: u64) -> f64 {
+    // The write has this long to reach the replica: the acknowledgement's way, the wait, and the read's way.
     let slack_us = after_ms * 1_000 + 2 * CLIENT_LATENCY_US;
     let deviations = libm::log(slack_us as f64 / MEDIAN_US as f64) / SIGMA;
     50.0 * libm::erfc(deviations / std::f64::consts::SQRT_2)

@@ -121,6 +121,7 @@ impl Host for ServerHost {
         address: &Address,
         source: Option<&str>,
     ) -> impl Future<Output = io::Result<ServerStream>> + 'static {
+        // Simulated servers talk to each other in clear.
         self.connect(address, source)
     }
 

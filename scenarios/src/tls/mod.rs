@@ -78,6 +78,7 @@ impl Tap for Decrypting {
 
     fn received(&self, bytes: &[u8]) {
         self.received.update(|before| before + bytes.len());
+        // The program can read a reply only when its whole record has arrived, so it counts as answered only then.
         let mut replies = self.replies.borrow_mut();
         while let Some((_, plain)) = replies.pop_front_if(|(end, _)| *end <= self.received.get()) {
             self.tap.received(&plain);
@@ -94,6 +95,7 @@ fn decrypt(session: &mut ServerConnection, mut bytes: &[u8], plain: &mut Vec<u8>
         session.read_tls(&mut bytes)?;
         let refused = |error| io::Error::new(io::ErrorKind::PermissionDenied, format!("TLS: {error}"));
         session.process_new_packets().map_err(refused)?;
+        // An open session ends this read with `WouldBlock`, after all that it has. Only a closed one ends it well.
         if session.reader().read_to_end(plain).is_ok() {
             return Ok(true);
         }

@@ -109,7 +109,8 @@ impl AsyncWrite for ServerStream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         let ServerStream { socket, tls } = self.get_mut();
         let Some(tls) = tls else { return Pin::new(socket).poll_write(context, data).map_ok(count_write) };
-        // A server may speak first, to turn a client away.
+        // A server may speak first, to turn a client away. No read drives the handshake then, so the write has to. The
+        // second test is needed because `fill` also waits after it has completed the handshake.
         if tls.session.is_handshaking()
             && tls.fill(socket, context)?.is_pending()
             && tls.session.is_handshaking()

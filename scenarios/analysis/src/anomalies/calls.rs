@@ -254,6 +254,7 @@ impl<'a> Calls<'a> {
             let Some(heir) = steps.last().map(|step| step.term) else { continue };
             let steps_of_heir = steps.iter().filter(|step| step.term == heir);
             let lowest = steps_of_heir.min_by_key(|step| (step.before, step.after));
+            // What the heir took over has survived only if the heir's own data has.
             let Some(lowest) = lowest.filter(|step| step.fate == Fate::Kept) else { continue };
             let mut inherited = lowest.before;
             let earlier_terms = grouped(steps.iter().filter(|step| step.term != heir), |step| step.term);
@@ -281,7 +282,8 @@ impl<'a> Calls<'a> {
         }
     }
 
-    /// A node that may have evicted keys. Memory is only sampled, so half of `maxmemory` is enough.
+    /// A node that may have evicted keys. Memory is only sampled, and may have reached `maxmemory` between two samples.
+    /// So a node is suspected as soon as a sample shows more than half of it.
     pub(super) fn evicting_node(&self) -> Option<&'a str> {
         let full =
             self.record.memory.iter().filter(|it| it.dataset_max > 0 && it.dataset > it.dataset_max / 2);
@@ -376,6 +378,7 @@ impl<'a> Calls<'a> {
     /// after the event, and must not have ended long before. One that concerns these machines is preferred,
     /// and then the nearest.
     pub(super) fn cause(&self, time: Mono, machines: &[&str]) -> Option<Step> {
+        // This only chooses a line of an explanation. No count depends on it.
         const NEAR_SECONDS: u64 = 30;
         let faults = self.record.injected_faults.iter();
         let faults = faults.map(|fault| (self.step_of(fault), fault.until.unwrap_or(time), &fault.machines));
@@ -407,6 +410,7 @@ impl<'a> Calls<'a> {
 
 /// Whether WAIT or WAITAOF has reported as many copies as it was asked for.
 fn has_waited(command: &Command) -> bool {
+    // `WAIT replicas` replies with one count, and `WAITAOF local replicas` with two, in the order of the arguments.
     let counts = match &command.reply {
         Some(Value::Array(counts)) => counts,
         other => other.as_slice(),

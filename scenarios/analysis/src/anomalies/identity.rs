@@ -110,6 +110,8 @@ impl Identifiers {
         if self.all.iter().filter_map(values).any(|(one, other)| one == other) {
             Relation::Same
         } else if self.counters.iter().any(|field| values(field).is_some()) {
+            // Counters are among `all`, so one that both writes have must differ. Any other identifier that differs
+            // proves nothing, since a retry may draw a new one.
             Relation::Different
         } else {
             Relation::Unknown
@@ -123,7 +125,8 @@ pub(super) fn without_ids(key: &[u8]) -> Vec<&[u8]> {
     key.split(|byte| !byte.is_ascii_alphanumeric()).filter(|part| !is_id(part)).collect()
 }
 
-/// Whether the values are mostly consecutive numbers. Threads may send them in any order, and failed writes leave gaps.
+/// Whether the values are numbers of which at least two thirds have their successor among them. Not all have one,
+/// because failed writes leave gaps. Threads may send them in any order.
 fn counts_up(place: Place, values: &[&Bytes]) -> bool {
     let number = |value: &&Bytes| match place {
         Place::Byte { .. } => Some(u64::from(value[0])),

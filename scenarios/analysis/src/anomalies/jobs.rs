@@ -66,6 +66,7 @@ pub(super) fn check(
     }
     name_other_consumers(calls, findings);
     name_unfinished(calls, &lives, stranded, findings);
+    // The checker of simulated clients gives the verdict. In its history, each job is alone in a queue of its own.
     let mut history = Vec::new();
     let mut data = FinalData::default();
     let mut by_put = BTreeMap::new();
@@ -262,6 +263,7 @@ fn name_other_consumers(calls: &Calls<'_>, findings: &mut Findings) {
 }
 
 /// Reports as not judged the jobs that may never be done, although the server has handed them out.
+/// The claims in `judged` are left out, because they are already reported as stranded.
 fn name_unfinished(
     calls: &Calls<'_>,
     lives: &[Life<'_, '_>],
@@ -279,6 +281,8 @@ fn name_unfinished(
         );
     }
     for program in 0..calls.record.programs.len() {
+        // A worker that asks for the next job has finished the one before. So a crash can have interrupted only the job
+        // of its last request.
         let last_poll = |crash| {
             calls
                 .all
@@ -349,6 +353,7 @@ fn queues(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<Bytes> {
     let mut queues: BTreeSet<Bytes> =
         takes.flat_map(|call| call.polled_queues().into_iter().chain(call.bullmq_queue(":id"))).collect();
     let scripts = calls.all.iter().filter(|call| call.has_written && call.is_foreign_script());
+    // A list that programs push to may be a queue whose only consumer is a script.
     let mut filled: BTreeSet<&Bytes> = calls
         .all
         .iter()
@@ -412,6 +417,7 @@ fn lives<'c, 'a>(
         };
         if is_take {
             let is_dropped = !call.is_lost() && is_reply_lost(calls, call);
+            // Nobody has got the job. Either the take was undone, or its reply was only under way at the end.
             if call.answered.is_none() && !is_dropped {
                 continue;
             }

@@ -130,10 +130,10 @@ impl<'a> Lineage<'a> {
             scenario.is_managed() || scenario.cluster.is_some() && !scenario.operator.is_empty();
         let mut lineage =
             Lineage { tracks, surely: Ancestry::default(), possibly: Ancestry::default(), has_migrations };
-        let ancestry_of_final_data = |is_generous: bool| {
+        let ancestry_of_final_data = |keeps_doubtful: bool| {
             let mut ancestry = Ancestry::default();
             for last in record.final_datasets {
-                lineage.follow(&last.node, is_generous, &mut ancestry);
+                lineage.follow(&last.node, keeps_doubtful, &mut ancestry);
             }
             ancestry
         };
@@ -149,8 +149,9 @@ impl<'a> Lineage<'a> {
         lineage
     }
 
-    /// Follows the dataset of a final primary back. Doubts between samples count as kept if `is_generous`.
-    fn follow(&self, mut node: &'a str, is_generous: bool, ancestry: &mut Ancestry<'a>) {
+    /// Follows the dataset of a final primary back. With `keeps_doubtful`, the writes between two samples count as
+    /// kept.
+    fn follow(&self, mut node: &'a str, keeps_doubtful: bool, ancestry: &mut Ancestry<'a>) {
         let Some(last) =
             self.tracks.get(node).filter(|it| it.versions.last().is_some_and(|it| it.is_primary))
         else {
@@ -169,12 +170,16 @@ impl<'a> Lineage<'a> {
                 *kept = until.max(*kept);
                 // A replica may have received more between its last sample and its promotion. Its first
                 // offset as a primary is an upper bound for that.
-                offset =
-                    track.versions[first].position.map(|it| it.1).filter(|_| is_generous && !track.is_exact);
+                offset = track.versions[first]
+                    .position
+                    .map(|it| it.1)
+                    .filter(|_| keeps_doubtful && !track.is_exact);
             } else {
                 let copied = version.position.map(|(id, own)| (id, *offset.get_or_insert(own)));
+                // A sample of the primary may show an offset only after the replica's sample has, so with samples the
+                // time sets no limit.
                 let before = if track.is_exact { version.at } else { FOR_EVER };
-                let source = copied.and_then(|copied| self.source(copied, before, is_generous));
+                let source = copied.and_then(|copied| self.source(copied, before, keeps_doubtful));
                 if let Some((primary, copied_version, copied_until)) = source {
                     node = primary;
                     position = copied_version;
@@ -186,6 +191,7 @@ impl<'a> Lineage<'a> {
                 let id = |at: usize| track.versions[at].position.map(|it| it.0);
                 first = (first..position).rfind(|at| id(*at) != id(position)).map_or(first, |at| at + 1);
             }
+            // The node has had its data since `first`. It may have got it from one of its own earlier versions.
             let earlier = &track.versions[..first];
             let loaded = track.versions[first];
             // Keys that have expired meanwhile change the digest, but a snapshot may carry its offset.
@@ -230,14 +236,14 @@ impl<'a> Lineage<'a> {
         &self,
         (id, offset): (u64, u64),
         before: Mono,
-        is_generous: bool,
+        keeps_doubtful: bool,
     ) -> Option<(&'a str, usize, Mono)> {
         let sources = self.tracks.iter().filter_map(|(node, track)| {
             let offset_of =
                 |it: &Version| it.position.filter(|(own, _)| it.is_primary && *own == id).map(|it| it.1);
             let known = &track.versions[..track.count_until(before)];
             let last = known.iter().rposition(|it| offset_of(it).is_some_and(|own| own <= offset));
-            if track.is_exact || !is_generous {
+            if track.is_exact || !keeps_doubtful {
                 return Some((*node, last?, known[last?].at));
             }
             // Between two samples, the copy may have all writes up to the first sample beyond its offset.

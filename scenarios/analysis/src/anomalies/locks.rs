@@ -22,10 +22,17 @@ use squall_suite::patterns::has_lock_name;
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
 use super::judged::Question;
-use crate::traffic::{Access, Script, shown};
+use crate::traffic::{Access, MILLISECONDS, Script, shown};
 
 const CONCLUSION: &str = "Both were told that they hold the lock. A failover or restart can lose it, and \
     a lease can end while its holder stands still. A fencing token protects the resource.";
+/// The positions of the words in `SET key token` and in `EVALSHA sha 1 key token milliseconds`.
+const SET_TOKEN_AT: usize = 2;
+const SCRIPT_KEY_AT: usize = 3;
+const SCRIPT_TOKEN_AT: usize = 4;
+const SCRIPT_LEASE_AT: usize = 5;
+/// The script of a lock has the lock's key, and perhaps a second one, such as a counter of fencing tokens.
+const SCRIPT_KEYS_MAX: usize = 2;
 /// A command that follows its connection's opening this soon has been waiting for it.
 const HANDSHAKE_MAX: Nanos = Nanos::from_millis(100);
 
@@ -44,6 +51,8 @@ pub(super) fn acquires(calls: &Calls<'_>, call: &Call<'_>) -> bool {
     match (call.name, call.result()) {
         ("set", Some(Value::Simple(_))) => call.option("NX").is_some(),
         ("setnx", Some(Value::Integer(1))) => true,
+        // What a script's reply means is unknown. It is read as a grant only if the script does no more than a SET NX
+        // with a lease would.
         ("eval" | "evalsha", Some(Value::Integer(1) | Value::Simple(_))) if call.keys.len() == 1 => {
             call.has_written
                 && lease(call).is_some()
@@ -60,9 +69,9 @@ fn may_set_exclusively(script: &Script, call: &Call<'_>) -> bool {
     script.takes_lock || call.option("NX").is_some()
 }
 
-/// The value that marks the holder. A script is expected in the form `EVALSHA sha 1 key token milliseconds`.
+/// The value that marks the holder.
 fn token<'a>(taken: &Call<'a>) -> Option<&'a Bytes> {
-    taken.command.words.get(if taken.access == Access::Script { 4 } else { 2 })
+    taken.command.words.get(if taken.access == Access::Script { SCRIPT_TOKEN_AT } else { SET_TOKEN_AT })
 }
 
 /// The time for which the call takes the lock. A script has it in milliseconds, after the token or after PX.
@@ -70,14 +79,14 @@ pub(super) fn lease(call: &Call<'_>) -> Option<Nanos> {
     if call.access != Access::Script {
         return call.time_to_live();
     }
-    call.duration(call.option("PX").map_or(5, |at| at + 1), 1e6)
+    call.duration(call.option("PX").map_or(SCRIPT_LEASE_AT, |at| at + 1), MILLISECONDS)
 }
 
 pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
     let taken: BTreeSet<_> =
         calls.all.iter().filter(|call| acquires(calls, call)).flat_map(|call| &call.keys).collect();
     let may_take_by_script = |call: &Call<'_>, key: &Bytes| {
-        let is_scripted = call.is_foreign_script() && call.keys.len() <= 2;
+        let is_scripted = call.is_foreign_script() && call.keys.len() <= SCRIPT_KEYS_MAX;
         let is_exclusive = || calls.script(call).is_some_and(|script| may_set_exclusively(script, call));
         is_scripted && (has_lock_name(key) || is_exclusive())
     };
@@ -209,6 +218,7 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
     let mut of_token = BTreeMap::new();
     for call in writes {
         let process = (call.program, calls.traffic(call.program).process_at(call.sent));
+        // A program whose grant never arrived does not believe that it has the lock.
         if acquires(calls, call) && call.is_confirmed {
             of_token.insert((process, token(call)), holds.len());
             if let Some(before) = of_process.insert(process, holds.len()) {
@@ -222,7 +232,8 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
         let deletes = deletes(calls, call);
         // Several threads of one process may use the lock, so a token identifies the hold better than the
         // process does.
-        let by_token = call.words.iter().skip(3).find_map(|word| of_token.get(&(process, Some(word))));
+        let by_token =
+            call.words.iter().skip(SCRIPT_KEY_AT).find_map(|word| of_token.get(&(process, Some(word))));
         let own = by_token.or(of_process.get(&process)).copied().filter(|own| holds[*own].release.is_none());
         let is_granted = call.is_confirmed && !matches!(call.result(), Some(Value::Null | Value::Integer(0)));
         match own.map(|own| &mut holds[own]) {
@@ -230,9 +241,10 @@ fn holds_of<'c, 'a>(calls: &Calls<'_>, writes: impl Iterator<Item = &'c Call<'a>
             Some(hold) if deletes => hold.release = Some(call),
             Some(hold) if is_granted => {
                 // Scripts that extend a lease take its milliseconds, or have them in their text.
-                let numbers =
-                    (3..call.words.len()).filter(|at| is_script && call.words.get(*at) != token(hold.taken));
-                let given = call.time_to_live().or(numbers.filter_map(|at| call.duration(at, 1e6)).max());
+                let numbers = (SCRIPT_KEY_AT..call.words.len())
+                    .filter(|at| is_script && call.words.get(*at) != token(hold.taken));
+                let given =
+                    call.time_to_live().or(numbers.filter_map(|at| call.duration(at, MILLISECONDS)).max());
                 let lease = given.or(lease(hold.taken).filter(|_| is_script));
                 hold.lease_end = lease.map_or(hold.lease_end, |lease| call.sent + lease);
             }

@@ -39,7 +39,8 @@ pub(super) struct Use<'c, 'a> {
 pub(super) struct Update<'c, 'a> {
     pub read: Use<'c, 'a>,
     pub write: Use<'c, 'a>,
-    /// Whether the write is nearer to that read than the read is to the write before it.
+    /// Whether the write is at least as near to that read as the read is to the write before it. A loop that reads,
+    /// writes and then sleeps looks like this. One that writes, reads its value back and sleeps does not.
     is_prompt: bool,
 }
 
@@ -220,13 +221,16 @@ fn updates<'c, 'a>(uses: &[&Use<'c, 'a>]) -> Vec<Update<'c, 'a>> {
 }
 
 /// Whether `other` changed the value between the read and the write of the update, at the same primary.
+/// The caller has chosen `other` among the writes before that of the update.
 fn overwrites(update: &Update<'_, '_>, other: &Use<'_, '_>) -> bool {
     let Update { read, write, .. } = update;
     let is_between = read.call.replied < other.call.replied;
+    // An update that a failover has taken away is a lost write, and no race between clients.
     let is_at_one_primary =
         [read, other].iter().all(|it| it.call.execution.term == write.call.execution.term);
     // If both clients wrote the same text, the result is what each wanted. If they wrote the same number, a
     // counter has advanced once instead of twice.
     let differs = other.value != write.value || number(write.value.as_ref()).is_some();
-    is_between && is_at_one_primary && other.value != read.value && differs
+    let has_changed_the_value = other.value != read.value;
+    is_between && is_at_one_primary && has_changed_the_value && differs
 }

@@ -95,6 +95,7 @@ fn name_unread_traffic(calls: &Calls<'_>, findings: &mut Findings) {
         let mut unread: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for connection in &program.traffic.connections {
             let is_program = calls.record.programs.iter().any(|other| other.machine == connection.peer);
+            // Another program that answers in RESP is a server whose data the testbed cannot follow.
             let is_other_server = is_program && connection.is_tapped && connection.unreadable.is_none();
             let is_node = calls.scenario.nodes.iter().any(|node| node.get_ref().name == connection.peer);
             // Traffic of other protocols, such as HTTP, can hide no harm to the data in Redis.
@@ -123,10 +124,10 @@ fn name_unread_traffic(calls: &Calls<'_>, findings: &mut Findings) {
             );
         }
         findings.not_judged(number, program.traffic.datagrams, "datagram", "of UDP");
-        let is_real = program.traffic.starts.is_empty() && !program.traffic.commands.is_empty();
+        let is_outside_simulator = program.traffic.starts.is_empty() && !program.traffic.commands.is_empty();
         findings.not_judged(
             number,
-            is_real.into(),
+            is_outside_simulator.into(),
             "program",
             "outside the simulator, for failed connections and silent consumers",
         );

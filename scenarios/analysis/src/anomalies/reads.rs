@@ -130,6 +130,8 @@ fn may_miss(read: &Call<'_>, write: &Call<'_>) -> bool {
 
 impl<'c, 'a> Registers<'c, 'a> {
     fn write(&mut self, call: &'c Call<'a>) {
+        // Adds the write to a register of the history. Under the empty name, which no read has, a write can explain a
+        // read, but makes none stale.
         let mut add = |name: &str| {
             let outcome =
                 if call.is_confirmed { Outcome::Done(Answer::Acknowledged) } else { Outcome::Pending };
@@ -158,6 +160,7 @@ impl<'c, 'a> Registers<'c, 'a> {
                 .map(|time| call.sent + if self.has_wrong_clocks { Nanos::ZERO } else { time });
             state.expires = state.expires.into_iter().chain(expiry).min();
             state.last_write = Some(call);
+            // Only writes with known values can make a read stale. A deletion is one for each field of the key.
             if cells.is_none() {
                 state.opaque = state.opaque.max(add(""));
             } else if matches!(call.name, "del" | "unlink") {
@@ -190,6 +193,7 @@ impl<'c, 'a> Registers<'c, 'a> {
             let Some(register) = state.fields.get(field) else { continue };
             let last = register.acknowledged.iter().rfind(|write| write.answered < Some(call.sent));
             let Some(last) = last.filter(|write| may_miss(call, write)) else { continue };
+            // The latest write that can explain the value.
             let seen = register.values.get(value).copied().flatten().max(state.opaque).max(self.flushed);
             let may_be_gone = self.may_evict
                 || state.opaque.is_some()
@@ -251,6 +255,7 @@ pub(super) fn written<'a>(call: &Call<'a>) -> Option<Vec<Cell<'a>>> {
         }
         "hdel" => rest.iter().map(|field| (key, Some(field), None)).collect(),
         "getdel" => vec![(key, None, None)],
+        // These store no value. `Registers::write` handles deletions and times to live itself.
         "del" | "unlink" | "persist" | "getex" => Vec::new(),
         name if name.contains("expire") => Vec::new(),
         _ => return None,

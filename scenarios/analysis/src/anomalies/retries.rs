@@ -8,6 +8,10 @@
 //! only if the program never repeats that command otherwise, or if the second comes too early for its steady
 //! pace. A retry with another timestamp or ID in its value is recognized by what has stayed the same (`identity`).
 //! So is one that reads the value which its first attempt has written, and computes a new one from it.
+//!
+//! A write is **open** if the program got no answer although it may be in the final data. Its retry is **verbatim** if
+//! it has the same words, **reworded** if its value was built anew, and **recomputed** if it follows a new read. The
+//! **pace** is the pause that a program keeps between a reply and its next such write.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -67,6 +71,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
         let has_effect = has_effect_again(pair, &script_runs);
         let are_kept = calls.has_run(pair.first)
             && [pair.first, pair.second].iter().all(|call| call.execution.fate == Fate::Kept);
+        // A pair that is neither harmless nor doubled is reported as possibly doubled, and counts as not judged.
         let is_harmless = has_effect == Some(false);
         let is_doubled = has_effect == Some(true) && pair.is_retry && are_kept;
         findings.tallies.count(Question::Retries, is_harmless || is_doubled, 1);
@@ -123,8 +128,8 @@ fn pause_between(calls: &Calls<'_>, first: &Call<'_>, second: &Call<'_>) -> Opti
     Some(second.sent.since(given_up))
 }
 
-/// Whether `second` comes too soon to be the next write of a program with this steady pause: within three quarters
-/// of it.
+/// Whether `second` comes too soon to be the next write of a program with this pace. It has to be at least a quarter
+/// early, which is well beyond the tenth by which [`steady_pause`] lets pauses fall short.
 fn is_early(calls: &Calls<'_>, first: &Call<'_>, second: &Call<'_>, pace: Option<Nanos>) -> bool {
     pause_between(calls, first, second).zip(pace).is_some_and(|(pause, pace)| pause.0 < pace.0 / 4 * 3)
 }
@@ -138,6 +143,7 @@ fn verbatim_pairs<'c, 'a>(calls: &'c Calls<'a>) -> Vec<Pair<'c, 'a>> {
     let mut pairs = Vec::new();
     // The same increment in another database is another write.
     for equal in grouped(equal, |call| (sender(calls, call), call.database, call.fingerprint)).values() {
+        // A program stops retrying at its first answer. Two answers show that it repeats the command on purpose.
         let is_unique = equal.iter().filter(|call| call.answered.is_some()).count() <= 1;
         let pace = steady_pause(equal);
         // The unanswered commands that have not been paired with a retry yet, oldest first.
@@ -298,7 +304,8 @@ fn successor<'c, 'a>(
 fn is_cumulative(call: &Call<'_>) -> bool {
     match call.access {
         _ if call.follows_reset => false,
-        // BullMQ's other scripts are made to be repeated.
+        // Any unknown script may add to something. Of BullMQ's, only the one that adds a job does, which has the key
+        // `:id`. The others are made to be repeated.
         Access::Script => call.bullmq_queue(":meta").is_none() || call.bullmq_queue(":id").is_some(),
         _ => call.accumulates(),
     }
@@ -316,6 +323,7 @@ fn has_effect_again(pair: &Pair<'_, '_>, script_runs: &BTreeMap<OpId, ScriptRun>
     if !second.has_written {
         return Some(false);
     }
+    // Plain commands are paired only if a second execution adds something.
     if second.access != Access::Script {
         return Some(true);
     }
@@ -324,6 +332,7 @@ fn has_effect_again(pair: &Pair<'_, '_>, script_runs: &BTreeMap<OpId, ScriptRun>
         // died before it replied, the ID is not known.
         return Some(first.reply.as_ref()? != second.reply.as_ref()?);
     }
+    // BullMQ's other scripts are made to be repeated.
     if !second.is_foreign_script() {
         return Some(false);
     }
@@ -340,7 +349,8 @@ fn has_effect_again(pair: &Pair<'_, '_>, script_runs: &BTreeMap<OpId, ScriptRun>
     (are_faithful || !has_repeated && first.reply.is_none()).then_some(has_repeated)
 }
 
-/// The shortest time from a reply to the next of these commands, if that is at least nine tenths of the median.
+/// The pace of these commands: the shortest time from a reply to the next of them. There is none if that is more than a
+/// tenth below the median, because a program that is sometimes early by itself proves nothing by being early.
 fn steady_pause(equal: &[&Call<'_>]) -> Option<Nanos> {
     let mut pauses: Vec<Nanos> =
         equal.windows(2).filter_map(|pair| Some(pair[1].sent.since(pair[0].answered?))).collect();

@@ -2,6 +2,9 @@
 //!
 //! An idempotent script may well change data when it is repeated: it notes the time of the call, or counts the duplicate
 //! that it refuses. So only a write that both executions have made counts, and only if it adds to a value.
+//!
+//! The **target** of a write is its key, together with the field or member if it has one. A write **accumulates** if
+//! each execution adds to its target, as INCR and RPUSH do.
 
 use super::reenactment::ScriptRun;
 use crate::traffic::{Access, Command};
@@ -44,6 +47,8 @@ pub(super) fn repeats_work(first: &ScriptRun, second: &ScriptRun, likeness: Like
         // The script has recognized the retry. What it has added again may be a count of its calls, or a part of its
         // work that the check fails to cover.
         (true, true) => None,
+        // Nothing was added for certain. A doubtful write is taken to be harmless only if the script has left out
+        // another one, and so has recognized the retry.
         (false, false) if may_have_added_again => None,
         (false, _) => Some(false),
     }

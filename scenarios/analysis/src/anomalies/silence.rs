@@ -1,5 +1,8 @@
 //! Consumers, subscribers and periodic work that a fault has ended, although their program is alive. What the
 //! same seed does without faults decides whether an activity was meant to go on.
+//!
+//! The **silence** of an activity is the time from its last request, or from the end of all trouble if that is later,
+//! until its program ends. A **consumer** is a worker or a subscriber, as opposed to a routine.
 
 use squall_clock::Nanos;
 use squall_scenario_format::amount::Seconds;
@@ -58,6 +61,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         let mut ended = Vec::new();
         let mut doubtful = Vec::new();
         for activity in comparison.with_faults.of_program(number) {
+            // One late request is no stop, so the activity must have missed a second one as well.
             let has_stopped = activity.expected_by() + activity.longest_pause < program.ended;
             if !has_stopped || !activity.may_have_been_ended(trouble) {
                 continue;
@@ -104,6 +108,8 @@ impl Comparison<'_, '_> {
         if !is_consumer && awaits_lock(self.calls, number, activity) {
             return Judgement::Doubtful;
         }
+        // Where the run cannot decide, only a consumer that has met a failure is worth a doubt. Anything else may
+        // simply have finished.
         let is_failed_consumer = is_consumer && activity.has_failed();
         let undecided = if is_failed_consumer { Judgement::Doubtful } else { Judgement::Harmless };
 
@@ -111,6 +117,8 @@ impl Comparison<'_, '_> {
         // before.
         let calm = self.calls.calm();
         let silence = program.ended.since(calm.max(activity.until));
+        // A program that ends by itself may not live through the full patience. A shorter silence counts only if jobs
+        // or messages came for it meanwhile.
         let has_missed_work = silence >= GRACE_MIN.max(calm.since(activity.until))
             && missed(self.calls, &as_consumer).next().is_some();
         let had_time_to_resume = silence >= patience(self.calls.scenario) || has_missed_work;

@@ -69,6 +69,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         for (before, resumed) in gaps {
             let first = entries.partition_point(|entry| entry.replied <= Some(reached(before)));
             for &entry in entries[first..].iter().take_while(|entry| entry.replied < Some(reached(resumed))) {
+                // Adding the ID to `seen` keeps an entry in two overlapping gaps from counting twice.
                 if let Some(Value::Bulk(id)) = entry.command.result()
                     && seen.insert(id)
                 {

@@ -14,7 +14,7 @@ use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
 use super::lineage::Fate;
 use crate::traffic::claims::{OpenClaim, open_claims, redelivery_time};
-use crate::traffic::{Traffic, shown};
+use crate::traffic::{MILLISECONDS, Traffic, shown};
 
 const PENDING: &str = "The entry stays pending until a consumer confirms it. Read the consumer's own \
     pending entries from `0` after each reconnect, and take over those of others with XAUTOCLAIM.";
@@ -36,6 +36,7 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) -> BTreeSet<OpId
     let mut stranded = Vec::new();
     for claim in &claims {
         let Some(&call) = by_id.get(&calls.id(claim.program, claim.command)) else { continue };
+        // The time counts from the end of all trouble, since no consumer may have had a server before.
         let waited = end.since(claim.at.max(calls.calm()));
         let is_overdue = waited >= redelivery_time(calls.scenario) && !is_watched(calls, claim, waited);
         // A claim that a failover or a restart has undone holds no job back.
@@ -77,10 +78,11 @@ fn is_watched(calls: &Calls<'_>, claim: &OpenClaim, waited: Nanos) -> bool {
         if call.keys.first() != Some(&claim.queue) || call.words.get(2) != claim.group.as_ref() {
             return false;
         }
+        // How long an entry has to be idle before this command finds it.
         let idle = match call.name {
-            "xautoclaim" => call.duration(4, 1e6),
+            "xautoclaim" => call.duration(4, MILLISECONDS),
             // Without IDLE, the program itself decides which entries are old enough.
-            "xpending" => call.option("IDLE").and_then(|at| call.duration(at + 1, 1e6)),
+            "xpending" => call.option("IDLE").and_then(|at| call.duration(at + 1, MILLISECONDS)),
             _ => return false,
         };
         // The program may look only once in each idle time, and so take twice as long.

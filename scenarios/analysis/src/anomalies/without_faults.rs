@@ -8,7 +8,7 @@ use super::findings::{Findings, Step};
 use crate::observed_run::ObservedRun;
 use crate::traffic::activity::{Activity, Role};
 
-/// The harm that a program can do to itself. Outages and lost writes always have a fault as their cause.
+/// The harm that a program can do to itself. Lost writes, and outages that end, are put down to the faults.
 const POSSIBLE_WITHOUT_FAULTS: [&str; 10] = [
     "mutual-exclusion-violations",
     "doubled-writes",
@@ -21,6 +21,10 @@ const POSSIBLE_WITHOUT_FAULTS: [&str; 10] = [
     "stale-reads",
     "unended-outages",
 ];
+
+/// A routine's silence has to be this many times its longest pause. Its pauses may be random, as when callers ask for
+/// it, and then the longest one of a single run is no upper bound.
+const ROUTINE_PAUSE_FACTOR: u64 = 4;
 
 /// Whether the run has faults, and harm of a kind that may not need them.
 pub(super) fn has_harm_to_compare(record: &ObservedRun<'_>, findings: &Findings) -> bool {
@@ -72,6 +76,7 @@ impl<'a> Activities<'a> {
         let program = self.record.programs.iter().position(|program| program.machine == machine)?;
         // A process that was restarted may have drawn other IDs.
         let similar = self.by_program[program].iter().filter(|it| it.resembles(wanted));
+        // The name of a routine is already without the IDs of its key. Its remaining digits tell scripts apart.
         let similar = similar.filter(|it| it.role != Role::Routine || it.name == wanted.name);
         let found = similar.max_by_key(|it| (it.name == wanted.name, it.until))?;
         Some((found, found.expected_by() >= self.record.programs[program].ended))
@@ -82,9 +87,8 @@ impl<'a> Activities<'a> {
     }
 }
 
-/// Whether an activity is so regular without faults that this much silence cannot be one of its pauses. The
-/// pauses of a routine may be random, as when callers ask for it, so a routine needs a wider margin.
+/// Whether an activity is so regular without faults that this much silence cannot be one of its pauses.
 pub(super) fn is_too_long_for_a_pause(silence: Nanos, undisturbed: &Activity) -> bool {
-    let margin = if undisturbed.role == Role::Routine { 4 } else { 1 };
+    let margin = if undisturbed.role == Role::Routine { ROUTINE_PAUSE_FACTOR } else { 1 };
     silence.0 > undisturbed.longest_pause.0.saturating_mul(margin)
 }

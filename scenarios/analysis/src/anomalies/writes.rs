@@ -35,6 +35,8 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             let why = format!("may have been evicted: {node} came near its maxmemory");
             findings.not_judged(program, writes.len() - lost.len() - unknown, "write", &why);
         }
+        // The fate of a write says nothing about eviction. Where keys may have been evicted, a lost write is still
+        // lost, but no other is known to be kept.
         let judged = if evicting.is_some() { lost.len() } else { writes.len() - unknown };
         findings.tallies.count(Question::Writes, true, judged);
         findings.tallies.count(Question::Writes, false, writes.len() - judged);

@@ -57,8 +57,9 @@ impl Activity {
         self.was_cut_off || self.failed_attempt.is_some()
     }
 
-    /// Whether faults that began at `trouble` may have ended the activity. Most commands of a program depend
-    /// on its data and its callers, so a routine is a suspect only if it met a failure.
+    /// Whether faults that began at `trouble` may have ended the activity. One that was already overdue then had ended
+    /// by itself. Most commands of a program depend on its data and its callers, so a routine is a suspect only if it
+    /// met a failure.
     pub fn may_have_been_ended(&self, trouble: Mono) -> bool {
         self.expected_by() >= trouble && (self.role != Role::Routine || self.was_cut_off)
     }
@@ -76,6 +77,7 @@ pub fn patience(scenario: &Scenario) -> Nanos {
 
 /// The name with `*` in place of each number or ID: `reply:*` for `reply:17`.
 pub(super) fn shape(name: &[u8]) -> Vec<u8> {
+    // Words such as `feed` look hexadecimal too. They are taken for a part of an ID only in a name with a digit.
     if !name.iter().any(u8::is_ascii_digit) {
         return name.to_vec();
     }

@@ -1,5 +1,9 @@
 //! Jobs that a server has handed out and keeps for a consumer, but that no consumer has finished: pending
 //! entries of a consumer group, elements of a list of jobs in progress, and jobs that a script has set aside.
+//!
+//! A claim is **open** from the moment at which the job is handed out, and is **settled** when some command confirms
+//! the job, hands it out again or removes it. Its **place** is the key that holds the job meanwhile: the stream, or the
+//! list to which it was moved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,6 +111,7 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
     let confirmations = executed.iter().filter(|it| matches!(it.command.name, "xack" | "xackdel" | "lrem"));
     let confirmed_places: BTreeSet<_> =
         confirmations.map(|it| (it.command.keys.first(), group_of(it.command))).collect();
+    // The open claims, by the name of their job.
     let mut open: BTreeMap<Bytes, Vec<OpenClaim>> = BTreeMap::new();
     for event in executed.iter().filter(|it| is_write(it.command)) {
         let command = event.command;
@@ -114,7 +119,8 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
         let taken = command.jobs_taken();
         // An ID in a request for jobs only says where to read on, and confirms nothing.
         let named = command.words.iter().skip(2).filter(|_| command.polled_queues().is_empty());
-        // The push that wakes a blocked consumer is answered together with it, or even later.
+        // The push that has queued a job names it too, but settles nothing. It can come after the claim here, because a
+        // push that wakes a blocked consumer is answered together with it, or even later.
         let is_cause_of = |claim: &OpenClaim| {
             command.arrived.is_some_and(|at| at <= claim.at)
                 && !command.jobs_put().is_empty()
@@ -140,6 +146,7 @@ fn claims_of_commands(programs: &[&Traffic], executed: &[Executed<'_>]) -> Vec<O
                 }
             }
         }
+        // These commands discard jobs without naming them, so all claims at their place count as settled.
         if matches!(command.name, "del" | "unlink" | "ltrim" | "xgroup|destroy") {
             let is_cleared = |claim: &OpenClaim| {
                 let claimed_by = &programs[claim.program].commands[claim.command];

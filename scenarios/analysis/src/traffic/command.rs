@@ -13,6 +13,9 @@ use squall_resp::{Args, Value};
 use squall_suite::command::{Access, Definition};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+/// The units for [`Command::duration`], in nanoseconds.
+pub(crate) const MILLISECONDS: f64 = 1e6;
+const SECONDS: f64 = 1e9;
 /// The longest word that is recorded in full. A longer word is replaced by its beginning and a hash.
 const WORD_BYTES_MAX: usize = 200;
 const BYTES_SHOWN_MAX: usize = 60;
@@ -96,7 +99,9 @@ pub(crate) struct Script {
     /// Whether the script may replace a string or a field without having read it.
     pub(crate) writes_blindly: bool,
     pub(crate) deletes: bool,
+    /// Whether the script pops or claims elements, or reads a range and removes from it.
     pub(crate) takes_jobs: bool,
+    /// Whether the script sets a key only if that is absent: with NX, or after EXISTS and with a time to live.
     pub(crate) takes_lock: bool,
     /// Whether the script has no writes other than SET, SETNX, EXPIRE and PEXPIRE.
     pub(crate) only_sets: bool,
@@ -104,6 +109,7 @@ pub(crate) struct Script {
 
 impl Script {
     fn of(text: &[u8]) -> Script {
+        // The text is not parsed. Each short piece between two quotes may be the name of a command or an option.
         let quoted =
             text.split(|byte| matches!(byte, b'"' | b'\'')).filter(|word| (1..32).contains(&word.len()));
         let quoted: Vec<&[u8]> = quoted.collect();
@@ -158,10 +164,12 @@ impl Command {
         command.fingerprint =
             command.words[1..].iter().fold(seed, |hash, word| xxh3_64_with_seed(word, hash));
         command.blocks_for = match command.name {
-            "xread" | "xreadgroup" => command.option("BLOCK").and_then(|at| command.duration(at + 1, 1e6)),
-            "wait" | "waitaof" => command.duration(args.len() - 1, 1e6),
-            "blmpop" | "bzmpop" => command.duration(1, 1e9),
-            _ if definition.may_block => command.duration(args.len() - 1, 1e9),
+            "xread" | "xreadgroup" => {
+                command.option("BLOCK").and_then(|at| command.duration(at + 1, MILLISECONDS))
+            }
+            "wait" | "waitaof" => command.duration(args.len() - 1, MILLISECONDS),
+            "blmpop" | "bzmpop" => command.duration(1, SECONDS),
+            _ if definition.may_block => command.duration(args.len() - 1, SECONDS),
             _ => None,
         };
         command
@@ -201,6 +209,7 @@ impl Command {
     /// Whether each execution adds to a value, as an increment, a push or an append does.
     pub(crate) fn accumulates(&self) -> bool {
         match self.name {
+            // With `*`, the server chooses a new ID or timestamp each time.
             "xadd" | "ts.add" => self.option("*").is_some(),
             "zadd" => self.option("INCR").is_some(),
             "bitfield" => self.option("INCRBY").is_some(),
@@ -245,10 +254,10 @@ impl Command {
     pub(crate) fn time_to_live(&self) -> Option<Nanos> {
         let after = |keyword, unit| self.duration(self.option(keyword)? + 1, unit);
         match self.name {
-            "setex" | "expire" => self.duration(2, 1e9),
-            "psetex" | "pexpire" => self.duration(2, 1e6),
+            "setex" | "expire" => self.duration(2, SECONDS),
+            "psetex" | "pexpire" => self.duration(2, MILLISECONDS),
             "set" | "getex" if self.option("EXAT").or(self.option("PXAT")).is_some() => Some(Nanos::ZERO),
-            "set" | "getex" => after("EX", 1e9).or_else(|| after("PX", 1e6)),
+            "set" | "getex" => after("EX", SECONDS).or_else(|| after("PX", MILLISECONDS)),
             name => name.contains("expire").then_some(Nanos::ZERO),
         }
     }

@@ -123,6 +123,7 @@ impl ConnectionLog {
     /// More bytes are about to reach the program, which has not read `backlog` of the earlier ones.
     pub fn arriving(&self, at: Mono, backlog: usize) {
         self.update_if_open(|connection| {
+            // The last arrival has added to the backlog. If that has not grown all the same, the program has read.
             let has_read_nothing = backlog > connection.backlog;
             if !has_read_nothing {
                 connection.first_unread = at;
@@ -292,6 +293,7 @@ impl Reader {
                 let mix = |hash, member: &Command| xxh3_64_with_seed(&member.fingerprint.to_le_bytes(), hash);
                 let whole = members.iter().map(|member| &traffic.commands[*member]).fold(0, mix);
                 let positions = members.first().zip(members.last()).map(|(first, last)| *first..=*last);
+                // What the earlier members have reset: whole keys, and single elements of lists. See `follows_reset`.
                 let mut cleared = BTreeSet::new();
                 let mut removed = BTreeSet::new();
                 for member in members {
@@ -435,6 +437,7 @@ impl Reader {
                         traffic.subscriptions.push(subscription);
                     }
                 }
+                // The server has ended a subscription although the program has not asked for that.
                 (Some(known), None) => traffic.subscriptions[known].revoked = Some(at),
                 _ => {}
             }

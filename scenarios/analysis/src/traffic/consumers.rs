@@ -1,4 +1,7 @@
 //! The queues and channels that a program wants to listen to, and until when it really did.
+//!
+//! A consumer is **cut off** if its listening ended with a failure, and not by its own choice. The pairs `(Mono, bool)`
+//! in this file say until when it listened, and whether it was cut off.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +25,7 @@ pub(super) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Ve
             command.due()
         });
     }
+    // The subscriptions that a server has confirmed, by the position of their command.
     let mut confirmed: BTreeMap<usize, Vec<_>> = BTreeMap::new();
     for subscription in &traffic.subscriptions {
         confirmed.entry(subscription.command).or_default().push(subscription);
@@ -29,6 +33,8 @@ pub(super) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Ve
     let started = traffic.starts.last().copied().unwrap_or_default();
     for (position, command) in traffic.commands.iter().enumerate() {
         let Connection { peer, unreadable, .. } = &traffic.connections[command.connection];
+        // RESET names no channel, but ends all subscriptions. A subscription at a sentinel is the client library's own,
+        // so only nodes count.
         if command.sent < started
             || !command.access.uses_keys_or_channels() && command.name != "reset"
             || !scenario.nodes.iter().any(|node| node.get_ref().name == *peer)
@@ -80,6 +86,7 @@ impl Survey<'_> {
 
     /// Ends the subscriptions that the command gives up.
     fn leaves(&mut self, command: &Command) {
+        // The command that makes such subscriptions, such as `psubscribe` for `punsubscribe`.
         let family = command.name.replace("un", "");
         let channels = &command.words[1..];
         let leave = |activity: &mut Activity| {
@@ -125,6 +132,8 @@ impl Survey<'_> {
         let connection = &self.traffic.connections[command.connection];
         let end = connection.closed.unwrap_or(self.now).min(self.now);
         let unread = connection.unread_since(self.now).filter(|_| command.access.is_pubsub());
+        // An open connection can be dead in three ways: the server's bytes do not arrive, the program does not read
+        // them, or a reply is overdue. Each counts from its beginning, once latency cannot explain it.
         let delays = [connection.stalled, unread, self.stuck.get(&command.connection).copied().flatten()];
         let delays = delays.into_iter().flatten().filter(|since| end.since(*since) > DELAY_MAX);
         let failure =

@@ -40,9 +40,9 @@ use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::Scenario;
 
-use activity::Activity;
+use activity::{Activity, DELAY_MAX};
 pub use command::{Command, define};
-pub(crate) use command::{Script, elements, normalize, pairs, shown};
+pub(crate) use command::{MILLISECONDS, Script, elements, normalize, pairs, shown};
 pub use squall_suite::command::Access;
 
 /// The most memory that one program's record may take. Later traffic is reported as not judged.
@@ -51,9 +51,18 @@ const RECORD_BYTES_MAX: usize = 512 << 20;
 /// The most memory for the originals of one program's long words. Without them, a retry may stay unclear.
 const LONG_WORD_BYTES_MAX: usize = 64 << 20;
 
-/// Messages show that a subscriber does not read only while they keep arriving at least this often.
+/// After this long without an arrival, nothing tells any more whether the program has read its socket.
 const ARRIVALS_APART_MAX: Nanos = Nanos::from_secs(10);
 
+/// A connection counts as blocked by a full socket only if unread bytes have piled up for longer than this before it
+/// stalled. After a short pile-up, the cause of a stall may as well be the network.
+const PILE_UP_MIN: Nanos = Nanos::from_secs(10);
+/// A dial that takes this long counts as a failure even if it succeeds. It is the time after which a lost SYN is sent
+/// again.
+const SLOW_DIAL_MIN: Nanos = Nanos::from_secs(1);
+/// The time that a program gets to load a script after its first NOSCRIPT.
+const SCRIPT_LOAD_TIME: Nanos = Nanos::from_secs(1);
+/// The value of [`Connection::unreadable`] for a connection that carries HTTP.
 pub const HTTP: &str = "HTTP";
 
 pub type SharedTraffic = Rc<RefCell<Traffic>>;
@@ -67,7 +76,7 @@ pub struct Traffic {
     /// Attempts to connect that have failed, or taken a second or more.
     pub failed_dials: Vec<Dial>,
     pub(crate) subscriptions: Vec<Subscription>,
-    /// When each process of the program was started. The list is empty in a run with real servers, where
+    /// When each process of the program was started. The list is empty outside the simulator (`squall real`), where
     /// neither a start nor the end of a connection is seen.
     pub starts: Vec<Mono>,
     /// The number of connections from other machines.
@@ -112,21 +121,27 @@ pub struct Connection {
     first_unread: Mono,
     /// When bytes last arrived in the program's socket.
     last_arrival: Mono,
-    /// A measure of what the program had not read at that last arrival.
+    /// How much lay unread in the socket just before that last arrival. The number comes from the kernel and is no
+    /// exact count of bytes, so only its growth means something.
     backlog: usize,
 }
 
 impl Connection {
-    /// The time since which messages have piled up in the program's socket.
+    /// The time since which the program has evidently not read its socket.
     ///
-    /// That the program has read shows only at the next arrival. To avoid accusing the subscriber of a quiet
-    /// channel, the result is `None` once nothing arrives any more, unless that is because the socket is
-    /// full.
+    /// Reads are not observed. Only each arrival shows whether the earlier bytes are still there. So there are two
+    /// kinds of evidence:
+    ///
+    /// - Bytes have arrived recently, and found earlier ones unread.
+    /// - Unread bytes have piled up for long, and now the peer's further bytes cannot arrive, as the socket is full.
+    ///
+    /// Otherwise the result is `None`. The subscriber of a quiet channel may have read everything since the last
+    /// arrival, and must not be accused.
     pub(crate) fn unread_since(&self, now: Mono) -> Option<Mono> {
-        let is_current = now.since(self.last_arrival) <= ARRIVALS_APART_MAX;
-        let is_full =
-            self.stalled.is_some() && self.last_arrival.since(self.first_unread) > ARRIVALS_APART_MAX;
-        (is_full || is_current && self.first_unread < self.last_arrival).then_some(self.first_unread)
+        let piled_up_for = self.last_arrival.since(self.first_unread);
+        let is_piling_up = piled_up_for > Nanos::ZERO && now.since(self.last_arrival) <= ARRIVALS_APART_MAX;
+        let is_socket_full = piled_up_for > PILE_UP_MIN && self.stalled.is_some();
+        (is_piling_up || is_socket_full).then_some(self.first_unread)
     }
 }
 
@@ -183,7 +198,7 @@ impl Traffic {
         let dial = &mut self.failed_dials[position];
         dial.ended = Some(at);
         dial.was_only_slow = has_succeeded;
-        if has_succeeded && at.since(dial.begun).as_secs() == 0 {
+        if has_succeeded && at.since(dial.begun) < SLOW_DIAL_MIN {
             self.failed_dials.remove(position);
         }
     }
@@ -195,9 +210,8 @@ impl Traffic {
         let Some(sha) = command.words.get(1) else { return };
         if command.error().is_some_and(|error| error.starts_with("NOSCRIPT")) {
             let since = *self.missing_scripts.entry(sha.clone()).or_insert(at);
-            // Requests that were under way at the first NOSCRIPT are not the program's fault, so the program
-            // gets a second to load the script.
-            command.ignores_noscript = command.sent.since(since).as_secs() > 0;
+            // Requests that were under way at the first NOSCRIPT are not the program's fault.
+            command.ignores_noscript = command.sent.since(since) >= SCRIPT_LOAD_TIME;
         } else {
             self.missing_scripts.remove(sha);
         }
@@ -231,7 +245,7 @@ impl Traffic {
         let last = self.commands.iter().rev().take_while(|it| it.answered.is_none());
         last.filter(|it| self.abandoned(it).is_none())
             .filter_map(Command::due)
-            .any(|due| now.since(due).as_secs() > 0)
+            .any(|due| now.since(due) >= DELAY_MAX)
     }
 
     /// The commands of the transaction to which a command belongs, or else that command alone.

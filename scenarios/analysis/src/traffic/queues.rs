@@ -55,7 +55,8 @@ impl Command {
         self.key_before(":meta").and(self.key_before(suffix))
     }
 
-    /// Whether the command is a script of unknown meaning, which is any script but those of BullMQ.
+    /// Whether the command is a script of unknown meaning, which is any script but those of BullMQ. Those are
+    /// recognized by a key with `:meta` or `:stalled`.
     pub(crate) fn is_foreign_script(&self) -> bool {
         self.access == Access::Script && self.key_before(":meta").or(self.key_before(":stalled")).is_none()
     }
@@ -86,6 +87,7 @@ impl Command {
         let Some(key) = self.keys.first() else { return Vec::new() };
         match self.name {
             "lpush" | "rpush" => jobs(key, self.words.iter().skip(2)),
+            // ZADD replies with 0 if all members were queued already.
             "zadd" if *reply != Value::Integer(0) => {
                 // Options such as NX come before the first score.
                 let first = (2..self.words.len()).find(|at| self.number(*at).is_some()).unwrap_or(0);
@@ -118,6 +120,7 @@ impl Command {
                     .flatten()
                     .collect()
             }
+            // A script of BullMQ replies with the fields of the job, and then its ID.
             (_, [Value::Array(_), Value::Bulk(id), ..]) => {
                 self.bullmq_queue(":limiter").map(|queue| jobs(&queue, [id])).unwrap_or_default()
             }

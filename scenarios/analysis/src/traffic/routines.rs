@@ -70,6 +70,8 @@ pub(super) fn routines(traffic: &Traffic, now: Mono) -> Vec<Activity> {
             since: times[0],
             until,
             command: last,
+            // A failure may have ended the loop if it came in the last round, or while the next one was due. That round
+            // begins after the repetition before the last.
             was_cut_off: failures.any_between(times[times.len() - 2], until + longest_pause + SLACK),
             failed_attempt: None,
             longest_pause,
@@ -126,6 +128,7 @@ impl Failures {
         let has_failed = |command: &&Command| match command.answered {
             Some(_) if command.error().is_some() => !command.is_routine_error(),
             Some(at) => command.due().is_some_and(|due| at.since(due) > DELAY_MAX),
+            // A blocking command without a reply may simply be waiting for data.
             None => command.blocks_for.is_none() && now.since(command.sent) > DELAY_MAX,
         };
         let mut times: Vec<Mono> = traffic.commands.iter().filter(has_failed).map(|it| it.sent).collect();

@@ -29,8 +29,8 @@ use crate::run::run_record::BackupVerdict;
 /// Only this many seconds at each end of a span are restored. That covers the whole span unless a clock has jumped,
 /// or the run is very long.
 const SPAN_END_SECONDS: u64 = 60;
-/// A backup of an idle primary must offer the second that lies this far back, since the primary has written a time
-/// note to its log in the meantime.
+/// A backup of an idle primary must offer the second that lies this far back. Such a primary notes the time in its log
+/// every five seconds, and the other two allow for rounding to whole seconds.
 const LISTED_AFTER_SECONDS: u64 = 7;
 /// A continuous backup of a healthy server reports at least this often that it has caught up.
 const CAUGHT_UP_WITHIN: Nanos = Nanos::from_secs(3);
@@ -149,6 +149,7 @@ impl Checker<'_> {
                 self.violation(format!("a kept backup restores other data than it was made of: {what}"));
             }
         }
+        // Lists and verifications during the run must not have raised a false alarm either.
         for (name, damage, store) in &journal.damage_reports {
             if store.has_archived && damage.to_string().contains("is archived") {
                 self.verdict.excuses.grant(Excuse::ArchivedObject, 1);
@@ -164,6 +165,8 @@ impl Checker<'_> {
         let spans = || summaries().flat_map(|summary| &summary.spans);
         let mut seconds = BTreeSet::new();
         for (from, until) in spans().chain(summaries().flat_map(|summary| &summary.replica_spans)).copied() {
+            // The second before a span and the one after it are tried too, as are those in which the server was a
+            // replica. They have to be refused unless another span has them.
             seconds.extend(from.saturating_sub(1)..=until.min(from + SPAN_END_SECONDS));
             seconds.extend(from.max(until.saturating_sub(SPAN_END_SECONDS))..=until + 1);
         }
@@ -223,6 +226,7 @@ impl Checker<'_> {
         });
         for Success { made, .. } in journal.successes.iter().filter(|success| store.has(&success.made.name)) {
             let Some(digest) = self.by_name.get(&made.name) else { continue };
+            // A restore is a decision of the operator, so a later timeline is newer whatever its data is.
             let is_outdated = match timeline_of(&made.name).cmp(&timeline_of(&newest.backup)) {
                 std::cmp::Ordering::Less => false,
                 std::cmp::Ordering::Equal => {
@@ -376,6 +380,7 @@ impl Checker<'_> {
         for success in backups.journal.take().successes {
             self.check_success(&success).await;
         }
+        // Only the log of a single server with `aof-timestamp-enabled` offers seconds.
         if backups.scenario.cluster.is_some() || !backups.history.0.borrow().nodes[primary].has_times {
             return;
         }

@@ -110,6 +110,7 @@ fn test_all(arguments: &Arguments) -> Result<bool, String> {
     for (number, planted) in chosen.iter().enumerate() {
         println!("{}/{}  {}", number + 1, chosen.len(), planted.name);
         let mut result = BugResult::of(&planted.bug, &trials.own_scenarios(planted, arguments.seeds)?);
+        // A bug that names only tests of the node is beyond the reach of any scenario.
         if let Some(lasting) = score.hunt_limit.filter(|_| !planted.bug.caught_by.is_empty()) {
             let ground = ground(planted, arguments)?;
             result.by_swarm = trials.play_seeds(planted, &ground, SWARM_SEEDS)?.detects(&planted.bug);
@@ -218,6 +219,7 @@ fn print_run(run: &TimedRun, label: &str) {
     println!("  {}  {:.1} s  {label}{failure}", run.outcome, run.cpu_time.as_secs_f64());
 }
 
+/// The swarm in which the bug is hunted.
 fn ground(planted: &PlantedBug, arguments: &Arguments) -> Result<String, String> {
     if let Some(ground) = &arguments.ground {
         return Ok(ground.clone());

@@ -68,6 +68,7 @@ impl MutantBuild {
         command.env(SWITCH, bug.unwrap_or_default());
         let output = command.output().map_err(|error| format!("cargo: {error}"))?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        // A failed build must not count as a catch, nor a name that matches no test as a miss.
         match text.contains("running 1 test") {
             true => Ok((!output.status.success()).then_some(text)),
             false => Err(format!("{test} has not run\n{}", String::from_utf8_lossy(&output.stderr))),
@@ -96,6 +97,7 @@ impl MutantBuild {
             (None, _) => Outcome::TimedOut,
             (Some(0), _) => Outcome::Missed,
             (Some(EXIT_FAILED), Some(failure)) => Outcome::Caught(failure.to_owned()),
+            // An invalid or inconclusive hunt says nothing about the bug.
             (Some(status), _) => {
                 return Err(format!("squall {}: status {status}\n{output}", words.join(" ")));
             }
@@ -177,6 +179,7 @@ fn cpu_time(process: u32) -> std::io::Result<Duration> {
     let text = std::fs::read_to_string(format!("/proc/{process}/stat"))?;
     // The second field is the name in parentheses, which may contain spaces.
     let behind_name = text.rsplit(')').next().unwrap_or_default();
+    // The 12th and 13th field after it are the times in user mode and in the kernel.
     let ticks: u64 =
         behind_name.split_whitespace().skip(11).take(2).filter_map(|word| word.parse::<u64>().ok()).sum();
     Ok(Duration::from_secs_f64(ticks as f64 / rustix::param::clock_ticks_per_second() as f64))

@@ -57,6 +57,7 @@ impl GuestArguments {
     }
 }
 
+/// The exit status of a run that a guest has ended. `squall --help` lists these numbers.
 pub fn exit_status(kind: HaltKind) -> u8 {
     match kind {
         HaltKind::CannotRun => EXIT_INVALID,

@@ -294,6 +294,7 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
     };
     let mut line = StatusLine::default();
     let mut by_scenario: Vec<ScenarioRuns> = sources.iter().map(|_| ScenarioRuns::default()).collect();
+    // `early` has the results that wait for a run before them in the queue.
     let (mut early, mut next) = (BTreeMap::new(), 0);
     let mut first_run = Some(Progress::show_first_run(total));
     run_parallel(arguments.jobs, runs.enumerate(), &StopSignal::default(), work, |(number, run)| {
@@ -305,6 +306,7 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
             let ((series, source), runs) = (sources[scenario], &mut by_scenario[scenario]);
             let shown = if sources.len() == 1 { String::new() } else { format!("{}, ", source.name()) };
             runs.seen += 1;
+            // A later seed may have begun before the halt was known. It is dropped, so that `--jobs` changes no result.
             if let Some(played) = played.filter(|_| runs.ended.last().is_none_or(|last| last.halt.is_none()))
             {
                 let run = played.finished(source);

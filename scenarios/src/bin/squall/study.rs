@@ -84,6 +84,7 @@ pub fn run(arguments: StudyArguments) -> ExitCode {
     if let Err(error) = results.write(&directory) {
         return exit_with_error(EXIT_INVALID, &format!("{}: {error}", directory.display()));
     }
+    // A failure stands whatever else could not be judged.
     let why_inconclusive = results.why_inconclusive().filter(|_| results.failed_runs.is_empty());
     if let Some(reason) = &why_inconclusive {
         print_text(&format!("{name}: INCONCLUSIVE: {reason}\n"));

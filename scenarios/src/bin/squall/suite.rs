@@ -204,6 +204,7 @@ impl TestArguments {
         let mut cause = "";
         if self.mode != Mode::Direct {
             let outcome = run_campaign(options, Arc::new(worlds.clone()));
+            // If the direct mode cannot run either, the simulator's reason is the one to report.
             if self.mode == Mode::Simulator || outcome.halt != Some(HaltKind::CannotRun) || direct.is_err() {
                 return Ok((Mode::Simulator, outcome));
             }
@@ -300,12 +301,14 @@ impl TestArguments {
     fn apply_accepted(&self, accepted: &Accepted, outcome: &mut Outcome) -> Result<(), String> {
         let file = self.accepted.display();
         let unused = accepted.mark(&mut outcome.findings, outcome.had_bare_names);
+        // Only a complete run shows that an accepted finding is gone.
         let is_whole = self.only.is_empty() && self.tests.is_empty() && self.budget.is_none();
         if is_whole && outcome.inconclusive.is_none() {
             outcome
                 .notes
                 .extend(unused.iter().map(|cause| format!("{file} lists {cause}, which was not found")));
         }
+        // An open-ended entry accepts a finding in all code. `--accept` limits it to the functions that have it today.
         let unlisted = || outcome.findings.iter().filter(|it| !it.is_accepted || accepted.is_open_ended(it));
         let added = unlisted().count();
         if !self.accept {
@@ -327,7 +330,8 @@ impl TestArguments {
     }
 }
 
-/// A line for the shell is one word with spaces, and so matches none of these.
+/// Whether the command starts a test runner directly, with no script or tool around it. A line for the shell is one
+/// word with spaces, and so matches none of these.
 fn is_bare_runner(command: &[String]) -> bool {
     let words: Vec<&str> = command.iter().map(|word| word.trim_start_matches("node_modules/.bin/")).collect();
     matches!(

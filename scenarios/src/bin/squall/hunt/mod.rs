@@ -76,6 +76,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
     let range = SeedRange {
         seeds: arguments.seeds.unwrap_or(Seeds { first: 1, last: LAST_SEED }),
         shard: arguments.shard.unwrap_or_default(),
+        // Variants lie outside any given range, and are worth playing only where the seed draws the faults.
         revisits_families: arguments.seeds.is_none() && (source.file().is_none() || source.draws_faults()),
     };
     let limit = match (arguments.lasting, arguments.seeds) {
@@ -121,6 +122,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
     if let Some(error) = write_results(&arguments, &source, &summary, cases).err().or(error) {
         return exit_with_error(EXIT_INVALID, &error);
     }
+    // Harm alone fails no hunt. In a strict scenario it is among the failures.
     if summary.failed() > 0 {
         return ExitCode::from(halt.map_or(EXIT_FAILED, exit_status));
     }
