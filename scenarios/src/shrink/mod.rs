@@ -17,6 +17,7 @@ use std::fmt;
 
 use squall_clock::Nanos;
 use squall_guest::Halt;
+use squall_scenario_format::backups::BackupJob;
 use squall_scenario_format::file::{ClientGroup, Order, Scenario};
 use squall_sim::experiment::remove_parts;
 use squall_sim::{LinkSettings, RunFailure, Size, Span};
@@ -420,6 +421,20 @@ fn shortened(scenario: &Scenario) -> Scenario {
         let mut step = order.get_ref().clone();
         step.at = sooner(step.at);
         *order = unspanned(step);
+    }
+    for step in candidate.backups.iter_mut().map(Spanned::get_mut) {
+        step.at = sooner(step.at);
+        match &mut step.job {
+            BackupJob::SlowStore { lasting, .. }
+            | BackupJob::FailingStore { lasting, .. }
+            | BackupJob::SlowListings { lasting, .. }
+            | BackupJob::WriteOnceStore { lasting }
+            | BackupJob::ReadOnlyStore { lasting }
+            | BackupJob::FullStore { lasting, .. } => *lasting = sooner(*lasting),
+            // The restored moment has to stay between the same two steps.
+            BackupJob::Restore { back, .. } => *back = back.map(sooner),
+            _ => {}
+        }
     }
     candidate
 }

@@ -161,6 +161,24 @@ fn irrelevant_parts_of_a_cluster_are_removed() {
     assert_eq!((shrunk.after.clients, shrunk.after.faults, shrunk.after.orders), (0, 1, 0), "{text}");
 }
 
+const LATE_RESTORE: &str = r#"
+title = "a late restore undoes the writes since the backup"
+node = [{ name = "a" }]
+server = { appendonly = true }
+clients = [{ name = "w", work = { kind = "appends", rate = 4, write_to = ["a"] } }]
+backup = [{ at = "12s", do = "back-up", node = "a" }, { at = "18s", do = "restore", node = "a" }]
+faults = { duration = "20s" }
+expect = [{ measure = "lost-writes", at_most = 0 }]
+"#;
+
+#[test]
+fn backups_and_restores_are_moved_earlier() {
+    let (shrunk, text) = shrunk(LATE_RESTORE, "lost-writes is");
+    let seconds: Vec<u64> =
+        shrunk.scenario.backups.iter().map(|step| step.get_ref().at.0.as_secs()).collect();
+    assert!(matches!(seconds[..], [backup, restore] if backup < 12 && restore < 18), "{text}");
+}
+
 #[test]
 fn a_passing_scenario_is_not_reduced() {
     let passes = CROWDED.replace("at_most = 0", "at_least = 0");
