@@ -5,7 +5,8 @@
 //!
 //! A *sweep* varies one parameter. Each of its values is a *point*, and the points of one *series* form a curve. A
 //! study fails if any run does. A run is in *doubt* if it has tested nothing, or if too little was judged for one of
-//! its values. Too many such runs make the study inconclusive.
+//! its values. Too many such runs make the study inconclusive. Of a run that measures reads after writes, only the
+//! value is kept, so its failed checks do not count.
 
 mod elections;
 mod figure;
