@@ -15,7 +15,7 @@ use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::{Batch, Ledger};
 use crate::store::{Key, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
-use crate::versions::Element;
+use crate::versions::{Element, Value};
 
 /// The database and the name of a key, and one of its fields unless the whole key is meant.
 type Subject = (usize, Vec<u8>, Option<Vec<u8>>);
@@ -260,25 +260,33 @@ impl Rebaser {
     /// 1. fra's `roles = {admin}` has expired when fra merges sgp's `{guest}`. fra expires its own generation.
     /// 2. fra adds `editor`. Both sites' writes are then rebased onto the dataset of nyc, which has no such key.
     /// 3. Without the expiry, that write would make one generation of both, and `admin` would be back.
+    ///
+    /// Each site drops stable versions at a time of its own, so those that this dataset still has do not count:
+    ///
+    /// 1. sgp rebases onto fra's dataset, and expires its own value of a field beside fra's.
+    /// 2. fra has meanwhile forced its value stable. sgp rebases again, onto a dataset that still has that version.
+    /// 3. fra drops the version before the expiry arrives. The expiry would take fra's value there, but not at sgp.
     pub(super) fn finds_named_versions<S: Store>(&self, effect: Effect<'_>, out: &Rewrite<'_, S>) -> bool {
         let Effect { key, change } = effect;
         let versions = &out.state.versions;
+        let context = change.narrowed().map(|(_, context)| context).unwrap_or_default();
+        // A value that the effect names goes at every site, with or without its version.
+        let is_told_apart = |value: &Value| {
+            value.version != Version::STABLE && (context.has(value.version) || !self.onto.has(value.version))
+        };
         match change {
             Change::GenerationExpired { .. } | Change::Unite { .. } => {
-                versions.has_several_generations(key) && !self.is_open(key, out)
+                versions.has_unsettled_generations(key, &self.onto) && !self.is_open(key, out)
             }
             // The value that has hidden these may have expired since, and they must stay away all the same.
             Change::ValuesRemoved { kind: Kind::String, element, .. } => {
-                let is_versioned = |string: &Element| {
-                    !string.values.is_empty()
-                        && string.values.iter().all(|value| value.version != Version::STABLE)
-                };
+                let is_versioned =
+                    |string: &Element| !string.values.is_empty() && string.values.iter().all(is_told_apart);
                 versions.with_element(key, Kind::String, element, is_versioned) == Some(true)
             }
             Change::FieldValuesExpired { element, .. } | Change::ValuesRemoved { element, .. } => {
-                let Some((_, context)) = change.narrowed() else { return false };
                 let takes_only_some = versions.with_element(key, Kind::Hash, element, |field| {
-                    let is_versioned = field.values.iter().all(|value| value.version != Version::STABLE);
+                    let is_versioned = field.values.iter().all(is_told_apart);
                     is_versioned && field.values.iter().any(|value| !context.has(value.version))
                 });
                 takes_only_some == Some(true)

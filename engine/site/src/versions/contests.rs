@@ -106,6 +106,12 @@ impl Versions {
         matches!(self.find(key), Some(Form::General(versions)) if versions.generations.is_some())
     }
 
+    /// Whether a site at which these batches are stable can also still tell the key's generations apart.
+    pub(crate) fn has_unsettled_generations(&self, key: Key<'_>, stable: &VersionVector) -> bool {
+        let Some(Form::General(versions)) = self.find(key) else { return false };
+        versions.generations.as_ref().is_some_and(|generations| !generations.are_settled_by(stable))
+    }
+
     pub fn take_contest(&mut self) -> Option<Contest> {
         let ((db, name, field), cause) = self.contests.pop_first()?;
         Some(Contest { db, name, field, cause })

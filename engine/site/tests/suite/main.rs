@@ -5,6 +5,7 @@ mod exploration;
 mod formats;
 mod meaning;
 mod one_key;
+mod rebasing;
 mod swarm;
 
 /// With `SQUALL_LONG=1` the tests go further, and take minutes.

@@ -8,7 +8,7 @@ use squall_site::{
 use crate::document::Document;
 use crate::meaning::{self, Command, DOCUMENT, Element, FAR_AHEAD_MS, STRING, Shown, Write, X, Y};
 
-const KEY: Key<'static> = Key { db: 0, name: b"k" };
+pub const KEY: Key<'static> = Key { db: 0, name: b"k" };
 
 #[derive(Clone, Default, Debug)]
 pub struct OneKey(pub Shown, Document);
