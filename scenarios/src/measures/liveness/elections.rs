@@ -2,13 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use squall_scenario_format::file::Scenario;
+
 use super::Liveness;
 use super::calm::Disturbances;
 use crate::run::run_record::RunRecord;
 
-pub(super) fn judge(record: &RunRecord, disturbances: &Disturbances, found: &mut Liveness) {
+pub(super) fn judge(
+    scenario: &Scenario,
+    record: &RunRecord,
+    disturbances: &Disturbances,
+    found: &mut Liveness,
+) {
+    let has_elections = record.elects_primaries || scenario.sites.iter().any(|site| site.group);
     let mut previous = BTreeMap::new();
-    for sample in record.samples.iter().filter(|_| record.elects_primaries) {
+    for sample in record.samples.iter().filter(|_| has_elections) {
         let Some(before) = previous.insert(&sample.node, sample) else { continue };
         let is_promoted = sample.at > record.begin && sample.state.is_primary && !before.state.is_primary;
         let window = before.at..sample.answered;

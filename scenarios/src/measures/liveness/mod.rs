@@ -61,7 +61,7 @@ impl Liveness {
         }
         let disturbances = calm::Disturbances::of(scenario, record);
         replies::judge(scenario, record, &disturbances, &mut found);
-        elections::judge(record, &disturbances, &mut found);
+        elections::judge(scenario, record, &disturbances, &mut found);
         overload::judge(scenario, record, &mut found);
         if found.unjudged_replies > 0 && found.unjudged_replies == record.history.len() as u64 {
             found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
