@@ -25,6 +25,7 @@ pub mod query_swarm;
 pub mod sentinel_swarm;
 pub mod shard_swarm;
 mod site_expiry;
+mod site_lost_primary;
 pub mod site_swarm;
 pub mod swarm;
 mod templates;

@@ -16,7 +16,7 @@ use squall_sim::{
 
 use super::group_swarm::breaks_promise;
 use super::swarm::{draw_each, expect_zero, family_of, pick, scenario_of_course, unspanned};
-use super::{lasting, site_expiry};
+use super::{lasting, site_expiry, site_lost_primary};
 
 const SITES: [(&str, char); 4] = [("fra", 'a'), ("nyc", 'b'), ("sgp", 'c'), ("rio", 'd')];
 const LASTING_MS: u64 = 9_000;
@@ -190,6 +190,7 @@ pub fn draw(seed: u64) -> Scenario {
         site_expiry::reuse_names(seed, &mut scenario, shape.has_proxy);
         site_expiry::replace_prolonged_keys(seed, &mut scenario, shape.has_proxy);
     }
+    site_lost_primary::add(seed, &mut scenario, story == Story::Failover);
     scenario
 }
 
