@@ -52,13 +52,6 @@ pub(super) fn expire_many_together(rng: &mut ChaCha8Rng, scenario: &mut Scenario
     scenario.faults.retain(|step| matches!(step.get_ref().fault, Fault::Reset { .. }));
     let cost = Nanos(*pick(rng, &[20_000, 100_000, 400_000]));
     scenario.change_cost = Some(Span(cost));
-    // At the highest cost, one slice of merging lasts longer than the default timeout of a group. Each new primary
-    // would then be deposed during its first slice, as it would by any other request of that length.
-    if cost.0 > 100_000 {
-        let groups = scenario.sites.iter().filter(|site| site.group);
-        let members = Vec::from_iter(groups.flat_map(|site| site.nodes.clone()));
-        configure(scenario, &members, &[("group-timeout", "3000")]);
-    }
     let nodes = Vec::from_iter(scenario.sites.iter().flat_map(|site| site.nodes.clone()));
     configure(scenario, &nodes, &[("site-log-max-size", MASS_EXPIRY_LIMIT)]);
     // A field with a number takes several times the memory of a key.
