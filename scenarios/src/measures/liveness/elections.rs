@@ -19,6 +19,7 @@ pub(super) fn judge(
     for sample in record.samples.iter().filter(|_| has_elections) {
         let Some(before) = previous.insert(&sample.node, sample) else { continue };
         let is_promoted = sample.at > record.begin && sample.state.is_primary && !before.state.is_primary;
+        // The promotion happened after the earlier sample was requested, and before the later one was answered.
         let window = before.at..sample.answered;
         if !is_promoted || disturbances.injected.touches(window.clone()) {
             continue;
