@@ -20,6 +20,7 @@ pub enum Excuse {
     EndingSubscription,
     Reconnecting,
     EarlyTimeout,
+    Backpressure,
     StalledNode,
     MemorySlack,
     PingInFlight,
@@ -71,6 +72,9 @@ impl Excuse {
             }
             Excuse::EarlyTimeout => {
                 ("early-timeout", "timeouts without a fault that busy nodes or slow links explain")
+            }
+            Excuse::Backpressure => {
+                ("backpressure", "late replies to writes that a site held back at its limit")
             }
             Excuse::StalledNode => {
                 ("stalled-node", "elections after a node was busy for longer than its set-up tolerates")

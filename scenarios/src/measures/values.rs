@@ -69,6 +69,7 @@ impl Measures {
         excuses.grant(Excuse::StandbyConsumer, findings.standby_consumers);
         let liveness = run.liveness().clone().unwrap_or_default();
         excuses.grant(Excuse::EarlyTimeout, liveness.early_timeouts);
+        excuses.grant(Excuse::Backpressure, liveness.held_writes);
         excuses.grant(Excuse::StalledNode, liveness.elections_after_stalls);
         Measures {
             unjudged_liveness: liveness.not_judged,

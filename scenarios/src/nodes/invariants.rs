@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 use squall_clock::Mono;
@@ -20,7 +21,21 @@ pub(crate) struct InvariantLog {
     observed: Observed,
     /// The keys that a site has evicted, each with the time of its first eviction.
     pub(crate) evicted_keys: RefCell<BTreeMap<String, Mono>>,
+    /// For each node of a site, the periods in which it has held writes back at its limit.
+    pub(crate) backpressure: RefCell<BTreeMap<String, Vec<Range<Mono>>>>,
     pub(crate) excuses: RefCell<Excuses>,
+}
+
+impl InvariantLog {
+    /// Begins or extends a period of backpressure. It grows turn by turn, so that it ends with a process that crashes.
+    fn note_backpressure(&self, node: &str, now: Mono, continues: bool) {
+        let mut by_node = self.backpressure.borrow_mut();
+        let periods = by_node.entry(node.to_owned()).or_default();
+        match periods.last_mut() {
+            Some(period) if continues => period.end = now,
+            _ => periods.push(now..now),
+        }
+    }
 }
 
 /// For the process that starts on `host`.
@@ -38,6 +53,7 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
             log.excuses.borrow_mut().grant(Excuse::UnfaithfulDisk, 1);
         }
         let mut observed = observed.borrow_mut();
+        let had_backpressure = observed.has_backpressure();
         if let Err(invariant) = node.check_invariants(&mut observed) {
             world.trace(&name, format_args!("{VIOLATION}: {invariant}"));
             // Shrinking passes over words with digits, so it accepts the same violation at another node.
@@ -45,6 +61,9 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
                 "{VIOLATION}: {invariant} ({name}@{}ms since the machines started)",
                 world.now().0 / 1_000_000
             );
+        }
+        if had_backpressure || observed.has_backpressure() {
+            log.note_backpressure(&name, world.now(), had_backpressure);
         }
         for key in observed.take_evicted_keys() {
             let key = String::from_utf8_lossy(&key).into_owned();

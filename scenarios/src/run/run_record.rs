@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use squall_analysis::datasets::Versions;
 use squall_analysis::observed_run::{CompletedOrder, ObservedProgram, ObservedRun, ReplicationSample};
@@ -92,6 +93,8 @@ pub struct RunRecord {
     pub reconciled_keys: u64,
     /// The keys that a simulated site has evicted, each with the time of its first eviction.
     pub(crate) evicted_keys: BTreeMap<String, Mono>,
+    /// For each node of a site, the periods in which it has held writes back at its limit.
+    pub(crate) backpressure: BTreeMap<String, Vec<Range<Mono>>>,
     /// The violations that were excused before the measures were computed. The record no longer has them.
     pub(crate) excuses: Excuses,
     /// All votes on the cluster bus.

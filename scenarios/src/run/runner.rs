@@ -232,6 +232,7 @@ impl<W: Testbed> Runner<W> {
             memory: self.samples.memory(),
             injected_faults: [self.faults.injected(), self.permanent_faults.injected()].concat(),
             evicted_keys: self.samples.invariants.evicted_keys.take(),
+            backpressure: self.samples.invariants.backpressure.take(),
             votes: self.world.votes(),
             elects_primaries: self.scenario.elects_primaries(),
             ..phases

@@ -65,6 +65,19 @@ fn assert_no_anomaly(report: &Report) {
 }
 
 #[test]
+fn only_a_site_at_its_limit_may_make_writes_wait_for_another_site() {
+    let sites =
+        "site = [{ name = 'fra', nodes = ['a'], latency = '400ms' }, { name = 'nyc', nodes = ['b'] }]";
+    let writer = ["kind = 'lists', write_to = ['a'], value = '1kb', rate = 100, in_flight = 2".to_owned()];
+    for (limit, is_reached) in [("16kb", true), ("16mb", false)] {
+        let setup = format!("{sites}\nfaults.duration = '2s'\nserver.site-log-max-size = '{limit}'");
+        let report = played(&setup, &writer);
+        assert_eq!(value(&report, "late-replies"), 0.0, "{report}");
+        assert_eq!(report.to_string().contains(" backpressure: "), is_reached, "{report}");
+    }
+}
+
+#[test]
 fn every_setup_serves_impatient_clients_in_time_and_in_order() {
     let setups =
         [(SINGLE, ""), (SENTINEL, ""), (GROUP, ""), (CLUSTER, ""), (CLUSTER, ", proxy = true"), (SITES, "")];

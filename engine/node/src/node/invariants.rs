@@ -65,6 +65,11 @@ impl Observed {
     pub fn take_evicted_keys(&mut self) -> Vec<Vec<u8>> {
         self.site.take_evicted_keys()
     }
+
+    /// Whether the last check has seen a site that holds writes back near its `site-log-max-size`.
+    pub fn has_backpressure(&self) -> bool {
+        self.site.has_backpressure
+    }
 }
 
 impl Node {

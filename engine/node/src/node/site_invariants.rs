@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
-use squall_commands::Engine;
 use squall_commands::sites::{Histories, ObservedKeys};
+use squall_commands::{Engine, Hold};
 use squall_site::{VersionVector, Writer};
 
 use super::subsystems::Subsystems;
@@ -19,6 +19,7 @@ pub(super) struct Observed {
     writers: Vec<ObservedWriter>,
     /// Where the primary's append-only file and replication stream ended at the previous check.
     reach: Option<Reach>,
+    pub has_backpressure: bool,
 }
 
 #[derive(Default)]
@@ -43,7 +44,20 @@ impl Observed {
     }
 }
 
+/// Whether writes wait, and the log and the versions are large enough to explain that. Backpressure begins at three
+/// quarters of the limit. Half of it is enough here, because a writer measures its share only from time to time.
+fn has_backpressure(engine: &Engine) -> bool {
+    let Some(site) = engine.site.as_ref().filter(|_| engine.is_held(Hold::Backpressure)) else {
+        return false;
+    };
+    let limit = engine.config.site_log_bytes_max;
+    let ledgers = site.ranges.iter().filter_map(|range| range.ledger());
+    let log_bytes: u64 = ledgers.map(|ledger| ledger.log_bytes() + ledger.backlog_bytes()).sum();
+    log_bytes + site.version_bytes(limit) > limit / 2
+}
+
 pub(super) fn check(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed) -> Checked {
+    observed.has_backpressure = has_backpressure(engine);
     let Some(primary) = &subsystems.site else { return Ok(()) };
     let Subsystems { persistence, replication, group_state, .. } = subsystems;
     let now = engine.data.now.mono;

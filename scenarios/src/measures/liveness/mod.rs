@@ -32,6 +32,8 @@ pub(crate) struct Liveness {
     pub(crate) unjudged_replies: u64,
     /// The operations whose client gave up before a reply was overdue.
     pub(crate) early_timeouts: usize,
+    /// The late replies that only the backpressure of a site explains.
+    pub(crate) held_writes: usize,
     pub(crate) needless_elections: u64,
     /// The elections that only the stall of a node explains.
     pub(crate) elections_after_stalls: usize,

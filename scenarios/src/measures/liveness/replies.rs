@@ -3,6 +3,8 @@
 //! So the checker takes the time for which a request has waited, and subtracts all time in which any node was computing.
 //! The rest must fit into an allowance for the links and the disks. That needs no estimate of a node's capacity: an
 //! overloaded node is never idle, so its replies are slow but not late.
+//!
+//! A site at its `site-log-max-size` also makes writes wait for other sites. A reply that only this explains is excused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -54,6 +56,7 @@ pub(super) fn judge(
             .push(format!("late replies to the clients `{name}`, because their preceded_by may block"));
     }
     let busy = Periods::union(record.busy.nodes().flat_map(|node| record.busy.periods(node)).cloned());
+    let busy_or_holding = busy_or_holding_writes(scenario, record);
     let links = SlowestLink::of(scenario);
     let traffic = Traffic::of(record, &workloads);
     let mut session_free_at = BTreeMap::new();
@@ -80,11 +83,21 @@ pub(super) fn judge(
 
         let attempts = Nanos(links.allowance(workload, operation).0.saturating_mul(operation.sends.into()));
         let transfer = links.transfer_time(traffic.bytes_within(start..end));
-        let explained = busy.time_within(start..end) + attempts + transfer + dispatch.backed_off;
         // In calm time a server has no reason to close a connection in place of a reply. That reply never comes, so it
         // counts as late however soon the connection ended.
-        if end.since(start) > explained || operation.was_disconnected() {
-            found.late_replies.push(operation.id);
+        let is_explained_by = |waits: &Periods| {
+            let bound = waits.time_within(start..end) + attempts + transfer + dispatch.backed_off;
+            end.since(start) <= bound && !operation.was_disconnected()
+        };
+        if !is_explained_by(&busy) {
+            // Backpressure lets reads go on, unless they are behind a write on their connection.
+            let may_be_held = operation.action != Action::Read || workload.is_pipelined();
+            let at_site = scenario.site_of(&operation.node).and_then(|site| busy_or_holding.get(site));
+            if may_be_held && at_site.is_some_and(is_explained_by) {
+                found.held_writes += 1;
+            } else {
+                found.late_replies.push(operation.id);
+            }
         } else if operation.has_timed_out() {
             // The client's timeout was shorter than the bound, so the reply might still have come in time.
             found.early_timeouts += 1;
@@ -97,6 +110,21 @@ pub(super) fn judge(
     if has_others && found.unjudged_replies == record.history.len() as u64 {
         found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
     }
+}
+
+/// For each site with backpressure, the times in which it held writes back or any node was computing. All nodes of the
+/// site count, because a proxy may have forwarded the write.
+fn busy_or_holding_writes<'a>(scenario: &'a Scenario, record: &RunRecord) -> BTreeMap<&'a str, Periods> {
+    let mut by_site = BTreeMap::new();
+    for site in &scenario.sites {
+        let mut held =
+            site.nodes.iter().filter_map(|node| record.backpressure.get(node)).flatten().peekable();
+        if held.peek().is_some() {
+            let busy = record.busy.nodes().flat_map(|node| record.busy.periods(node));
+            by_site.insert(site.name.as_str(), Periods::union(held.chain(busy).cloned()));
+        }
+    }
+    by_site
 }
 
 /// When a client has last tried its connection to a node. Only a later disturbance can have left it broken.
@@ -124,7 +152,7 @@ impl ConnectionUse {
     }
 }
 
-/// The worst figures among the links that a reply can depend on. No reply waits for the links between sites.
+/// The worst figures among the links that a reply can depend on. Those between sites are not among them.
 struct SlowestLink {
     latency: Nanos,
     bytes_per_second: f64,
