@@ -5,6 +5,7 @@
 //! follows the last disturbance.
 
 mod calm;
+mod commands;
 mod elections;
 mod overload;
 mod periods;
@@ -31,6 +32,8 @@ pub(crate) struct Liveness {
     pub(crate) unjudged_replies: u64,
     /// The operations whose client gave up before a reply was overdue.
     pub(crate) early_timeouts: usize,
+    /// The late replies that only the backpressure of a site explains.
+    pub(crate) held_writes: usize,
     pub(crate) needless_elections: u64,
     /// The elections that only the stall of a node explains.
     pub(crate) elections_after_stalls: usize,
@@ -61,11 +64,8 @@ impl Liveness {
         }
         let disturbances = calm::Disturbances::of(scenario, record);
         replies::judge(scenario, record, &disturbances, &mut found);
-        elections::judge(record, &disturbances, &mut found);
+        elections::judge(scenario, record, &disturbances, &mut found);
         overload::judge(scenario, record, &mut found);
-        if found.unjudged_replies > 0 && found.unjudged_replies == record.history.len() as u64 {
-            found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
-        }
         Some(found)
     }
 }
