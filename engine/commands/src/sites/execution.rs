@@ -9,6 +9,7 @@ use squall_site_data::{
 };
 
 use super::conditions::only_creates;
+use super::merge_unit::MergeUnit;
 use crate::table::{CommandId, CommandLookup, CommandTable, Row};
 use crate::{CommandResult, Engine, Handler, NodeControl, Session, Writer};
 
@@ -93,6 +94,17 @@ impl Engine {
 
     /// Applies a record at the site's primary, and propagates it. A batch with an error changes no key.
     pub fn write_site_record(&mut self, slots: SlotRange, record: &Record) -> Result<(), String> {
+        self.write_site_record_in(None, slots, record)
+    }
+
+    /// Does what [`Engine::write_site_record`] does, for a record that may have batches of other sites. If the
+    /// primary has to answer it with effects of its own, the record and all that follows become a part of `unit`.
+    pub fn write_site_record_in(
+        &mut self,
+        unit: Option<&mut MergeUnit>,
+        slots: SlotRange,
+        record: &Record,
+    ) -> Result<(), String> {
         let mut own = self.own_site();
         for batch in record.batches() {
             own.count_prolonged_keys(slots, batch);
@@ -101,6 +113,11 @@ impl Engine {
         own.seal_batch();
         let orphans = own.find_orphans(slots, record);
         self.apply_site_record(slots, record, &self.config.clone().site_id)?;
+        if let Some(unit) = unit
+            && (!orphans.is_empty() || self.own_site().has_contests(slots))
+        {
+            unit.begin(&mut self.data);
+        }
         propagate_record(&mut self.data, slots, record);
         if !orphans.is_empty()
             && let Some(adoption) = self.own_site().adopt(slots, orphans)

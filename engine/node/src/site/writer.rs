@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::BytesMut;
 use rand_core::Rng;
-use squall_commands::sites::{RecoveryProgress, SiteRange};
+use squall_commands::sites::{MergeUnit, RecoveryProgress, SiteRange};
 use squall_commands::{ClientId, Engine};
 use squall_site::{
     Action, Connection, Exchange, Message, Options, Published, Record, Recovery, SlotRange, Standing,
@@ -288,13 +288,17 @@ impl RangeWriter {
         let sharers =
             [engine.data.keyspace.snapshot_running(), engine.data.propagation.feeds_slot_migration()];
         let bytes_max = slice::BYTES / (1 + sharers.iter().filter(|it| **it).count());
+        let mut unit = MergeUnit::default();
         while !self.has_records
             && let Some(record) = self.next_record(engine)
         {
             self.deliver_messages(engine, heard);
             let steps = ordering_steps(engine, self.slots);
-            match (engine.write_site_record(self.slots, &record), record) {
-                (Ok(()), Record::Found(_)) => return true,
+            match (engine.write_site_record_in(Some(&mut unit), self.slots, &record), record) {
+                (Ok(()), Record::Found(_)) => {
+                    unit.end(&mut engine.data);
+                    return true;
+                }
                 (Ok(()), Record::FullSyncBroken) => self.reset_recovery(engine),
                 // Such a record is short but may be much work, so the second one ends the slice.
                 (Ok(()), Record::Stable { .. }) => {
@@ -311,6 +315,7 @@ impl RangeWriter {
             self.has_records |= steps + engine.data.propagation.len() - before > bytes_max;
         }
         self.resolve_contests(engine, effects);
+        unit.end(&mut engine.data);
         self.untold_bytes += engine.data.propagation.len() - before;
         self.recover(engine, effects)
     }

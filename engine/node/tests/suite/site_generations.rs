@@ -446,3 +446,39 @@ fn the_time_of_a_stable_key_does_not_revive_its_namesake_at_a_restored_site() {
     assert_eq!(say(mesh, A, "SORT roles ALPHA"), "editor guest");
     assert_at_rest(mesh, &[A, B]);
 }
+
+#[test]
+fn a_torn_file_never_has_a_merge_without_the_answer_of_its_primary() {
+    // The first merge opens a contest, and the second one orphans a member.
+    for (before, early, late, read, expected) in [
+        ("", "SADD k admin; EXPIRE k 1", "SADD k guest", "SMEMBERS k", "guest"),
+        ("ARSET k 0 a", "ARDEL k 0; ARSET k 1 b", "ARSET k 2 c", "ARGET k 2", "c"),
+    ] {
+        let mesh = &mut sites(2);
+        say(mesh, A, before);
+        heal(mesh);
+        mesh.isolate(A);
+        say(mesh, A, early);
+        mesh.run(seconds(4));
+        say(mesh, B, late);
+        // The pause keeps `A` from answering the merge in the place of `B`.
+        say(mesh, A, "CLIENT PAUSE 60000 WRITE");
+        let files = &mesh.servers[B].disk.files;
+        let name = files.keys().rfind(|name| name.ends_with("incr.aof")).expect("it has a log").clone();
+        let merge_start = files[&name].len();
+        heal(mesh);
+        heal(mesh);
+        mesh.isolate(A);
+        let disk = mesh.servers[B].disk.clone();
+        let log = &disk.files[&name];
+        let command_starts =
+            Vec::from_iter((merge_start..log.len()).filter(|at| log[at - 2..].starts_with(b"\r\n*")));
+        assert!(command_starts.len() > 1, "{early} was not merged");
+        for end in command_starts {
+            mesh.servers[B].disk = disk.clone();
+            mesh.servers[B].disk.files.insert(name.clone(), log[..end].to_vec());
+            start(mesh, B, 2);
+            assert_eq!(say(mesh, B, read), expected, "{early}, torn at {end}");
+        }
+    }
+}
