@@ -34,6 +34,8 @@ use crate::site::{BesideKeys, Garbage, Shared, is_in};
 /// The number of keys that a slice examines, besides those that clients have written since the last one.
 const SLICE_KEYS: usize = 500;
 const KEYS_PER_SCAN: usize = 50;
+/// The number of pages of changed keys that a slice searches for removals.
+const SLICE_PAGES: usize = 16;
 
 /// A database and a name.
 type OwnedKey = (usize, Vec<u8>);
@@ -56,6 +58,10 @@ pub(crate) struct Reconciler {
     appended: BTreeSet<OwnedKey>,
     /// The keys that both sites have changed, and at which this site's value has replaced the other one.
     won: BTreeSet<OwnedKey>,
+    /// The removals in this site's log of which the other dataset has not been told yet.
+    logged_removals: ChangedKeys,
+    /// The same for the batches that have left the log, as encoded pages.
+    dropped_removals: Box<dyn Iterator<Item = Vec<u8>> + Send + Sync>,
     /// The position of the pass. The number counts this site's databases first, and then those of the other
     /// dataset.
     scan: (usize, Cursor),
@@ -77,6 +83,8 @@ impl Reconciler {
                 .collect(),
             appended: BTreeSet::new(),
             won: BTreeSet::new(),
+            logged_removals: ChangedKeys::default(),
+            dropped_removals: Box::new(std::iter::empty()),
             scan: (0, Cursor::START),
         }
     }
@@ -84,7 +92,7 @@ impl Reconciler {
     pub fn into_garbage(self) -> Garbage {
         let keys = self.pending.into_keys().chain(self.appended).chain(self.won);
         let their_keys = self.their_keys.into_iter().flat_map(ChangedKeys::into_pieces);
-        Box::new(keys.map(|(_, name)| name).chain(their_keys))
+        Box::new(keys.map(|(_, name)| name).chain(their_keys).chain(self.dropped_removals))
     }
 
     /// Does one slice. Returns true when the other dataset has all that `data` has changed until now, and has
@@ -95,7 +103,7 @@ impl Reconciler {
             return Err("it comes from another dataset".to_owned());
         }
         let pending_before = self.pending.len();
-        if !self.read_log(own) || !self.drop_their_log(changes)? {
+        if !self.read_log(data, own) || !self.drop_their_log(changes)? || !self.pass_on_removals(changes)? {
             return Ok(false);
         }
         // The budget grows with the keys that clients have written since the last slice. Otherwise the
@@ -136,18 +144,25 @@ impl Reconciler {
     }
 
     /// Adds the keys of a slice of this site's log to `pending`. Returns true at the end of the log.
-    fn read_log(&mut self, own: &Shared) -> bool {
+    fn read_log(&mut self, data: &Dataset, own: &Shared) -> bool {
         let ledger = &own.state.ledger;
         if !self.read.covers(&ledger.dropped) {
             // Unread batches have left the log and become changed keys. The pass may be beyond those keys
             // already, so it begins again.
             self.read.unite(&ledger.dropped);
+            self.dropped_removals =
+                Box::new(own.state.changed.clone().into_removals(self.their_batches.clone()));
             self.scan = (0, Cursor::START);
         }
         let read = self.read.clone();
         let mut bytes = 0;
         for batch in ledger.batches_beyond(&read).into_iter().flatten() {
-            for Effect { key, change } in batch.effects() {
+            for effect @ Effect { key, change } in batch.effects() {
+                let is_gone = || match key.db {
+                    DEFINITIONS_DB => !own.beside.definitions.contains_key(key.name),
+                    db => is_in(data, own.beside.slots, key) && !data.keyspace.db(db).contains(key.name),
+                };
+                self.logged_removals.note_removal(effect, batch.version, is_gone);
                 if change.is_append() {
                     self.appended.insert((key.db, key.name.to_vec()));
                 }
@@ -179,6 +194,22 @@ impl Reconciler {
         }
         self.their_keys.get_or_insert_with(|| changes.received.shared.state.changed.clone());
         Ok(true)
+    }
+
+    /// Tells the other dataset a slice of what this site remembers of its deletes, flushes and expiries. Returns
+    /// true when nothing is left to tell. A key that neither dataset has is never carried, so without this:
+    ///
+    /// 1. While sgp is away, fra creates a session, which reaches nyc. fra then deletes it, and nyc prolongs it.
+    /// 2. fra compares its keys with those of sgp. The fork counts the delete as applied, but has no trace of it.
+    /// 3. In the comparison with nyc, the session seems to be a new key. It comes back, and no loss is reported.
+    fn pass_on_removals(&mut self, changes: &mut Changes<'_>) -> Result<bool, String> {
+        let dropped = Vec::from_iter(self.dropped_removals.by_ref().take(SLICE_PAGES));
+        let is_done = dropped.len() < SLICE_PAGES;
+        let logged = std::mem::take(&mut self.logged_removals).into_pieces();
+        for rows in logged.chain(dropped).filter(|rows| !rows.is_empty()) {
+            changes.make(Record::Removals(rows.into()))?;
+        }
+        Ok(is_done)
     }
 
     /// Returns the next keys of the pass, and how many entries it has examined for them. `None` at the end of
@@ -297,6 +328,9 @@ impl Reconciler {
             // In a union, the later site wins the elements that both have.
             let wins = is_carried && (is_newer || !unites);
             changes.lose(key, if wins { Loser::OtherSite } else { Loser::ThisSite }, data);
+        } else if has_changed && !exists && their_kind.is_some() && !is_carried {
+            // A cache cannot tell whether it has deleted or evicted this key. The key stays, which may undo a delete.
+            changes.lose(key, Loser::ThisSite, data);
         }
         let has_expired =
             own.state.versions.hides_a_value(key) || own.state.changed.may_have_expired(key, is_new_there);

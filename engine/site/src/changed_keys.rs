@@ -20,11 +20,11 @@
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::codec::{Put, Reader};
-use crate::effect::Change;
+use crate::effect::{Change, Effect};
 use crate::ledger::Batch;
 use crate::store::{Key, Store};
 use crate::table::Table;
-use crate::version_vector::Version;
+use crate::version_vector::{Version, VersionVector};
 
 /// An id has one byte for the database, so all higher databases share this number.
 const DB_MAX: usize = 255;
@@ -64,6 +64,29 @@ fn append_id(id: u64) -> u64 {
 
 fn birth_id(id: u64) -> u64 {
     id ^ 1 << 52
+}
+
+/// Whether an id is one of those that deleted, flushed and expired keys share.
+fn is_of_removals(id: u64) -> bool {
+    id <= flush_id(id) + EXPIRY_IDS
+}
+
+/// Whether a change can delete or empty a key that has not expired.
+fn may_delete(change: Change<'_>) -> bool {
+    matches!(
+        change,
+        Change::Delete { has_expired: false, .. }
+            | Change::Remove { .. }
+            | Change::FieldExpired(_)
+            | Change::FieldValuesExpired { .. }
+            | Change::ValuesRemoved { .. }
+            | Change::Edit { .. }
+    )
+}
+
+fn write_row(out: &mut Vec<u8>, (id, version): &(u64, Version)) {
+    out.number(*id);
+    version.write(out);
 }
 
 /// Whether `change` surely came before `batch`. A batch has only the delta of its causal context, so where
@@ -145,15 +168,7 @@ impl ChangedKeys {
                     for own_id in [id, append_id(id), birth_id(id)] {
                         while self.remove_oldest(own_id).is_some() {}
                     }
-                    if matches!(
-                        change,
-                        Change::Delete { has_expired: false, .. }
-                            | Change::Remove { .. }
-                            | Change::FieldExpired(_)
-                            | Change::FieldValuesExpired { .. }
-                            | Change::ValuesRemoved { .. }
-                            | Change::Edit { .. }
-                    ) {
+                    if may_delete(change) {
                         self.raise(deletion_id(id), batch.version);
                     }
                 }
@@ -168,6 +183,17 @@ impl ChangedKeys {
                 _ if self.versions(birth_id(id)).any(|birth| birth == batch.version) => {}
                 _ => self.raise(id, batch.version),
             }
+        }
+    }
+
+    /// Notes an effect only if it is a flush or an expiry, or may have deleted a key that `is_gone` now.
+    pub fn note_removal(&mut self, effect: Effect<'_>, version: Version, is_gone: impl FnOnce() -> bool) {
+        if effect.change == Change::Flush {
+            self.raise(flush_id(id_of(effect.key)), version);
+        } else if effect.change.tells_of_expiry() {
+            self.raise(expiry_id(id_of(effect.key)), version);
+        } else if may_delete(effect.change) && is_gone() {
+            self.raise(deletion_id(id_of(effect.key)), version);
         }
     }
 
@@ -189,10 +215,25 @@ impl ChangedKeys {
     }
 
     pub fn into_pieces(self) -> impl Iterator<Item = Vec<u8>> {
-        self.0.into_pieces(|out, (id, version)| {
-            out.number(*id);
-            version.write(out);
+        self.0.into_pieces(write_row)
+    }
+
+    /// Encodes the rows of deletes, flushes and expiries by batches beyond `known`, with one piece for each page.
+    pub fn into_removals(self, known: VersionVector) -> impl Iterator<Item = Vec<u8>> {
+        self.0.into_pieces(move |out, row| {
+            if is_of_removals(row.0) && !known.has(row.1) {
+                write_row(out, row);
+            }
         })
+    }
+
+    /// Adds the rows of an encoded piece. `None` if it is damaged.
+    pub(crate) fn read_rows(&mut self, piece: &[u8]) -> Option<()> {
+        let mut from = Reader(piece);
+        while !from.0.is_empty() {
+            self.read_row(&mut from)?;
+        }
+        Some(())
     }
 
     pub(crate) fn read_row(&mut self, from: &mut Reader<'_>) -> Option<()> {

@@ -35,6 +35,9 @@ pub enum Record {
     /// and the number of its last batch. Other sites lack at least one of these batches, so they can follow
     /// only by a full sync. All versions and the whole log are dropped.
     Fork(Vec<(Writer, String, u64)>),
+    /// Encoded rows for the [changed keys](crate::ChangedKeys::into_removals) of a dataset that is about to become
+    /// a fork. They tell which keys may have been removed by the batches that the fork counts without merging them.
+    Removals(Bytes),
     /// The next bytes of another site's dataset.
     FullSyncPart(Bytes),
     /// Records that change the received dataset before it replaces this one. They add this site's own writes
@@ -82,6 +85,14 @@ impl Record {
             Record::Stable { stable, dropped } => {
                 stable.write(&mut out);
                 dropped.write(&mut out);
+                b"settle"
+            }
+            // The rows follow a `Stable` record that names no batch. An earlier release reads only that, so this
+            // record needs no new version of the protocol.
+            Record::Removals(rows) => {
+                VersionVector::default().write(&mut out);
+                VersionVector::default().write(&mut out);
+                out.extend_from_slice(rows);
                 b"settle"
             }
             Record::ForcedStable(stable) => {
@@ -145,7 +156,12 @@ impl Record {
             b"copy-part" => Record::FullSyncPart(Bytes::copy_from_slice(content)),
             b"found" => Record::Found(from.number()?),
             b"settle" => {
-                Record::Stable { stable: VersionVector::read(from)?, dropped: VersionVector::read(from)? }
+                let stable = VersionVector::read(from)?;
+                let dropped = VersionVector::read(from)?;
+                match from.0 {
+                    [] => Record::Stable { stable, dropped },
+                    rows => Record::Removals(Bytes::copy_from_slice(rows)),
+                }
             }
             b"force-stable" => Record::ForcedStable(VersionVector::read(from)?),
             b"fork" => Record::Fork(from.list(|from| {

@@ -201,6 +201,7 @@ impl State {
                 return self.mark_stable(stable, dropped);
             }
             Record::ForcedStable(stable) => return self.advance(stable, &none, &none),
+            Record::Removals(rows) => return self.changed.read_rows(rows).is_some(),
             Record::Fork(writers) => {
                 // The keys are noted while their batches are still in the log, which `absorb` needs empty.
                 let seen = self.ledger.seen.clone();

@@ -33,7 +33,7 @@ const PATHS: [Path; 8] = [
     Path::BothLogsFull,
 ];
 
-fn overflow_log(mesh: &mut Mesh, at: usize) {
+pub fn overflow_log(mesh: &mut Mesh, at: usize) {
     repeat(mesh, at, 2_000, &format!("'SET', 'filler{at}', string.rep('x', 1000)"));
 }
 

@@ -4,6 +4,7 @@ use squall_clock::Nanos;
 use squall_node::LOST_VALUES_FILE;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
+use crate::site_generations::overflow_log;
 use crate::site_limits::{figure, late_reply, limited, reconcile, repeat};
 use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start, start_as};
 
@@ -425,4 +426,50 @@ fn equal_appends_are_counted_by_a_reconciliation() {
         assert_eq!(figure(mesh, A, "site_reconciled_keys"), 2, "{writers:?}");
         assert_at_rest(mesh, &[A, B, C]);
     }
+}
+
+/// Whether any site has named the key in its file of lost values.
+fn is_reported(mesh: &Mesh, key: &str) -> bool {
+    let mut files = mesh.servers.iter().filter_map(|server| server.disk.files.get(LOST_VALUES_FILE));
+    files.any(|file| String::from_utf8_lossy(file).contains(&format!("here:{key}\r\n")))
+}
+
+#[test]
+fn a_lost_delete_is_counted_after_a_comparison_with_a_site_that_never_had_the_key() {
+    // The delete has left the log at the first comparison, or is still in it.
+    for (dropped, logged) in [("DEL session", ""), ("", "HDEL session token"), ("FLUSHALL", "")] {
+        let mesh = &mut limited(3);
+        mesh.isolate(A);
+        say(mesh, C, "HSET session token 1");
+        mesh.run(seconds(1));
+        mesh.isolate(B);
+        mesh.run(seconds(4));
+        assert_eq!(say(mesh, B, "EXPIRE session 900"), "1");
+        say(mesh, C, dropped);
+        [A, B, C].into_iter().for_each(|at| overflow_log(mesh, at));
+        say(mesh, C, logged);
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(30));
+        assert!(mesh.has_logged(C, "has reconciled its keys"));
+        // What the fork knows of the delete has to be in its files too.
+        start(mesh, C, 3);
+        reconcile(mesh);
+        assert_at_rest(mesh, &[A, B, C]);
+        assert!(is_reported(mesh, "session"), "{dropped}{logged}");
+    }
+}
+
+#[test]
+fn a_delete_that_a_cache_cannot_tell_from_an_eviction_is_counted() {
+    let mesh = &mut limited(2);
+    say(mesh, A, "SET deleted 1; SET evicted 1 EX 900");
+    heal(mesh);
+    mesh.isolate(A);
+    mesh.run(seconds(4));
+    assert_says(mesh, B, "CONFIG SET maxmemory 1 maxmemory-policy volatile-lru; SET more 1", "OOM");
+    say(mesh, B, "CONFIG SET maxmemory 1gb; DEL deleted");
+    [A, B].into_iter().for_each(|at| overflow_log(mesh, at));
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "MGET deleted evicted"), "1 1");
+    assert_eq!(["deleted", "evicted"].map(|key| is_reported(mesh, key)), [true, false]);
 }
