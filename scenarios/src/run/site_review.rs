@@ -5,25 +5,31 @@
 //!
 //! - A reconciliation excuses lost writes, split pairs and broken promises, but only those of the reconciled key.
 //! - An eviction excuses the loss of a prolonged key, if a site has evicted that very key.
-//! - Neither excuses what a client had found before it happened. What is missing only from the final data is
-//!   excused whenever it was written.
+//! - Neither excuses what a client had found before it happened.
+//! - A write that is missing from the final data is not excused if it was made after the key's last reconciliation
+//!   had reached all sites.
 //! - Nothing excuses a write that was applied too often, and an expiry excuses nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 use squall_driver::LOST_VALUES_FILE;
 use squall_resp::Value;
 use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::lost_writes;
-use squall_sim::{Action, Answer, BROKEN_PROMISE, Fault, LOST_PROLONGED_KEY, Outcome, World, pair_key};
+use squall_sim::{
+    Action, Answer, BROKEN_PROMISE, Fault, LOST_PROLONGED_KEY, Operation, Outcome, World, pair_key,
+};
 
 use crate::excuses::Excuse;
 use crate::guests::Guests;
 use crate::nodes::node_state::reply_text;
+use crate::nodes::sampler::StateSample;
 use crate::run::run_record::RunRecord;
 
 const EXCUSED: &str = "excused by a reconciliation";
+/// A site notices only after three seconds of silence that another one is away, so a shorter calm proves nothing.
+const CALM_MIN: Nanos = Nanos::from_secs(3);
 
 /// Each reconciled key, with the time of its first reconciliation.
 type Reconciled = BTreeMap<String, Mono>;
@@ -49,12 +55,66 @@ pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario
         let micros = unix_ms.saturating_mul(1_000).saturating_sub(scenario.start_micros());
         Mono(if are_clocks_right { micros.saturating_mul(1_000) } else { 0 })
     };
-    let keys: Reconciled =
-        keys.into_iter().filter_map(|(key, unix_ms)| Some((key, time_of(unix_ms?)))).collect();
-    excuse_prolonged_keys(record, &keys);
-    if !keys.is_empty() {
-        excuse(record, &keys);
+    let mut reconciled = Reconciled::new();
+    let mut ends = BTreeMap::new();
+    // One reconciliation records thousands of keys at the same time.
+    let mut ends_by_time = BTreeMap::new();
+    for (key, times_ms) in keys {
+        let Some((&first_ms, &last_ms)) = times_ms.first().zip(times_ms.last()) else { continue };
+        let find_end = || end_of_reconciliation(&record.samples, time_of(last_ms));
+        if are_clocks_right && let Some(end) = *ends_by_time.entry(last_ms).or_insert_with(find_end) {
+            ends.insert(key.clone(), end);
+        }
+        reconciled.insert(key, time_of(first_ms));
     }
+    excuse_prolonged_keys(record, &reconciled);
+    if !reconciled.is_empty() {
+        excuse(record, &reconciled, &ends);
+    }
+}
+
+/// The time by which all sites had the result of a reconciliation that has `recorded` a key. Until then, a client
+/// can still write to the losing value at another site. `None` if the samples show no such time.
+///
+/// The sites are *calm* while no node reports a trouble, such as a full sync or a site that is away. The reconciliation
+/// has ended when every node that still answers has delivered all its writes from the first [`CALM_MIN`] of a calm.
+fn end_of_reconciliation(samples: &[StateSample], recorded: Mono) -> Option<Mono> {
+    let later = samples.iter().filter(|sample| sample.at > recorded);
+    let later = Vec::from_iter(later.filter_map(|sample| Some((sample, sample.state.site.as_deref()?))));
+    let nodes = BTreeSet::from_iter(later.iter().map(|(sample, _)| &sample.node));
+    let mut calm_since = recorded;
+    let mut delivered = BTreeSet::new();
+    for (sample, site) in &later {
+        if site.trouble.is_some() {
+            calm_since = calm_since.max(sample.answered);
+            delivered.clear();
+        } else if sample.at > calm_since + CALM_MIN + Nanos::from_millis(site.lag_ms) {
+            delivered.insert(&sample.node);
+        }
+        if delivered.len() == nodes.len() {
+            return Some(sample.answered);
+        }
+    }
+    None
+}
+
+/// The least final value of a counter that has lost nothing since `end`. Each later increment has returned a count,
+/// to which all acknowledged increments that began after its reply have added.
+fn least_final_count(history: &[Operation], key: &str, end: Mono) -> Option<i64> {
+    let mut starts = Vec::new();
+    let mut replies = Vec::new();
+    for operation in history.iter().filter(|operation| operation.invoked > end && operation.key == key) {
+        if operation.action == Action::Increment
+            && let Outcome::Done(Answer::Count(count)) = operation.outcome
+            && let Some(completed) = operation.completed
+        {
+            starts.push(operation.invoked);
+            replies.push((completed, count));
+        }
+    }
+    starts.sort_unstable();
+    let begun_after = |time: Mono| starts.len() - starts.partition_point(|start| *start <= time);
+    replies.into_iter().map(|(completed, count)| count.saturating_add(begun_after(completed) as i64)).max()
 }
 
 /// Judges each lost prolonged key by itself, so that an excused one cannot hide another that the same operation has found.
@@ -90,13 +150,13 @@ fn excuse_prolonged_keys(record: &mut RunRecord, reconciled: &Reconciled) {
     }
 }
 
-/// The keys in the nodes' files of lost values, each with the Unix milliseconds of its first reconciliation. A key that
+/// The keys in the nodes' files of lost values, each with the Unix milliseconds of its reconciliations. A key that
 /// was only lost to the expiry of an earlier release has none.
 fn recorded_keys(
     world: &World,
     guests: Option<&Guests>,
     scenario: &Scenario,
-) -> BTreeMap<String, Option<u64>> {
+) -> BTreeMap<String, BTreeSet<u64>> {
     let mut keys = BTreeMap::new();
     let machines =
         scenario.sites.iter().flat_map(|site| &site.nodes).filter_map(|name| world.machine_by_name(name));
@@ -107,9 +167,9 @@ fn recorded_keys(
             let name = words.into_iter().nth(1).and_then(reply_text).unwrap_or_default();
             if let [_, unix_ms, _, cause, key] = name.splitn(5, ':').collect::<Vec<_>>()[..] {
                 // These two causes are those of a reconciliation.
-                let reconciled_ms = unix_ms.parse().ok().filter(|_| matches!(cause, "here" | "there"));
-                let first_ms: &mut Option<u64> = keys.entry(key.to_owned()).or_default();
-                *first_ms = [*first_ms, reconciled_ms].into_iter().flatten().min();
+                let reconciled_ms = unix_ms.parse::<u64>().ok().filter(|_| matches!(cause, "here" | "there"));
+                let times_ms: &mut BTreeSet<u64> = keys.entry(key.to_owned()).or_default();
+                times_ms.extend(reconciled_ms);
             }
             rest = &rest[used..];
         }
@@ -118,12 +178,18 @@ fn recorded_keys(
 }
 
 /// Excuses the findings about reconciled keys. An excused operation gets the outcome `Unknown`, so that the
-/// checkers accept it whether or not it took effect.
-fn excuse(record: &mut RunRecord, keys: &Reconciled) {
+/// checkers accept it whether or not it took effect. `ends` has the end of each key's last reconciliation, if it is known.
+fn excuse(record: &mut RunRecord, keys: &Reconciled, ends: &BTreeMap<String, Mono>) {
     let Some(data) = &mut record.final_data else { return };
     let is_pair_reconciled = |key: &str| keys.contains_key(key) || keys.contains_key(&pair_key(key));
     let lost: BTreeSet<_> = lost_writes(&record.history, data).lost.into_iter().collect();
     let mut counts: BTreeMap<String, i64> = data.counters.clone();
+    // What a counter has lost after its last reconciliation is added here, so that as many increments stay unexcused.
+    for (key, count) in &mut counts {
+        if let Some(least) = ends.get(key).and_then(|end| least_final_count(&record.history, key, *end)) {
+            *count = least.max(*count);
+        }
+    }
     for operation in &mut record.history {
         // Increments cannot be told apart, so those beyond the final count are taken for the lost ones.
         let is_counted =
@@ -140,7 +206,11 @@ fn excuse(record: &mut RunRecord, keys: &Reconciled) {
             Outcome::Done(Answer::Torn(..)) => [&operation.key, &pair_key(&operation.key)]
                 .iter()
                 .any(|key| had_happened(keys, key, operation.completed)),
-            _ => (is_beyond_count || lost.contains(&operation.id)) && keys.contains_key(&operation.key),
+            _ if !keys.contains_key(&operation.key) => false,
+            _ if lost.contains(&operation.id) => {
+                ends.get(&operation.key).is_none_or(|end| operation.invoked <= *end)
+            }
+            _ => is_beyond_count,
         };
         if is_excused {
             operation.outcome = Outcome::Unknown(EXCUSED.to_owned());
