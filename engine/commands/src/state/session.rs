@@ -296,13 +296,16 @@ impl Session {
     /// Queues a request. If the queue exceeds `client-query-buffer-limit`, the client is disconnected, as it is
     /// for a too large request.
     pub(crate) fn queue(&mut self, config: &Config, stats: &mut Stats, args: Args<'_>) -> CommandResult {
+        let is_replayed = self.is_primary_link();
         let transaction = self.transaction.as_mut().expect("requests are queued in a transaction");
         // EXEC will fail, so the request need not be stored.
         if transaction.is_aborted {
             return Ok(());
         }
         transaction.push(args);
-        if transaction.queued_bytes() as u64 > config.client_query_buffer_bytes_max {
+        // A site's merge has batches of any size, which its primary has applied already.
+        let is_merge = || is_replayed && transaction.queued[0].as_args().at(0) == b"SITES";
+        if transaction.queued_bytes() as u64 > config.client_query_buffer_bytes_max && !is_merge() {
             transaction.queued.clear();
             self.close_after_reply = true;
             stats.query_buffer_disconnections += 1;

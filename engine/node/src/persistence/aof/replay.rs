@@ -257,11 +257,15 @@ impl Replay {
 /// Returns an error if the failure of this command has to end the load.
 fn check_failed_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
     let name = args.at(0).escape_ascii();
+    // Once a site has a dataset, the transactions in its log consist of records.
+    let logs_records = engine.site.iter().flat_map(|site| &site.ranges).any(|range| range.ledger().is_some());
     match engine.table.find(args) {
         CommandLookup::Row(row) if row.full_name == "select" => {
             Err("a database that does not exist is selected".to_owned())
         }
-        CommandLookup::Row(row) if row.full_name == "sites|record" => {
+        CommandLookup::Row(row)
+            if row.full_name == "sites|record" || logs_records && row.full_name == "exec" =>
+        {
             Err("a record of a site cannot be applied".to_owned())
         }
         CommandLookup::Row(_) => Ok(()),
