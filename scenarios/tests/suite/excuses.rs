@@ -58,6 +58,33 @@ fn an_eviction_excuses_no_other_key() {
     assert!(!report.passed(), "{report}");
 }
 
+/// Both logs overflow during a partition, so the sites reconcile the key of their clients. Long after that, the operator
+/// takes writes out of it.
+const LATE_LOSS: &str = r#"
+site = [{ name = "fra", nodes = ["a"] }, { name = "nyc", nodes = ["b"] }]
+server = { site-log-max-size = "32kb" }
+clients = [
+    { name = "v", work = { kind = "KIND", keys = 1, rate = 5, write_to = ["a"] } },
+    { name = "w", work = { kind = "KIND", keys = 1, rate = 5, write_to = ["b"] } },
+]
+fault = [{ at = "500ms", for = "8s", fault = "partition", left = ["a"], right = ["b"] }]
+faults.duration = "30s"
+operator = [
+    { at = "5s", do = "send", node = "a", words = ["SETRANGE", "large", "100000", "a"] },
+    { at = "5s", do = "send", node = "b", words = ["SETRANGE", "large", "100000", "b"] },
+    { at = "28s", do = "send", node = "a", words = [LOSS] },
+]
+"#;
+
+#[test]
+fn a_reconciliation_excuses_no_write_that_was_made_after_its_end() {
+    for (kind, loss) in [("counters", "'DECRBY', 'counter:0', '10'"), ("lists", "'RPOP', 'list:0', '10'")] {
+        let report = played(&LATE_LOSS.replace("KIND", kind).replace("LOSS", loss));
+        assert!(report.measures.excuses.count(Excuse::ReconciledKey) > 0, "{report}");
+        assert_eq!(report.measures.get("lost-writes"), Amount::Count(10), "{report}");
+    }
+}
+
 #[test]
 fn increments_that_were_sent_again_are_counted() {
     let report = played(&lost_replies("kind = 'counters', retries = 20"));
