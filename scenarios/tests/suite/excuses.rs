@@ -59,7 +59,7 @@ fn an_eviction_excuses_no_other_key() {
 }
 
 /// Both logs overflow during a partition, so the sites reconcile the key of their clients. Long after that, the operator
-/// takes writes out of it.
+/// takes writes out of it. Each client has a list of its own, so the operator makes the conflict at a list.
 const LATE_LOSS: &str = r#"
 site = [{ name = "fra", nodes = ["a"] }, { name = "nyc", nodes = ["b"] }]
 server = { site-log-max-size = "32kb" }
@@ -70,6 +70,7 @@ clients = [
 fault = [{ at = "500ms", for = "8s", fault = "partition", left = ["a"], right = ["b"] }]
 faults.duration = "30s"
 operator = [
+    { at = "4s", do = "send", node = "b", words = ["EXPIRE", "list:0", "900"] },
     { at = "5s", do = "send", node = "a", words = ["SETRANGE", "large", "100000", "a"] },
     { at = "5s", do = "send", node = "b", words = ["SETRANGE", "large", "100000", "b"] },
     { at = "28s", do = "send", node = "a", words = [LOSS] },
@@ -80,7 +81,7 @@ operator = [
 fn a_reconciliation_excuses_no_write_that_was_made_after_its_end() {
     for (kind, loss) in [("counters", "'DECRBY', 'counter:0', '10'"), ("lists", "'RPOP', 'list:0', '10'")] {
         let report = played(&LATE_LOSS.replace("KIND", kind).replace("LOSS", loss));
-        assert!(report.measures.excuses.count(Excuse::ReconciledKey) > 0, "{report}");
+        assert_eq!(report.measures.get("reconciled-keys"), Amount::Count(2), "{report}");
         assert_eq!(report.measures.get("lost-writes"), Amount::Count(10), "{report}");
     }
 }
