@@ -4,6 +4,9 @@
 //! be in the logs of several servers and timelines, and `with_second` ranks those. If the best of them lacks a
 //! piece, the next one is taken. A damaged newest state is refused instead, since an older backup would silently
 //! lose writes.
+//!
+//! A *timeline* is the course of a dataset from one restore on (see `standing`). A *head* is a backup that no other
+//! one is known to succeed, and a *contender* is one of a replaced server that clients may still use (see `order`).
 
 use std::collections::BTreeMap;
 
@@ -66,6 +69,7 @@ pub(crate) struct Chosen {
 
 struct Candidate<'a> {
     name: &'a IndexName,
+    /// As in [`Chosen`].
     second: Option<(u64, bool)>,
 }
 
@@ -122,9 +126,15 @@ fn alternatives(catalog: &Catalog, request: &RestoreRequest) -> Alternatives {
     let order = Order::of(catalog.summaries());
     let candidates =
         order.heads.iter().copied().chain(order.contenders()).chain(catalog.summaries().next_back());
+    // An old index that is unreadable must not stop every restore. But nothing proves that its state was older, so the
+    // operator is told. Only the last one is named, since a bucket may have archived thousands.
+    let unreadable = catalog.unreadable().next_back().zip(order.newest());
+    let unreadable = unreadable
+        .map(|((name, _), (newest, _))| (name.text.clone(), Reason::UnreadableIndex.beside(newest)));
     candidates
         .filter_map(|(name, _)| Some((name.text.clone(), order.passed_over.get(name)?.clone())))
         .filter(|(_, why)| !matches!(why.reason, Reason::FewerWrites | Reason::NoDataset))
+        .chain(unreadable)
         .collect()
 }
 
@@ -172,27 +182,42 @@ fn candidates<'a>(
                 return Ok(found);
             }
             let covering = || catalog.summaries().filter(|(_, it)| ancestry.covers(it, *second));
-            // No log covers the second. It then selects the backup that was made in it, even if another one has a
-            // higher number.
+            // No log covers the second. It then selects a backup that was made in it, so that the time in a
+            // backup's name can be used to restore it.
             let mut last = Order::of(covering().filter(|(_, it)| it.made == *second)).newest();
             // The backup of a cluster has no log, so it stands for the time up to the next one.
             if last.is_none() && is_for_cluster {
                 last = Order::of(covering().filter(|(_, it)| it.made < *second)).newest();
+                // The next one may have an unreadable index. Going back beyond it would silently lose writes.
+                let is_between =
+                    |name: &IndexName| last.is_some_and(|(last, _)| last < name) && name.is_made_by(*second);
+                if let Some((_, damage)) = catalog.unreadable().find(|(name, _)| is_between(name)) {
+                    return Err(with_advice(damage));
+                }
             }
             last.map(|(name, _)| whole(name)).ok_or_else(|| refusal(catalog, &ancestry, *second))
         }
     }
 }
 
+/// The backup with the newest state, on one timeline or on all.
 fn newest(catalog: &Catalog, timeline: Option<u32>) -> Result<&IndexName> {
     let is_wanted = |it: &Summary| timeline.is_none_or(|number| it.standing.timeline.number == number);
-    let newest =
-        Order::of(catalog.summaries().filter(|(_, it)| is_wanted(it))).newest().map(|(name, _)| name);
+    let Some((name, summary)) = Order::of(catalog.summaries().filter(|(_, it)| is_wanted(it))).newest()
+    else {
+        return Err(catalog.unreadable().next().map_or_else(no_backup, |(_, damage)| with_advice(damage)));
+    };
     // A later backup whose index cannot be read may have the newest state.
-    let mut later = catalog.entries.iter().filter(|(name, _)| Some(*name) > newest);
-    match later.find_map(|(_, summary)| summary.as_ref().err()) {
-        Some(damage) => Err(with_advice(damage)),
-        None => newest.ok_or_else(no_backup),
+    if let Some((_, damage)) = catalog.unreadable().find(|(other, _)| *other > name) {
+        return Err(with_advice(damage));
+    }
+    // So may an earlier one, if this backup was stale when it was made. An operator who asks for a timeline that has
+    // been left does not want the newer state of a later timeline, though.
+    let wants_left_timeline =
+        timeline.zip(summary.standing.replaced_on).is_some_and(|(wanted, later)| wanted < later);
+    match catalog.unreadable_ahead_of(summary).first() {
+        Some((_, damage)) if !wants_left_timeline => Err(with_advice(damage)),
+        _ => Ok(name),
     }
 }
 
@@ -211,8 +236,9 @@ fn with_second<'a>(
         let Some((_, until)) = span_around(spans, second) else { continue };
         // A timeline that was abandoned, such as that of a rehearsal, must not hide the past of the latest one.
         let is_in_force = of_latest.covers(summary, second);
-        // Of two servers that were primaries at once, the one that has stayed primary has the writes that were kept.
-        // Earlier releases took a silent log for a complete one, so their backups come last.
+        // After that, the later timeline wins, and then the log whose run as a primary lasts longer: of two servers
+        // that were primaries at once, the one that has stayed primary has the writes that were kept. Releases
+        // before 0.3.0 took a silent log for a complete one, so their backups get no rank and come last.
         let rank = (!summary.is_of_earlier_release).then_some((
             is_in_force,
             summary.standing.timeline.number,
@@ -239,7 +265,8 @@ impl Ancestry {
         let mut branch = find(number).ok_or_else(missing)?.branch.as_ref();
         let mut until = u64::MAX;
         let mut limits = BTreeMap::from([(number, until)]);
-        // Walks up to the first timeline. An ancestor counts only up to the earliest fork on the way.
+        // An ancestor counts only up to the earliest fork on the way to it. The filter ends the walk if the indexes
+        // name a cycle of parents.
         while let Some(fork) = branch.filter(|fork| !limits.contains_key(&fork.parent)) {
             until = until.min(fork.shared_until);
             limits.insert(fork.parent, until);
@@ -290,8 +317,8 @@ fn refusal(catalog: &Catalog, ancestry: &Ancestry, second: u64) -> BackupError {
     if let Some((name, _)) = Order::of(earlier).newest() {
         why += &format!(". The last backup before it is restored with --restore-to {}", name.text);
     }
-    match catalog.entries.values().find_map(|summary| summary.as_ref().err()) {
-        Some(damage) => BackupError::Damaged(format!("{why}. {damage}")),
+    match catalog.unreadable().next() {
+        Some((_, damage)) => BackupError::Damaged(format!("{why}. {damage}")),
         None => BackupError::NotThere(why),
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! A test waits for its consumer for a second or so, and a correct consumer may back off for longer. So the write, or
 //! its reply, is held for as long as the consumer needs. The test then cannot give up too early.
+//!
+//! A consumer subscribes, blocks or polls. Its requests are recognised by their *signature*, which is their source
+//! lines and the names of their commands.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -14,16 +17,22 @@ use super::shared::POLL_INTERVAL;
 use crate::command::{Access, masked_leaves};
 use crate::fault::Consumer;
 use crate::mask::masked;
-use crate::recording::{ConsumerFate, Request};
+use crate::plan::common_depth;
+use crate::recording::{ConsumerFate, Request, Sender};
 
-/// Somebody who reads a connection notices its end within this time.
+/// Somebody who reads a connection notices its end within this time, even with a sleep of a second between two
+/// looks.
 const NOTICES_WITHIN: Nanos = Nanos::from_secs(2);
 /// A library may subscribe again by itself just before the application replaces the connection. The message is held
-/// back this long, so that it does not go to that short-lived subscription.
+/// back for a little more than the usual back-off of a second, so that it does not go to that short-lived
+/// subscription.
 const SETTLES_WITHIN: Nanos = Nanos::from_millis(1_200);
 /// A consumer that is not back within this time counts as stopped.
 const RETURNS_WITHIN: Nanos = Nanos::from_secs(30);
-/// If the test ends sooner than this after the fault, it may have stopped a consumer that was only backing off.
+/// Enough for the proxy to pass a reset on to the server.
+const RESET_ARRIVES_WITHIN: Nanos = Nanos::from_micros(20);
+/// If the test ends sooner than this after the fault, it may have stopped a consumer that was only backing off for
+/// a few seconds. The consumer's silence then proves nothing.
 const PATIENCE_MIN: Nanos = Nanos::from_secs(4);
 
 #[derive(Default)]
@@ -35,6 +44,7 @@ pub(super) struct Watch {
     /// The number of requests that had been recorded by then.
     first_request: Cell<usize>,
     test_ended: Cell<Option<Mono>>,
+    /// An exception that nothing catches has followed the fault.
     pub(super) has_crashed: Cell<bool>,
 }
 
@@ -73,11 +83,14 @@ impl Run {
             let mut own = recording.requests.iter().rev().filter(|it| it.label.signature == *signature);
             own.find(|request| self.shared.is_open(request.connection)).map(|request| request.connection)
         };
+        // The consumer is not connected in this run. The fault then counts as not reached, and gets no verdict.
         let Some(connection) = connection else { return };
         watch.is_pending.set(true);
         self.note_injection();
         if consumer.request.has(Access::Subscribe) {
-            // Pub/Sub keeps nothing, so the subscriber may reconnect before the message is published.
+            // Pub/Sub keeps nothing, so the subscriber gets time to reconnect before the message is published. If
+            // nobody notices the end of the connection, nobody was reading in the background, and there is no
+            // consumer to judge.
             if !self.hang_up(connection).await {
                 return self.conclude(ConsumerFate::Unknown);
             }
@@ -88,8 +101,9 @@ impl Run {
         } else if consumer.request.blocks() {
             self.shared.signal(connection, Signal::Reset);
             // The server has to know that the client is gone, or it would give the entry to it.
-            self.world().sleep(Nanos::from_micros(20)).await;
+            self.world().sleep(RESET_ARRIVES_WITHIN).await;
         } else {
+            // A pool replaces an idle connection without telling its user. So the next poll itself has to fail.
             watch.poll_to_cut.replace(Some(Arc::clone(signature)));
             if !self.wait_for(NOTICES_WITHIN, || watch.poll_to_cut.borrow().is_none()).await {
                 watch.poll_to_cut.take();
@@ -141,15 +155,14 @@ impl Run {
         connections
     }
 
-    /// The consumer may catch up with another command than the one that it waits with, so any reply counts.
+    /// Whether a reply since the fault has brought the write to the consumer.
     fn has_received(&self, consumer: &Consumer) -> bool {
         let recording = self.recording.borrow();
         let later = recording.requests[self.progress.consumer.first_request.get()..].iter();
-        later.filter(|request| !request.is_hit && request.found_something()).any(|request| {
-            let replies = request.commands.iter().flat_map(|command| &command.reply);
-            let leaves: Vec<Vec<u8>> = replies.flat_map(masked_leaves).collect();
-            consumer.payload.iter().all(|wanted| leaves.iter().any(|leaf| leaf == wanted))
-        })
+        // The request that was hit is the write itself, whose reply may repeat what it has written.
+        later
+            .filter(|request| !request.is_hit && request.found_something())
+            .any(|request| delivers(request, consumer))
     }
 
     fn conclude(&self, fate: ConsumerFate) {
@@ -158,6 +171,7 @@ impl Run {
         let ended = watch.test_ended.get().or(self.is_over.get().then(|| self.world().now()));
         let was_impatient = ended.is_some_and(|ended| ended.since(since) < PATIENCE_MIN);
         let fate = match fate {
+            // Only the test runner has kept the process alive, so even a recovery does not count.
             _ if watch.has_crashed.get() => ConsumerFate::Crashed,
             ConsumerFate::Missed | ConsumerFate::Deaf if was_impatient => ConsumerFate::Unknown,
             fate => fate,
@@ -165,4 +179,23 @@ impl Run {
         watch.is_pending.set(false);
         self.recording.borrow_mut().consumer = Some(fate);
     }
+}
+
+/// Whether the reply to this request has what the consumer was waiting for. The consumer may catch up with another
+/// command than the one that it waits with, such as XRANGE for XREAD.
+fn delivers(request: &Request, consumer: &Consumer) -> bool {
+    let own = &consumer.request;
+    // The write cannot be recognised by its content, as when a script has composed it. The reply then has to go to the
+    // consumer's own code and concern its key. Otherwise the OK for a heartbeat would vouch for a dead consumer.
+    if consumer.payload.is_empty() {
+        let is_of_same_code = common_depth(&request.origin.frames, &own.origin.frames).is_some();
+        let has_same_key =
+            request.keys().any(|key| own.keys().any(|its| masked(&its.name) == masked(&key.name)));
+        return request.label.signature == own.label.signature || (is_of_same_code && has_same_key);
+    }
+    // A test that looks into the queue itself proves nothing about the consumer.
+    let is_of_test = request.origin.sender == Some(Sender::Test) && request.origin.frames.is_empty();
+    let replies = request.commands.iter().flat_map(|command| &command.reply);
+    let leaves: Vec<Vec<u8>> = replies.flat_map(masked_leaves).collect();
+    !is_of_test && consumer.payload.iter().all(|wanted| leaves.iter().any(|leaf| leaf == wanted))
 }
