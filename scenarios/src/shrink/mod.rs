@@ -17,6 +17,7 @@ use std::fmt;
 
 use squall_clock::Nanos;
 use squall_guest::Halt;
+use squall_scenario_format::backups::BackupJob;
 use squall_scenario_format::file::{ClientGroup, Order, Scenario};
 use squall_sim::experiment::remove_parts;
 use squall_sim::{LinkSettings, RunFailure, Size, Span};
@@ -117,6 +118,8 @@ struct Cause {
     covered: usize,
 }
 
+/// How often the duration of one fault is halved in a round.
+const HALVINGS_MAX: usize = 8;
 const FAULT_PHASE_MIN: Nanos = Nanos::from_secs(1);
 /// A round tries every reduction once. The result is small enough after this many rounds.
 const ROUNDS_MAX: usize = 6;
@@ -314,7 +317,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             }
         }
         for number in 0..self.best.faults.len() {
-            for _ in 0..8 {
+            for _ in 0..HALVINGS_MAX {
                 let mut candidate = self.best.clone();
                 let mut step = candidate.faults[number].get_ref().clone();
                 let Some(lasting) = step.lasting else { break };
@@ -419,6 +422,20 @@ fn shortened(scenario: &Scenario) -> Scenario {
         step.at = sooner(step.at);
         *order = unspanned(step);
     }
+    for step in candidate.backups.iter_mut().map(Spanned::get_mut) {
+        step.at = sooner(step.at);
+        match &mut step.job {
+            BackupJob::SlowStore { lasting, .. }
+            | BackupJob::FailingStore { lasting, .. }
+            | BackupJob::SlowListings { lasting, .. }
+            | BackupJob::WriteOnceStore { lasting }
+            | BackupJob::ReadOnlyStore { lasting }
+            | BackupJob::FullStore { lasting, .. } => *lasting = sooner(*lasting),
+            // The restored moment has to stay between the same two steps.
+            BackupJob::Restore { back, .. } => *back = back.map(sooner),
+            _ => {}
+        }
+    }
     candidate
 }
 
@@ -458,6 +475,7 @@ fn failure_unless_stopped(scenario: &Scenario, seed: u64, stop: &StopSignal) -> 
 impl Failed {
     fn of(scenario: &Scenario, outcome: Result<Report, RunFailure>) -> Option<Failed> {
         let report = match outcome {
+            // Removing all traffic makes a run inconclusive, which must not pass for the original failure.
             Ok(report) if report.passed() || report.nothing_tested.is_some() => return None,
             Ok(report) => report,
             Err(RunFailure { message }) => {

@@ -46,6 +46,7 @@ mod refusals;
 mod report_page;
 mod seeds;
 mod shrinking;
+mod slot_moves;
 mod stacks;
 mod statistics;
 mod stories;

@@ -10,7 +10,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_group::{Address, Envelope, GroupEvent, Message, Service};
 use squall_resp::{Args, Reply};
 
-use super::{GroupFile, GroupPart, GroupState};
+use super::{GroupFile, GroupPart, GroupState, record_text};
 use crate::effect::{Effects, LinkId};
 
 impl GroupPart {
@@ -78,10 +78,14 @@ impl GroupPart {
         }
         loop {
             let event = state.group.poll_event()?;
+            // The end of the script may give further clients output that shows its writes, so this is done twice.
+            if is_busy && event == GroupEvent::CloseUnanswered {
+                state.delay(GroupEvent::CloseUnanswered);
+            }
             if !is_busy || !changes_role(&event) {
                 return Some(event);
             }
-            state.delayed.push_back(event);
+            state.delay(event);
         }
     }
 
@@ -91,7 +95,7 @@ impl GroupPart {
         let Some(GroupState { group, .. }) = self.running() else { return };
         let records = group.records().iter();
         engine.group_records =
-            records.map(|(record, begin, end)| format!("{begin} {end} {record}")).collect();
+            records.map(|(record, begin, end)| record_text(record, *begin, *end)).collect();
     }
 
     /// Whether replicas have to look for the primary elsewhere.

@@ -9,24 +9,24 @@ use crate::mesh::{A, B, C, Mesh, Server, assert_in_step, seconds};
 
 const MEMBERS: &str = "h:7000 h:7001 h:7002";
 
-fn group(settings: &[&str]) -> Mesh {
+pub fn group(settings: &[&str]) -> Mesh {
     let mut mesh = Mesh::of(3, &[&["--group-members", MEMBERS], settings].concat());
     mesh.run(seconds(2));
     assert_eq!(mesh.text(A, &["SET", "begun", "1"]), "OK", "{}", logs(&mesh));
     mesh
 }
 
-fn logs(mesh: &Mesh) -> String {
+pub fn logs(mesh: &Mesh) -> String {
     let lines = |(at, server): (usize, &Server)| format!("{at}:\n  {}\n", server.logs.join("\n  "));
     mesh.servers.iter().enumerate().map(lines).collect()
 }
 
-fn millis(count: u64) -> Nanos {
+pub fn millis(count: u64) -> Nanos {
     Nanos::from_millis(count)
 }
 
 /// The one member that takes writes.
-fn primary(mesh: &mut Mesh) -> usize {
+pub fn primary(mesh: &mut Mesh) -> usize {
     let leads = |mesh: &mut Mesh, at: usize| mesh.text(at, &["ROLE"]).contains("master");
     let leaders: Vec<usize> =
         [A, B, C].into_iter().filter(|at| !mesh.servers[*at].isolated && leads(mesh, *at)).collect();
@@ -373,6 +373,59 @@ fn a_founder_that_lost_the_groups_records_takes_the_groups_data() {
     mesh.restart(A, &members);
     mesh.run(seconds(3));
     assert_in_step(&mut mesh, &[A, B, C]);
+}
+
+#[test]
+fn members_acknowledge_writes_right_after_a_full_sync() {
+    let mut mesh = Mesh::of(3, &["--appendonly", "yes", "--hz", "1"]);
+    assert_eq!(mesh.text(A, &["SET", "old", "1"]), "OK");
+    for at in [A, B, C] {
+        mesh.restart(at, &["--group-members", MEMBERS]);
+    }
+    for _ in 0..300 {
+        mesh.run(millis(10));
+        if mesh.has_logged(B, "dataset is in place") {
+            break;
+        }
+    }
+    mesh.send(A, &["INCR", "old"]);
+    mesh.run(millis(60));
+    assert_eq!(mesh.reply(A), Some(Value::Integer(2)), "{}", logs(&mesh));
+}
+
+/// A crash can leave the data ahead of `group.conf`. B writes the records, C gets them in the stream, and A in a rewind.
+#[test]
+fn records_that_group_conf_lacks_after_a_crash_come_from_the_data() {
+    let records = |mesh: &Mesh, at: usize| -> Vec<String> {
+        let text = String::from_utf8_lossy(&mesh.servers[at].disk.files["group.conf"]);
+        text.lines().filter(|line| line.starts_with("record ")).map(str::to_owned).collect()
+    };
+    for rewrites in [false, true] {
+        let mut mesh = group(&["--appendonly", "yes", "--appendfsync", "always"]);
+        let old_files = [A, B, C].map(|at| mesh.servers[at].disk.files["group.conf"].clone());
+        assert_eq!(mesh.text(C, &["CLIENT", "PAUSE", "1000"]), "OK");
+        mesh.isolate(A);
+        mesh.send(A, &["SET", "lost", "1"]);
+        mesh.run(seconds(2));
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(2));
+        assert_eq!(mesh.text(B, &["GROUP", "REMOVE", "h:7002"]), "OK");
+        for (at, old_file) in old_files.into_iter().enumerate() {
+            mesh.isolate(at);
+            if rewrites {
+                mesh.another_client(at);
+                mesh.send(at, &["BGREWRITEAOF"]);
+            }
+            mesh.run(millis(200));
+            let expected = records(&mesh, at);
+            mesh.servers[at].disk.files.insert("group.conf".into(), old_file);
+            assert_ne!(records(&mesh, at), expected);
+            mesh.restart(at, &[]);
+            mesh.isolate(at);
+            mesh.run(millis(10));
+            assert_eq!(records(&mesh, at), expected, "member {at}, rewrites: {rewrites}");
+        }
+    }
 }
 
 /// Data that is not the group's may be the only copy.

@@ -58,17 +58,20 @@ pub fn linearizable(history: &[Operation]) -> Linearizability {
         Outcome::Pending | Outcome::Unknown(_) => operation.action != Action::Read,
     };
     let operations: Vec<&Operation> = history.iter().filter(happened).collect();
-    let counts = |operation: &&Operation| {
+    let is_of_counter = |operation: &&Operation| {
         operation.action == Action::Increment || matches!(operation.outcome, Outcome::Done(Answer::Count(_)))
     };
-    if operations.iter().any(counts) {
+    if operations.iter().any(is_of_counter) {
         return check_counter(&operations);
     }
     let verdict = registers::check(&operations);
     let writes = || operations.iter().filter(|operation| operation.action == Action::Write);
-    let once = writes().map(|write| write.id).collect::<BTreeSet<_>>().len() == writes().count();
+    let is_each_write_sent_once =
+        writes().map(|write| write.id).collect::<BTreeSet<_>>().len() == writes().count();
     match verdict {
-        Linearizability::Violated { .. } if !once => {
+        // `registers` supposes that a value is written once. A second attempt can rightly bring an overwritten value
+        // back, which only the search can explain.
+        Linearizability::Violated { .. } if !is_each_write_sent_once => {
             search::check(&operations, search::KeyState::Register(None))
         }
         _ => verdict,
@@ -195,6 +198,22 @@ mod tests {
         assert_eq!(linearizable(&history(&script)), Linearizability::Linearizable);
         script.push((20, 30, Action::Read, count(99)));
         assert!(matches!(linearizable(&history(&script)), Linearizability::Violated { .. }));
+    }
+
+    #[test]
+    fn a_register_is_decided_although_many_writes_were_sent_twice() {
+        let mut script: Vec<_> = (0..40).map(|n| (n, 50, Action::Write, unknown())).collect();
+        script.extend((0..81).map(|n| (100 + 10 * n, 105 + 10 * n, Action::Read, read(n % 40 + 1))));
+        let mut history = history(&script);
+        for write in &mut history[..40] {
+            write.sends = 2;
+        }
+        assert_eq!(linearizable_keys(&history[..120])["key"], Linearizability::Linearizable);
+        // The last read needs a third attempt of its write.
+        assert_eq!(
+            linearizable_keys(&history)["key"],
+            Linearizability::Violated { first_unexplained: OpId(121) }
+        );
     }
 
     proptest! {

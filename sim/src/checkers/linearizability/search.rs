@@ -35,6 +35,7 @@ struct HistoryEntry {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 struct LinearizedSet(u128);
 
+/// The search can take exponential time. After this many steps, the key is reported as undecided.
 const STEPS_MAX: u64 = 2_000_000;
 
 /// The value after the operation, if its reply is consistent with the value before it.
@@ -117,6 +118,8 @@ impl Search {
         for (number, operation) in operations.iter().enumerate() {
             let is_acknowledged = operation.is_acknowledged();
             times.push((operation.invoked, false, number));
+            // A write of unknown outcome may take effect at any later time, so it ends after everything else. Such an
+            // increment gets no end, because it goes into `unknown_increments`.
             if is_acknowledged || operation.action != Action::Increment {
                 times.push((
                     operation.completed.filter(|_| is_acknowledged).unwrap_or(Mono(u64::MAX)),
@@ -193,7 +196,8 @@ impl Search {
                 continue;
             }
             let next = apply(held, operations[operation]).filter(|next| {
-                self.visited.insert((placed.toggled(operation), self.unknown_increments_used, *next))
+                !self.is_redundant(operations, operation, held)
+                    && self.visited.insert((placed.toggled(operation), self.unknown_increments_used, *next))
             });
             match next {
                 Some(next) => {
@@ -212,6 +216,36 @@ impl Search {
         Linearizability::Linearizable
     }
 
+    /// Whether placing this operation of a register next can be skipped, because a valid order that does so can be
+    /// rearranged into one that does not. Without this, a few dozen writes that have timed out exhaust the search.
+    fn is_redundant(&self, operations: &[&Operation], candidate: usize, held: KeyState) -> bool {
+        let KeyState::Register(value) = held else { return false };
+        let mut is_read_next = false;
+        let mut entry = &self.entries[self.entries[HEAD].after];
+        while entry.end.is_some() {
+            if let Outcome::Done(Answer::Value(read)) = operations[entry.operation].outcome
+                && operations[entry.operation].action == Action::Read
+            {
+                // A read changes nothing, so the first one that fits can always go first.
+                if read == value {
+                    return entry.operation != candidate;
+                }
+                is_read_next |= read == Some(operations[candidate].id.0);
+            }
+            // Unanswered attempts of one write are interchangeable, so they are used in their order.
+            let is_attempt = |number: usize| {
+                operations[number].id == operations[candidate].id && !operations[number].is_acknowledged()
+            };
+            if entry.operation < candidate && is_attempt(entry.operation) && is_attempt(candidate) {
+                return true;
+            }
+            entry = &self.entries[entry.after];
+        }
+        // A write of unknown outcome has no deadline. It can stand right before a read of its value, or at the end.
+        let are_replies_left = operations[entry.operation].is_acknowledged();
+        are_replies_left && !operations[candidate].is_acknowledged() && !is_read_next
+    }
+
     /// The value after the next increment of unknown outcome, if one has started before `place` and this state has
     /// not been visited.
     fn next_unknown_increment(
@@ -222,6 +256,7 @@ impl Search {
     ) -> Option<KeyState> {
         let begins = *self.unknown_increments.get(self.unknown_increments_used)?;
         let KeyState::Counter(count) = held else { return None };
+        // Once the counter has passed a value that a remaining operation needs, that operation can never be placed.
         if self.expected_counts.first().is_some_and(|(awaited, _)| *awaited <= count) {
             return None;
         }
