@@ -9,10 +9,11 @@ use squall_clock::Nanos;
 use squall_net::{Address, Endpoint, Host, Listener};
 use squall_resp::{Limits, Output, Parsed, Protocol, Reply, RequestParser, Value};
 use squall_sim::checkers::{Linearizability, linearizable_keys, lost_writes, stale_reads};
+use squall_sim::experiment::Experiment;
 use squall_sim::{
-    Client, Experiment, Fault, FaultInjector, FaultPlan, FaultStep, FinalData, History, Operation, Outcome,
-    Process, RandomPlanOptions, Run, SimHost, SimStream, Size, Span, Workload, WorkloadClient, WorkloadKind,
-    World, WorldOptions, parse_appended, run,
+    Client, Fault, FaultInjector, FaultPlan, FaultStep, FinalData, History, Operation, Outcome, Process,
+    RandomPlanOptions, Run, SimHost, SimStream, Size, Span, Workload, WorkloadClient, WorkloadKind, World,
+    WorldOptions, parse_appended, run,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
