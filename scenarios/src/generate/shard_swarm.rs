@@ -77,7 +77,6 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     swarm::spread_over_databases(rng, &mut clients);
     let mut operator = swarm::maintenance(rng, &names, lasting);
     let mut faults = Vec::new();
-    let mut crashes_with_unlogged_writes = false;
     for round in 0..3 {
         let at = 1_000 + round * 3_500 + below(rng, 1_000);
         let order = match chance(rng, 0.8) {
@@ -93,20 +92,13 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
             1 => state.fails = vec![*pick(rng, &[DiskOp::Sync, DiskOp::Append])],
             _ => {}
         }
-        let refuses_writes = state.capacity.is_some() || state.fails.contains(&DiskOp::Append);
         faults.push(step(at, 1_500, Fault::Disk { node: node(), state }));
         if chance(rng, 0.7) {
             faults.push(step(at + 1 + below(rng, 800), 200, crash(rng, node(), is_synced)));
-            crashes_with_unlogged_writes |= refuses_writes;
         }
     }
     operator.sort_by_key(|step| step.at);
-    // Without `appendfsync always`, reads go on while the disk refuses a write. They can show that unacknowledged
-    // write, which the crash then takes back. They must still show every acknowledged one.
-    let reads_wait = matches!(server.get("appendfsync"), Some(Setting::Text(policy)) if policy == "always");
-    let wrong_reads =
-        if crashes_with_unlogged_writes && !reads_wait { "stale-reads" } else { "non-linearizable-keys" };
-    let zeros = ["lost-writes", "missing-deliveries", wrong_reads, "memory-limit-violations"];
+    let zeros = ["lost-writes", "missing-deliveries", "non-linearizable-keys", "memory-limit-violations"];
     Scenario {
         server,
         nodes: vec![unspanned(NodeSpec { keys: *pick(rng, &[0, 500]), ..node_named("a") })],
