@@ -30,6 +30,7 @@ pub enum Excuse {
     AbandonedMember,
     LateCopy,
     UnevenData,
+    CancelledDrain,
     AbandonedWrite,
     StalledHandover,
     RepeatedDemotion,
@@ -94,6 +95,9 @@ impl Excuse {
             Excuse::LateCopy => ("late-copy", "steps whose new copy of a shard was seen up to 200 ms late"),
             Excuse::UnevenData => {
                 ("uneven-data", "slots moved beyond the limit while datasets differed in size")
+            }
+            Excuse::CancelledDrain => {
+                ("cancelled-drain", "slots moved beyond the limit because a cancelled drain was undone")
             }
             Excuse::AbandonedWrite => {
                 ("abandoned-write", "writes that the operator gave up with a restore or a demotion")

@@ -68,6 +68,8 @@ struct Replay {
     moved_slots: u64,
     /// The number of slots that had to move: an equal share for each shard that came or went.
     least_slots: u64,
+    /// The part of `moved_slots` that went there and back again, because a drain was cancelled.
+    cancelled_slots: u64,
     /// When the operator has cancelled drains.
     cancellations: Vec<Mono>,
     /// The moves since the set of serving shards last changed, as far as no later move has undone them.
@@ -115,11 +117,13 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
     }
     let sizes = || record.memory.iter().map(|sample| sample.dataset);
     let has_even_data = sizes().max().unwrap_or(0) - sizes().min().unwrap_or(0) < SMALL_DATASET_BYTES;
-    let Replay { moved_slots, least_slots, .. } = replay;
+    let Replay { moved_slots, least_slots, cancelled_slots, .. } = replay;
     // The limit applies only if a shard has come or gone. Otherwise no number of necessary moves is known.
     let slots_max = least_slots * 3 / 2;
     if least_slots > 0 && moved_slots > slots_max {
-        if has_even_data {
+        if moved_slots - cancelled_slots <= slots_max {
+            excuses.grant(Excuse::CancelledDrain, (moved_slots - slots_max) as usize);
+        } else if has_even_data {
             violations.push(format!("{moved_slots} slots have moved where {least_slots} would have done"));
         } else {
             excuses.grant(Excuse::UnevenData, (moved_slots - slots_max) as usize);
@@ -207,6 +211,7 @@ impl Replay {
             }
             if settled.is_none_or(|settled| at <= settled) {
                 (replay.moved_slots, replay.least_slots) = (0, 0);
+                replay.cancelled_slots = 0;
                 replay.recent_moves.clear();
             }
             machines.insert(&part.node, (part, copy));
@@ -234,9 +239,9 @@ impl Replay {
         }
     }
 
-    /// Takes both ways out of `moved_slots` if this move undoes one from before a drain was cancelled. The operator has
+    /// Adds both ways to `cancelled_slots` if this move undoes one from before a drain was cancelled. The operator has
     /// asked for both, but `least_slots` counts neither, because the shard has never left.
-    fn discount_return(&mut self, mut latest: Move) {
+    fn note_move(&mut self, mut latest: Move) {
         // A giver that falls well below an equal share is being dissolved in place of the other, which is waste.
         let kept_slots = self.owners.iter().filter(|owner| **owner == Some(latest.from)).count();
         let keeps_its_share = kept_slots * self.serving.len() >= self.owners.len() * 9 / 10;
@@ -247,7 +252,7 @@ impl Replay {
                 let returned = earlier.slots.min(latest.slots);
                 earlier.slots -= returned;
                 latest.slots -= returned;
-                self.moved_slots -= 2 * returned;
+                self.cancelled_slots += 2 * returned;
             }
         }
         self.recent_moves.push(latest);
@@ -272,7 +277,7 @@ impl Replay {
         }
         let lost_disks = self.lost_during_import.remove(node).unwrap_or(0);
         for (former, slots) in formers {
-            self.discount_return(Move { at, from: former, to: shard, slots });
+            self.note_move(Move { at, from: former, to: shard, slots });
             self.changes.push(Change {
                 at,
                 shard,
