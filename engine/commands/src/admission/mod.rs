@@ -7,6 +7,7 @@
 mod group;
 mod permissions;
 mod routing;
+mod unlogged;
 
 use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
 use squall_memcached::Command as Name;
@@ -198,6 +199,9 @@ impl Engine {
         self.check_memory(request, session.db)?;
         if flags.has(Flag::ReportsDisk) {
             self.check_disk()?;
+        }
+        if self.node_status.aof_write_error.is_some() {
+            request.calls().iter().try_for_each(|call| self.check_unlogged(call))?;
         }
         if request.writes() {
             self.check_writes_allowed()?;

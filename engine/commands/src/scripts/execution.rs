@@ -310,6 +310,9 @@ impl Engine {
         let allowed = self.check_permission(session, &call);
         self.data.caller.in_script = in_script;
         allowed?;
+        if !script.wrote {
+            self.check_unlogged(&call)?;
+        }
         let writes = command_flags.has(Flag::Write)
             || command_flags.has(Flag::MayReplicate)
             || matches!(row.command.operands, Operands::Message);

@@ -1,6 +1,6 @@
 //! What the node reports to the engine about replication and persistence.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::routing::NodeAddress;
 use crate::{CommandError, CommandResult, Config};
@@ -20,10 +20,20 @@ pub struct NodeStatus {
     pub snapshot_failed: bool,
     /// Set while the append-only file cannot be written. Writes are rejected with this reason.
     pub aof_write_error: Option<String>,
+    pub unlogged: Unlogged,
     /// What this server may do with data as a member of a group. `None` for a server that belongs to none.
     pub group: Option<GroupService>,
     /// In a cluster: the identity of the node that has to answer at each address.
     pub expected_nodes: BTreeMap<NodeAddress, String>,
+}
+
+/// What has changed in memory and is missing from the append-only file, while appends to that file fail.
+#[derive(Clone, Default, Debug)]
+pub struct Unlogged {
+    /// The names of the changed keys, in whichever database.
+    pub keys: BTreeSet<Vec<u8>>,
+    /// Whether any other key may have changed too, as after FLUSHALL.
+    pub has_any_key: bool,
 }
 
 impl NodeStatus {

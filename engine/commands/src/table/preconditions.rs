@@ -19,7 +19,7 @@ impl Preconditions {
     pub(crate) const NOT_WHILE_SUBSCRIBED: u16 = 1 << 7;
     /// The command has keys, whose slots may be served by another node.
     pub(crate) const ROUTED: u16 = 1 << 8;
-    /// PING tells whether the server can keep what is written.
+    /// PING tells whether the server can keep what is written, and a read must not show what it could not keep.
     pub(crate) const DISK: u16 = 1 << 9;
 
     pub(crate) fn of(command: &CommandSpec) -> Preconditions {
@@ -33,7 +33,7 @@ impl Preconditions {
         add(!flags.has(Flag::Stale), Preconditions::NOT_WHILE_STALE);
         add(!flags.has(Flag::NoAuth), Preconditions::AUTHENTICATED);
         add(!flags.has(Flag::WhileSubscribed), Preconditions::NOT_WHILE_SUBSCRIBED);
-        add(flags.has(Flag::ReportsDisk), Preconditions::DISK);
+        add(flags.has(Flag::ReportsDisk) || flags.has(Flag::ReadOnly), Preconditions::DISK);
         let has_keys = !command.key_specs.is_empty() || command.key_finder.is_some();
         add(has_keys || flags.has(Flag::RunsTransaction), Preconditions::ROUTED);
         Preconditions(bits)

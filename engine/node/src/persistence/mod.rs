@@ -541,6 +541,7 @@ impl Persistence {
         let saving = self.is_saving();
         self.log.flush(&engine.config, saving, effects, engine.data.now.mono);
         self.log.publish_saved_base(effects);
+        self.log.report_unlogged(engine);
         if self.log.write_error() != engine.node_status.aof_write_error.as_deref() {
             engine.node_status.aof_write_error = self.log.write_error().map(str::to_owned);
         }

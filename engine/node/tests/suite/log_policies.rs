@@ -157,6 +157,47 @@ fn a_failed_append_is_forgotten_with_its_file() {
     assert_eq!(world.closed, [], "it may still be logged");
 }
 
+#[test]
+fn no_read_shows_a_write_that_the_disk_has_refused() {
+    // A long value is appended in slices.
+    for value in ["new".to_owned(), "v".repeat(3 << 20)] {
+        let (mut world, reader) = logged(&[]);
+        assert_eq!(world.call(reader, &["MSET", "first", "old", "second", "old", "other", "old"]), ok());
+        world.held = vec![DiskQueue::Log];
+        for key in ["first", "second"] {
+            let writer = world.connect();
+            assert_eq!(world.try_call(writer, &["SET", key, &value]), None);
+        }
+        world.disk.is_full = true;
+        world.held.clear();
+        world.advance(millis(2_500));
+        for read in [
+            &["GET", "first"][..],
+            &["MGET", "other", "second"],
+            &["EVAL", "return redis.call('strlen', 'first')", "0"],
+            &["KEYS", "*"],
+        ] {
+            assert!(is_refused(&world.call(reader, read)), "{read:?}");
+        }
+        assert_eq!(world.call(reader, &["GET", "other"]), bulk("old"));
+        assert_eq!(world.call(reader, &["EVAL_RO", "return redis.call('get', 'other')", "0"]), bulk("old"));
+
+        world.disk.is_full = false;
+        world.advance(millis(1_500));
+        assert_eq!(world.call(reader, &["STRLEN", "second"]), Value::Integer(value.len() as i64));
+    }
+}
+
+#[test]
+fn no_read_shows_a_flush_that_the_disk_has_refused() {
+    let (mut world, reader) = logged(&[]);
+    assert_eq!(world.call(reader, &["SET", "k", "1"]), ok());
+    world.disk.is_full = true;
+    let writer = world.connect();
+    assert_eq!(world.try_call(writer, &["FLUSHDB"]), None);
+    assert!(is_refused(&world.call(reader, &["GET", "k"])));
+}
+
 const NOTE: &str = "appendonlydir/appendonly.aof.unsynced";
 
 fn is_refused(answer: &Value) -> bool {

@@ -45,6 +45,7 @@ mod replay;
 mod rewrite;
 mod scanner;
 mod time_notes;
+mod unlogged;
 mod unsynced_note;
 mod writer;
 
@@ -89,6 +90,8 @@ pub(crate) struct AppendLog {
     writer: Option<Writer>,
     /// The position at which the next writer starts, so that positions never go back.
     last_end: LogPosition,
+    /// The position of the failed append whose commands the engine has been told of.
+    reported_stuck_at: Option<LogPosition>,
     unsynced_note: UnsyncedNote,
     /// The manifest on disk names the current file.
     published: bool,
@@ -148,6 +151,7 @@ impl AppendLog {
             manifest_known: false,
             writer: None,
             last_end: LogPosition::default(),
+            reported_stuck_at: None,
             published: false,
             wanted: config.appendonly,
             failed_to_begin: false,

@@ -315,6 +315,18 @@ impl Writer {
         self.append_failure.as_ref().map(|_| self.written)
     }
 
+    /// All that is recorded and not yet written. Joined together, the parts are whole commands and annotations.
+    pub fn unwritten(&self) -> Vec<&[u8]> {
+        let current = match &self.appending {
+            Appending::Idle => None,
+            _ if self.files[0].is_within_long_group() => None,
+            Appending::Underway { data, .. }
+            | Appending::Cutting { data, .. }
+            | Appending::Waiting { data, .. } => Some(&data[..]),
+        };
+        current.into_iter().chain(self.files.iter().flat_map(Target::waiting)).collect()
+    }
+
     /// Whether an append or a sync hangs while more than `STALLED_BYTES_MAX` wait to be written.
     pub fn is_stalled(&self, now: Mono) -> bool {
         let append = if let Appending::Underway { began, .. } = self.appending { Some(began) } else { None };

@@ -52,6 +52,9 @@ pub(super) struct LongGroup {
     /// The checksum of the bytes that have been handed to the disk.
     checksum: u64,
     offset: Option<u64>,
+    /// All commands of the group. None of them counts as written before the group's last line is.
+    commands: Vec<Bytes>,
+    has_begun: bool,
     has_ended: bool,
 }
 
@@ -103,9 +106,18 @@ impl Target {
     pub fn end_long_group(&mut self, commands: impl Iterator<Item = Bytes>, position: Option<Position>) {
         set_synced_bytes(&mut self.recorded, self.group_start, self.durable_bytes);
         let earlier = self.recorded.split_to(self.group_start).freeze();
-        let parts = [self.recorded.split().freeze()].into_iter().chain(commands).collect();
+        let commands: Vec<Bytes> = commands.collect();
+        let parts = [self.recorded.split().freeze()].into_iter().chain(commands.iter().cloned()).collect();
         let offset = position.map(|position| position.offset.0);
-        self.long_groups.push_back(LongGroup { earlier, parts, checksum: 0, offset, has_ended: false });
+        self.long_groups.push_back(LongGroup {
+            earlier,
+            parts,
+            checksum: 0,
+            offset,
+            commands,
+            has_begun: false,
+            has_ended: false,
+        });
         self.group_start = 0;
         begin_group(&mut self.recorded);
     }
@@ -114,6 +126,18 @@ impl Target {
     pub fn next_long_slice(&mut self) -> Option<Bytes> {
         self.long_groups.pop_front_if(|group| group.has_ended);
         self.long_groups.front_mut().map(LongGroup::next_slice)
+    }
+
+    /// Whether the latest append was a slice of a long group.
+    pub fn is_within_long_group(&self) -> bool {
+        self.long_groups.front().is_some_and(|group| group.has_begun)
+    }
+
+    /// The whole commands and annotations that wait for an append, with all of a long group that has begun.
+    pub fn waiting(&self) -> impl Iterator<Item = &[u8]> {
+        let long =
+            self.long_groups.iter().flat_map(|group| std::iter::once(&group.earlier).chain(&group.commands));
+        long.map(|part| &part[..]).chain([&self.recorded[..]])
     }
 
     /// Bytes that have not been handed over.
@@ -128,6 +152,7 @@ impl LongGroup {
         if !self.earlier.is_empty() {
             return std::mem::take(&mut self.earlier);
         }
+        self.has_begun = true;
         let Some(part) = self.parts.front_mut() else {
             let mut line = BytesMut::new();
             put_group_end(&mut line, self.checksum, self.offset);

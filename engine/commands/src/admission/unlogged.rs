@@ -1,0 +1,60 @@
+//! Reads at a primary whose append-only file has refused some writes. Those writes are in memory for as long as the disk
+//! stays full, and no read may show them. Otherwise:
+//!
+//! 1. A client sets a key, the append fails, and the client gets no reply.
+//! 2. Other clients read the new value, and act on it.
+//! 3. An operator restarts the server, and the key has its old value again.
+
+use squall_resp::Args;
+use squall_store::time_series::TimeSeries;
+
+use crate::node_status::Unlogged;
+use crate::table::{Call, Flag, Footprint};
+use crate::{CommandResult, Engine, Role};
+
+impl Engine {
+    /// Notes what a command has changed that the append-only file lacks.
+    pub fn note_unlogged(&mut self, args: Args<'_>) {
+        let Some(call) = Call::find(self.table, args) else { return };
+        let unlogged = &mut self.node_status.unlogged;
+        unlogged.has_any_key |=
+            matches!(call.row.footprint, Footprint::Flush | Footprint::FlushAll | Footprint::SwapDatabases);
+        let keyspace = &self.data.keyspace;
+        for key in call.key_names() {
+            unlogged.keys.insert(key.to_vec());
+            // A write to a time series also changes the targets of its compaction rules.
+            for db in 0..keyspace.databases() {
+                let series = keyspace.db(db).lookup(key).and_then(|entry| entry.collection::<TimeSeries>());
+                if let Some(series) = series {
+                    unlogged.keys.extend(series.rules().iter().map(|rule| rule.target.to_vec()));
+                }
+            }
+        }
+    }
+
+    /// Refuses a call that could show a change which the append-only file lacks.
+    #[inline]
+    pub(crate) fn check_unlogged(&self, call: &Call<'_>) -> CommandResult {
+        // A replica gets its data again after a crash, and a group shows only what a majority has logged.
+        let is_refused = self.node_status.aof_write_error.is_some()
+            && self.data.role == Role::Primary
+            && self.node_status.group.is_none()
+            && may_show(call, &self.node_status.unlogged);
+        if is_refused { self.node_status.check_log() } else { Ok(()) }
+    }
+}
+
+#[cold]
+fn may_show(call: &Call<'_>, unlogged: &Unlogged) -> bool {
+    let names_one = || call.key_names().any(|key| unlogged.has_any_key || unlogged.keys.contains(key));
+    // Each command of a script is checked when the script calls it.
+    if call.has(Flag::NoMandatoryKeys) {
+        return names_one();
+    }
+    if !call.has(Flag::ReadOnly) || call.has(Flag::WithoutDataset) {
+        return false;
+    }
+    // SCAN and queries find their keys by themselves, and so do the patterns of SORT_RO.
+    let reads_unnamed_keys = call.keys().is_empty() || call.row.command.name == "sort_ro";
+    if reads_unnamed_keys { unlogged.has_any_key || !unlogged.keys.is_empty() } else { names_one() }
+}
