@@ -51,10 +51,13 @@ fn may_show(call: &Call<'_>, unlogged: &Unlogged) -> bool {
     if call.has(Flag::NoMandatoryKeys) {
         return names_one();
     }
-    if !call.has(Flag::ReadOnly) || call.has(Flag::WithoutDataset) {
+    // Monitors and tools that rescue the data need these commands, which show no values.
+    let lists_names =
+        matches!(call.row.command.name, "scan" | "clusterscan" | "keys" | "dbsize" | "randomkey");
+    if !call.has(Flag::ReadOnly) || lists_names {
         return false;
     }
-    // SCAN and queries find their keys by themselves, and so do the patterns of SORT_RO.
+    // Queries find their keys by themselves, and so do the patterns of SORT_RO.
     let reads_unnamed_keys = call.keys().is_empty() || call.row.command.name == "sort_ro";
     if reads_unnamed_keys { unlogged.has_any_key || !unlogged.keys.is_empty() } else { names_one() }
 }

@@ -175,10 +175,11 @@ fn no_read_shows_a_write_that_the_disk_has_refused() {
             &["GET", "first"][..],
             &["MGET", "other", "second"],
             &["EVAL", "return redis.call('strlen', 'first')", "0"],
-            &["KEYS", "*"],
+            &["SORT_RO", "list", "GET", "*"],
         ] {
             assert!(is_refused(&world.call(reader, read)), "{read:?}");
         }
+        assert_eq!(world.call(reader, &["KEYS", "f*"]), Value::Array(vec![bulk("first")]));
         assert_eq!(world.call(reader, &["GET", "other"]), bulk("old"));
         assert_eq!(world.call(reader, &["EVAL_RO", "return redis.call('get', 'other')", "0"]), bulk("old"));
 
