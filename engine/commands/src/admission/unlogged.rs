@@ -6,6 +6,8 @@
 //! 3. An operator restarts the server, and the key has its old value again.
 
 use squall_resp::Args;
+use squall_site::{Change, Record};
+use squall_site_data::parse_record;
 use squall_store::time_series::TimeSeries;
 
 use crate::node_status::Unlogged;
@@ -17,6 +19,9 @@ impl Engine {
     pub fn note_unlogged(&mut self, args: Args<'_>) {
         let Some(call) = Call::find(self.table, args) else { return };
         let unlogged = &mut self.node_status.unlogged;
+        if call.row.full_name == "sites|record" {
+            return note_site_record(args, unlogged);
+        }
         unlogged.has_any_key |=
             matches!(call.row.footprint, Footprint::Flush | Footprint::FlushAll | Footprint::SwapDatabases);
         let keyspace = &self.data.keyspace;
@@ -41,6 +46,21 @@ impl Engine {
             && self.node_status.group.is_none()
             && may_show(call, &self.node_status.unlogged);
         if is_refused { self.node_status.check_log() } else { Ok(()) }
+    }
+}
+
+/// A site logs batches of effects in place of its clients' commands.
+fn note_site_record(args: Args<'_>, unlogged: &mut Unlogged) {
+    let batches = match args.get(3).and_then(|content| parse_record(args.at(2), content)) {
+        Some((_, Record::Batch(batch))) => vec![batch],
+        Some((_, Record::Run(batches))) => batches,
+        _ => return,
+    };
+    for batch in &batches {
+        for effect in batch.effects() {
+            unlogged.has_any_key |= effect.change == Change::Flush;
+            unlogged.keys.insert(effect.key.name.to_vec());
+        }
     }
 }
 

@@ -6,6 +6,8 @@ use squall_node::DiskQueue;
 use squall_resp::Value;
 
 use crate::common::{MemoryDisk, START, World, bulk, ok};
+use crate::mesh::A;
+use crate::sites::sites;
 
 fn millis(count: u64) -> Nanos {
     Nanos::from_millis(count)
@@ -197,6 +199,17 @@ fn no_read_shows_a_flush_that_the_disk_has_refused() {
     let writer = world.connect();
     assert_eq!(world.try_call(writer, &["FLUSHDB"]), None);
     assert!(is_refused(&world.call(reader, &["GET", "k"])));
+}
+
+#[test]
+fn no_read_shows_a_write_that_the_disk_of_a_site_has_refused() {
+    let mut mesh = sites(2);
+    assert_eq!(mesh.call(A, &["SET", "other", "old"]), ok());
+    mesh.servers[A].disk.is_full = true;
+    assert_eq!(mesh.try_call(A, &["SET", "k", "new"]), None);
+    mesh.another_client(A);
+    assert!(is_refused(&mesh.call(A, &["GET", "k"])));
+    assert_eq!(mesh.call(A, &["GET", "other"]), bulk("old"));
 }
 
 const NOTE: &str = "appendonlydir/appendonly.aof.unsynced";
