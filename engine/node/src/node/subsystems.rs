@@ -95,6 +95,8 @@ pub(crate) struct Subsystems {
     pub slow_script: SlowScript,
     /// The clients whose next request is postponed by a hold.
     pub waiters: Waiters,
+    /// Whether this server still took forwarded writes in the last turn that had waiters.
+    pub was_serving_proxies: bool,
     pub rounds: Rounds,
     /// A reusable buffer for the writes that are being flushed.
     pub stream_parts: Vec<Bytes>,
@@ -144,6 +146,7 @@ impl Subsystems {
             memcached_command: Default::default(),
             slow_script: SlowScript::default(),
             waiters: Waiters::default(),
+            was_serving_proxies: false,
             rounds: Rounds::default(),
             stream_parts: Vec::new(),
         }

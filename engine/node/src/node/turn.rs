@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use squall_commands::session::Peer;
-use squall_commands::{Engine, Session};
+use squall_commands::{Engine, Hold, Session};
 
 use super::scheduler::CursorUser;
 use super::subsystems::Subsystems;
@@ -319,5 +319,24 @@ impl Subsystems {
     fn wake_released(&mut self, engine: &Engine) {
         let woken = self.waiters.wake(|hold| !engine.is_held(hold));
         self.effects.extend(woken.into_iter().map(Effect::WakeClient));
+        let is_serving = engine.serves_as_primary() && self.shutdown.is_none();
+        if std::mem::replace(&mut self.was_serving_proxies, is_serving) && !is_serving {
+            self.wake_paused_proxies(engine);
+        }
+    }
+
+    /// Lets the paused requests of proxies be refused or routed anew, now that they will not run here. Otherwise:
+    ///
+    /// 1. CLIENT PAUSE holds a forwarded write, and this server hands its role over.
+    /// 2. The proxy gives up the silent link to the former primary.
+    /// 3. It cannot know that the write has not run, so a planned failover costs its client the connection.
+    fn wake_paused_proxies(&mut self, engine: &Engine) {
+        for id in self.waiters.wake(|hold| hold == Hold::Pause) {
+            if engine.clients.get(id).is_some_and(|client| !client.session.frontend.is_direct()) {
+                self.effects.push(Effect::WakeClient(id));
+            } else {
+                self.waiters.park(id, Hold::Pause);
+            }
+        }
     }
 }

@@ -265,3 +265,16 @@ fn the_end_of_the_input_cancels_only_the_request_that_blocks_and_those_behind_it
         assert_eq!(order(mesh, A, "LPOP jobs"), "second");
     }
 }
+
+#[test]
+fn a_paused_write_follows_a_handover() {
+    for at in [A, B] {
+        let mesh = &mut Mesh::of(3, &[&PORT[..], &["--group-members", "h:7000 h:7001 h:7002"]].concat());
+        mesh.run(seconds(2));
+        let client = &mut Plain::at(mesh, at);
+        assert_eq!(order(mesh, A, "CLIENT PAUSE 60000 WRITE"), "OK");
+        assert_eq!(client.ask(mesh, "INCR n"), "");
+        assert_eq!(order(mesh, A, "FAILOVER"), "OK");
+        assert_eq!(client.receive(mesh, seconds(2)), "1", "at {at}");
+    }
+}
