@@ -8,9 +8,11 @@ use std::rc::Rc;
 
 use squall_clock::Mono;
 use squall_driver::{Node, Observed};
+use squall_net::Host;
 use squall_sim::SimHost;
 
 use crate::excuses::{Excuse, Excuses};
+use crate::nodes::busy_log::BusyLog;
 
 /// The beginning of the message.
 pub const VIOLATION: &str = "invariant violated";
@@ -23,6 +25,8 @@ pub(crate) struct InvariantLog {
     pub(crate) evicted_keys: RefCell<BTreeMap<String, Mono>>,
     /// For each node of a site, the periods in which it has held writes back at its limit.
     pub(crate) backpressure: RefCell<BTreeMap<String, Vec<Range<Mono>>>>,
+    /// The time from each slice of a long script until its next one is due.
+    pub(crate) script_slices: RefCell<BusyLog>,
     pub(crate) excuses: RefCell<Excuses>,
 }
 
@@ -48,6 +52,7 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
     let observed =
         RefCell::new(if is_faithful { log.observed.for_another_process() } else { Observed::default() });
     let needs_excuse = Cell::new(!is_faithful);
+    let host = host.clone();
     move |node| {
         if needs_excuse.take() && is_compared_with_others(node) {
             log.excuses.borrow_mut().grant(Excuse::UnfaithfulDisk, 1);
@@ -64,6 +69,11 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
         }
         if had_backpressure || observed.has_backpressure() {
             log.note_backpressure(&name, world.now(), had_backpressure);
+        }
+        // Only the time until the slice is due counts, so a script that is never resumed explains no wait.
+        if let Some(due) = observed.next_script_slice() {
+            let remaining = due.since(host.now().mono);
+            log.script_slices.borrow_mut().add(&name, world.now()..world.now() + remaining);
         }
         for key in observed.take_evicted_keys() {
             let key = String::from_utf8_lossy(&key).into_owned();

@@ -95,6 +95,8 @@ pub struct RunRecord {
     pub(crate) evicted_keys: BTreeMap<String, Mono>,
     /// For each node of a site, the periods in which it has held writes back at its limit.
     pub(crate) backpressure: BTreeMap<String, Vec<Range<Mono>>>,
+    /// When each node was running a long script. Each slice takes at least a millisecond, even without `cpu_speed`.
+    pub(crate) script_slices: BusyLog,
     /// The violations that were excused before the measures were computed. The record no longer has them.
     pub(crate) excuses: Excuses,
     /// All votes on the cluster bus.
@@ -217,6 +219,12 @@ impl RunRecord {
             }
         }
         history
+    }
+
+    /// The periods in which some node was working, or running a long script. They may overlap.
+    pub(crate) fn computing_periods(&self) -> impl Iterator<Item = &Range<Mono>> {
+        let logs = [&self.busy, &self.script_slices].into_iter();
+        logs.flat_map(|log| log.nodes().flat_map(move |node| log.periods(node)))
     }
 
     /// When the first fault began.

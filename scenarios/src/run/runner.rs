@@ -234,6 +234,7 @@ impl<W: Testbed> Runner<W> {
             injected_faults: [self.faults.injected(), self.permanent_faults.injected()].concat(),
             evicted_keys: self.samples.invariants.evicted_keys.take(),
             backpressure: self.samples.invariants.backpressure.take(),
+            script_slices: self.samples.invariants.script_slices.take(),
             votes: self.world.votes(),
             elects_primaries: self.scenario.elects_primaries(),
             ..phases

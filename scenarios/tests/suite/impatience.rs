@@ -188,6 +188,16 @@ fn replies_behind_a_blocking_command_are_not_judged() {
     }
 }
 
+/// The script has 200 slices, which take longer than the bound of a reply at an idle node.
+#[test]
+fn a_long_script_counts_as_computing_even_without_cpu_speed() {
+    let work = "rate = 2, until = '500ms', preceded_by = ['EVAL', 'for i = 1, 2e7 do end', '0']";
+    let workloads = [work, "kind = 'counters'"].map(str::to_owned);
+    let report = played(&format!("{SINGLE}\nfaults.duration = '1s'"), &workloads);
+    assert!(value(&report, "longest-outage") > 0.19, "{report}");
+    assert_eq!(value(&report, "late-replies"), 0.0, "{report}");
+}
+
 #[test]
 fn a_disk_stays_stalled_when_another_of_its_faults_ends() {
     // The stall lasts from 2 s to 6 s. The other fault ends at 3 s, and begins before or during the stall.

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_base::invariants::{Checked, ensure};
+use squall_clock::Mono;
 use squall_cluster::{NodeId, ShardId};
 use squall_commands::{Engine, Role};
 
@@ -24,6 +25,7 @@ pub struct Observed {
     place: Option<Place>,
     site: site_invariants::Observed,
     proxy: crate::proxy::Observed,
+    next_script_slice: Option<Mono>,
 }
 
 /// A member of a group at the end of a turn.
@@ -70,6 +72,11 @@ impl Observed {
     pub fn has_backpressure(&self) -> bool {
         self.site.has_backpressure
     }
+
+    /// When the next slice of a script was due at the last check, by the node's clock.
+    pub fn next_script_slice(&self) -> Option<Mono> {
+        self.next_script_slice
+    }
 }
 
 impl Node {
@@ -77,6 +84,7 @@ impl Node {
     /// call, so this has to be called after each turn.
     pub fn check_invariants(&self, observed: &mut Observed) -> Result<(), String> {
         let Node { engine, subsystems } = self;
+        observed.next_script_slice = engine.scripts.next_slice(&engine.process_info);
         check_group(engine, subsystems, observed)?;
         if let Some(state) = subsystems.cluster_state.running() {
             state.cluster.check_invariants(&mut observed.cluster)?;

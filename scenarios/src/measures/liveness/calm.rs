@@ -120,7 +120,7 @@ fn planned_changes(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> 
 /// The periods in which a node worked without a break for so long that the others may take it for dead.
 fn stalls(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> {
     let Some(tolerated) = tolerated_stall(scenario) else { return Vec::new() };
-    let periods = record.busy.nodes().flat_map(|node| record.busy.periods(node));
+    let periods = record.computing_periods();
     periods.filter(|period| period.end.since(period.start) >= tolerated).cloned().collect()
 }
 

@@ -55,7 +55,7 @@ pub(super) fn judge(
             .not_judged
             .push(format!("late replies to the clients `{name}`, because their preceded_by may block"));
     }
-    let busy = Periods::union(record.busy.nodes().flat_map(|node| record.busy.periods(node)).cloned());
+    let busy = Periods::union(record.computing_periods().cloned());
     let busy_or_holding = busy_or_holding_writes(scenario, record);
     let links = SlowestLink::of(scenario);
     let traffic = Traffic::of(record, &workloads);
@@ -140,7 +140,7 @@ fn busy_or_holding_writes<'a>(scenario: &'a Scenario, record: &RunRecord) -> BTr
         let mut held =
             site.nodes.iter().filter_map(|node| record.backpressure.get(node)).flatten().peekable();
         if held.peek().is_some() {
-            let busy = record.busy.nodes().flat_map(|node| record.busy.periods(node));
+            let busy = record.computing_periods();
             by_site.insert(site.name.as_str(), Periods::union(held.chain(busy).cloned()));
         }
     }
