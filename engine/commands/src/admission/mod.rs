@@ -16,6 +16,7 @@ use squall_site_data::site_slot;
 
 use self::routing::Redirect;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
+use crate::node_status::GroupService;
 use crate::request::Request;
 use crate::table::{Call, Flag, Footprint, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
@@ -59,6 +60,9 @@ impl Engine {
     /// Makes the checks one by one, in the order of Redis.
     pub(crate) fn admit(&mut self, request: &Request<'_>, session: &Session) -> Result<(), Admission> {
         let call = &request.call;
+        if matches!(self.node_status.group, Some(GroupService::Serves)) && self.owes_heartbeat() {
+            self.set_group_service(GroupService::Waits);
+        }
         if let Some(service) = &self.node_status.group
             && !session.is_primary_link()
         {

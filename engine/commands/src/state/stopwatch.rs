@@ -11,15 +11,25 @@ use squall_clock::{Mono, Nanos};
 pub(crate) struct Stopwatch {
     last: Mono,
     turn: Option<Mono>,
+    /// The reading when the node was last given a new time. Several turns can share one.
+    time_given_at: Mono,
 }
 
 impl Stopwatch {
     /// Begins a turn and its first command.
     #[inline]
     pub(crate) fn begin_turn(&mut self, read: fn() -> Mono, turn: Mono) -> Mono {
-        self.turn = Some(turn);
         self.last = read();
+        if self.turn.replace(turn) != Some(turn) {
+            self.time_given_at = self.last;
+        }
         self.last
+    }
+
+    /// For how long the node has run commands since it was given the time. Always zero in the simulator.
+    #[inline]
+    pub(crate) fn busy_time(&self) -> Nanos {
+        self.last.since(self.time_given_at)
     }
 
     /// Begins a command and returns its start time. `turn` identifies the turn.

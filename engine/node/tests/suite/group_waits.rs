@@ -1,9 +1,12 @@
-//! Groups whose members make their clients wait, with CLIENT PAUSE or a long script.
+//! Groups whose members make their clients wait, as with CLIENT PAUSE or a long script, or have no room for more.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use squall_clock::Mono;
 use squall_resp::Value;
 
 use crate::groups::{group, logs, millis, primary};
-use crate::mesh::{A, B, C, Mesh, assert_in_step, seconds};
+use crate::mesh::{A, B, C, Mesh, STOPWATCH, assert_in_step, seconds};
 
 const ENDLESS_READ: [&str; 3] = ["EVAL_RO", "while true do end", "0"];
 /// Writes two keys, 600 ms apart.
@@ -147,4 +150,20 @@ fn a_script_that_ends_after_its_primary_was_deposed_is_not_acknowledged() {
     mesh.run(seconds(1));
     assert_eq!(mesh.reply(A), None);
     assert_eq!(mesh.text(next, &["EXISTS", "first", "second"]), "0");
+}
+
+#[test]
+fn a_long_pipeline_is_interrupted_for_heartbeats() {
+    static READING: AtomicU64 = AtomicU64::new(0);
+    static COMMAND_NANOS: AtomicU64 = AtomicU64::new(0);
+    STOPWATCH.set(Some(|| Mono(READING.fetch_add(COMMAND_NANOS.load(Ordering::Relaxed), Ordering::Relaxed))));
+    let mut mesh = group(&[]);
+    STOPWATCH.set(None);
+    COMMAND_NANOS.store(millis(20).0, Ordering::Relaxed);
+    mesh.send_raw(A, &b"GET begun\r\n".repeat(100));
+    let answered = std::iter::from_fn(|| mesh.reply(A)).count();
+    assert!((1..10).contains(&answered), "{answered}");
+    COMMAND_NANOS.store(0, Ordering::Relaxed);
+    mesh.run(millis(100));
+    assert_eq!(answered + std::iter::from_fn(|| mesh.reply(A)).count(), 100);
 }

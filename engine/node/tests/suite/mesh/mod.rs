@@ -2,6 +2,7 @@
 //! in pieces of any size, and a connection can break at any byte.
 #![allow(dead_code, reason = "each test file uses its own part")]
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, IoSlice};
 
@@ -66,6 +67,11 @@ pub struct Wire {
 enum End {
     Client(ClientId),
     Bus(LinkId),
+}
+
+thread_local! {
+    /// The stopwatch of the servers that this test starts from now on.
+    pub static STOPWATCH: Cell<Option<fn() -> Mono>> = const { Cell::new(None) };
 }
 
 const FIRST_PORT: usize = 7000;
@@ -607,7 +613,7 @@ impl Server {
         let options = NodeOptions {
             config: config.expect("the test's settings are right"),
             seed: [seed; 32],
-            environment: ProcessInfo::default(),
+            environment: ProcessInfo { stopwatch: STOPWATCH.get(), ..ProcessInfo::default() },
         };
         let mut node = Node::new(options, now);
         let client = node.client_opened("127.0.0.1:1".to_string(), "127.0.0.1:2".to_string(), now);
