@@ -194,6 +194,10 @@ impl Engine {
             }
             Err(Admission::Refuse(error)) => error,
         };
+        if crate::admission::fails_probation(row, session) {
+            self.stats.connections_rejected += 1;
+            session.close_after_reply = true;
+        }
         self.stats.command_mut(row.id).rejected += 1;
         self.reject(error, Some(row), session, output);
         Some(Dispatched::Done)

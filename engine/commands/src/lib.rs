@@ -61,6 +61,7 @@ pub mod tracking;
 pub mod transactions;
 mod unblock;
 
+pub use admission::TOO_MANY_CLIENTS;
 pub use context::{Command, Context};
 pub use dispatch::Dispatched;
 pub use engine::Engine;

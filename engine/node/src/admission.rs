@@ -1,9 +1,13 @@
 //! Connections that are refused when they open: over `maxclients`, or from another machine in protected mode.
 
 use squall_base::is_local;
-use squall_commands::Engine;
+use squall_clock::Nanos;
+use squall_commands::{ClientId, Engine, TOO_MANY_CLIENTS};
 
-pub(crate) const TOO_MANY: &str = "ERR max number of clients reached";
+use crate::effect::{Effect, Effects};
+
+/// Room for two links from each of six other members, and for a few that are being replaced.
+const RESERVED_CONNECTIONS: usize = 16;
 const PROTECTED: &str = "DENIED Squall is running in protected mode: no password is set, so connections are \
 accepted from this machine only. To accept others, set a password with 'requirepass', or turn protected mode \
 off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' in the configuration file, or \
@@ -18,8 +22,77 @@ pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
         None => config.maxclients,
     };
     if engine.clients.counted_len(&engine.config, &engine.process_info) >= clients_max as usize {
-        return Some(TOO_MANY);
+        return Some(TOO_MANY_CLIENTS);
     }
-    let open = !config.protected_mode || !engine.acl.default_user_needs_no_auth() || is_local(peer);
-    if open { None } else { Some(PROTECTED) }
+    is_shut_out(engine, peer).then_some(PROTECTED)
+}
+
+/// Whether protected mode forbids a connection from `peer`.
+fn is_shut_out(engine: &Engine, peer: &str) -> bool {
+    engine.config.protected_mode && engine.acl.default_user_needs_no_auth() && !is_local(peer)
+}
+
+/// Sends a client the error, and then closes its connection.
+pub(crate) fn turn_away(engine: &mut Engine, effects: &mut Effects, id: ClientId, error: &str) {
+    let Some(client) = engine.clients.get_mut(id) else { return };
+    client.session.reply_error(&mut client.output, error.as_bytes());
+    client.session.close_after_reply = true;
+    engine.stats.connections_rejected += 1;
+    effects.push(Effect::WakeClient(id));
+}
+
+/// The connections that a member of a group has accepted beyond `maxclients`, oldest first. Without them:
+///
+/// 1. The primary fails, and its clients fill the other members.
+/// 2. Those need new connections to each other, for votes and for the stream, and refuse them.
+///
+/// Only its requests tell a member from a client, so each such connection is on probation at first.
+#[derive(Default)]
+pub(crate) struct MemberReserve(Vec<ClientId>);
+
+impl MemberReserve {
+    /// Gives a place to a new connection that would be refused, if it can be a member's. Returns whether it has one.
+    pub fn take_in(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) -> bool {
+        let may_be_member = engine.clients.get(id).is_some_and(|client| {
+            engine.may_be_member(&client.session) && !is_shut_out(engine, &client.session.peer_address)
+        });
+        if !may_be_member {
+            return false;
+        }
+        self.forget_closed(engine);
+        if self.0.len() >= RESERVED_CONNECTIONS {
+            // Idle clients must not keep members out. A member speaks at once, so the silent ones go first.
+            let sessions =
+                self.0.iter().filter_map(|id| engine.clients.get(*id)).map(|client| &client.session);
+            let unproven = sessions.filter(|session| session.is_on_probation());
+            let Some(leaving) =
+                unproven.min_by_key(|session| session.input_bytes > 0).map(|session| session.id)
+            else {
+                return false;
+            };
+            turn_away(engine, effects, leaving, TOO_MANY_CLIENTS);
+        }
+        engine.clients.get_mut(id).expect("looked at above").session.is_over_limit = true;
+        self.0.push(id);
+        true
+    }
+
+    /// Refuses the connections on probation that have been silent for longer than a member waits for an answer.
+    pub fn close_silent(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.forget_closed(engine);
+        let timeout = Nanos::from_millis(engine.config.group_timeout_ms);
+        for &id in &self.0 {
+            let is_silent = engine.clients.get(id).is_some_and(|client| {
+                client.session.is_on_probation()
+                    && engine.data.now.mono.since(client.session.last_interaction) > timeout
+            });
+            if is_silent {
+                turn_away(engine, effects, id, TOO_MANY_CLIENTS);
+            }
+        }
+    }
+
+    fn forget_closed(&mut self, engine: &Engine) {
+        self.0.retain(|id| engine.clients.get(*id).is_some_and(|client| !client.session.close_after_reply));
+    }
 }

@@ -12,7 +12,7 @@ use super::Admission;
 use crate::node_status::GroupService;
 use crate::request::Request;
 use crate::session::Peer;
-use crate::table::{Call, Flag, Flags};
+use crate::table::{Call, Flag, Flags, Row};
 use crate::{CommandError, Engine, Hold, Session};
 
 impl Engine {
@@ -92,6 +92,12 @@ impl GroupService {
         }
         Ok(true)
     }
+}
+
+/// Whether the command shows that a connection beyond `maxclients` is a client's. A member opens its links with no others
+/// than these.
+pub(crate) fn fails_probation(row: &Row, session: &Session) -> bool {
+    session.is_on_probation() && !matches!(row.command.name, "ping" | "auth" | "replconf" | "psync")
 }
 
 /// Whether the command reads or writes the dataset, or may do so within a script.

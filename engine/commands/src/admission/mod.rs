@@ -14,6 +14,7 @@ use squall_memcached::Command as Name;
 use squall_resp::Protocol;
 use squall_site_data::site_slot;
 
+pub(crate) use self::group::fails_probation;
 use self::routing::Redirect;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::node_status::GroupService;
@@ -27,6 +28,8 @@ writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please ch
 the RDB error.";
 
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
+/// The error for a connection beyond `maxclients`.
+pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 pub(crate) const NO_AUTH: &str = "NOAUTH Authentication required.";
 pub(crate) const NOT_IN_TRANSACTION: &str = "ERR Command not allowed inside a transaction";
 
@@ -66,6 +69,9 @@ impl Engine {
         if let Some(service) = &self.node_status.group
             && !session.is_primary_link()
         {
+            if fails_probation(call.row, session) {
+                return Err(CommandError::line(TOO_MANY_CLIENTS).into());
+            }
             if self.is_from_member(call, session) {
                 return Ok(self.check_rights(call, session)?);
             }

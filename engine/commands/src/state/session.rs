@@ -128,6 +128,8 @@ pub struct Session {
     /// The last command, for CLIENT LIST.
     pub last_command: Option<CommandId>,
     pub commands_processed: u64,
+    /// The connection was accepted beyond `maxclients`, because it may come from another member of the group.
+    pub is_over_limit: bool,
     /// Bytes of an incomplete request, or of requests that have to wait. The driver holds them.
     pub pending_input_bytes: usize,
     /// The part of them for which no key is evicted.
@@ -179,6 +181,11 @@ impl Session {
     /// Whether its requests are served although the server ends.
     pub fn is_served_to_the_end(&self) -> bool {
         matches!(self.peer, Peer::Replica | Peer::Member | Peer::Site) || self.frontend.is_link()
+    }
+
+    /// Whether the connection exceeds `maxclients`, and has yet to show that it comes from another server.
+    pub fn is_on_probation(&self) -> bool {
+        self.is_over_limit && self.peer == Peer::Client
     }
 
     pub fn is_monitor(&self) -> bool {
@@ -238,6 +245,7 @@ impl Session {
             last_seen_waiting: now.mono,
             last_command: None,
             commands_processed: 0,
+            is_over_limit: false,
             pending_input_bytes: 0,
             spared_input_bytes: 0,
             has_lost_messages: false,

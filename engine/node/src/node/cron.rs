@@ -66,6 +66,7 @@ impl Subsystems {
         self.advance_shared_settings(engine);
         exchange_definition_versions(engine);
         self.close_idle_clients(engine);
+        self.member_reserve.close_silent(engine, &mut self.effects);
         self.log_index_restoration(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);
         self.proxy.check_deadlines(engine, &mut self.effects);

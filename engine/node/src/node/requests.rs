@@ -103,12 +103,10 @@ pub(crate) fn opened(
     let refusal = refusal.or((session.frontend.uses_proxy() && is_drained()).then_some(DRAINED));
     let id = session.id;
     engine.clients.insert(session);
-    if let Some(line) = refusal {
-        let client = engine.clients.get_mut(id).expect("opened a line above");
-        client.session.reply_error(&mut client.output, line.as_bytes());
-        engine.stats.connections_rejected += 1;
-        client.session.close_after_reply = true;
-        subsystems.effects.push(Effect::WakeClient(id));
+    if let Some(line) = refusal
+        && !subsystems.member_reserve.take_in(engine, &mut subsystems.effects, id)
+    {
+        admission::turn_away(engine, &mut subsystems.effects, id, line);
     }
     id
 }

@@ -3,7 +3,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use squall_commands::proxy::forwarded::{ASK, BEHIND, BLOCKED_PUSH, ENDING, PRIMARY, UNBLOCKED};
 use squall_commands::release::confirm_release;
-use squall_commands::{BlockedOn, Client, Engine};
+use squall_commands::{BlockedOn, Client, Engine, TOO_MANY_CLIENTS};
 use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
 
 use super::failures::Loss;
@@ -13,7 +13,6 @@ use super::queue::{
 };
 use super::sending::timed_out;
 use super::{Proxy, frames, merge};
-use crate::admission::TOO_MANY;
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::PeerError;
 
@@ -45,7 +44,7 @@ impl Proxy {
                 }
                 // Links count as clients until they have logged in, so a burst of them fills the server for a
                 // moment. The requests are therefore tried again, instead of failing.
-                Err(PeerError::Login(error)) if error == TOO_MANY && link.server.is_some() => {
+                Err(PeerError::Login(error)) if error == TOO_MANY_CLIENTS && link.server.is_some() => {
                     input.clear();
                     return self.lose(engine, effects, id, Loss::Broken(error));
                 }

@@ -167,3 +167,25 @@ fn a_long_pipeline_is_interrupted_for_heartbeats() {
     mesh.run(millis(100));
     assert_eq!(answered + std::iter::from_fn(|| mesh.reply(A)).count(), 100);
 }
+
+#[test]
+fn members_at_maxclients_fail_over_and_still_refuse_clients() {
+    let mut mesh = quick_group(&[]);
+    assert_eq!(mesh.text(B, &["CONFIG", "SET", "maxclients", "1"]), "OK");
+    assert_eq!(mesh.text(C, &["CONFIG", "SET", "maxclients", "1"]), "OK");
+    mesh.isolate(A);
+    for _ in 0..30 {
+        for at in [B, C].repeat(10) {
+            mesh.servers[at].node.client_opened("127.0.0.1:3".into(), "127.0.0.1:2".into(), mesh.now);
+        }
+        mesh.run(millis(10));
+    }
+    let next = primary(&mut mesh);
+    assert_eq!(mesh.text(next, &["INCR", "begun"]), "2", "{}", logs(&mesh));
+
+    mesh.another_client(next);
+    assert_error(mesh.try_call(next, &["GET", "begun"]), "ERR max number of clients");
+    mesh.another_client(next);
+    mesh.run(millis(200));
+    assert_error(mesh.reply(next), "ERR max number of clients");
+}
