@@ -72,8 +72,14 @@ impl Subsystems {
         self.proxy.check_deadlines(engine, &mut self.effects);
         self.certificates.renew_if_due(engine, &mut self.effects);
         requests::evict_clients(engine, self);
-        // The remaining steps copy the dataset, which must not happen in the middle of a script. Nor may
-        // it happen before the load has begun: a first append-only file would replace the existing one.
+        self.start_due_copies(engine);
+    }
+
+    /// Starts the snapshot or the rewrite of the append-only file that is due.
+    pub fn start_due_copies(&mut self, engine: &mut Engine) {
+        self.slow_script.has_delayed_copies = engine.scripts.is_suspended();
+        // The dataset must not be copied in the middle of a script. Nor may that happen before the load has
+        // begun: a first append-only file would replace the existing one.
         if engine.scripts.is_suspended() || !self.is_up && !self.persistence.has_begun_loading {
             return;
         }

@@ -18,6 +18,8 @@ pub(crate) struct SlowScript {
     resumed_at: Option<Mono>,
     /// Whether the other clients have been woken to get `-BUSY`.
     has_announced_busy: bool,
+    /// Whether the periodic work has had to skip its snapshots and rewrites.
+    pub has_delayed_copies: bool,
     /// The link to the primary, if its input has had to wait.
     link: Option<LinkId>,
     /// The shutdown that a signal has asked for during the script.
@@ -41,8 +43,7 @@ impl Subsystems {
             (false, _) => engine.clients.put_back(client),
         }
         if is_over {
-            self.release_late_reply(engine, id);
-            self.script_is_over(engine);
+            self.script_is_over(engine, id);
         } else if engine.scripts.exceeds_busy_threshold(&engine.data)
             && !std::mem::replace(&mut self.slow_script.has_announced_busy, true)
         {
@@ -52,12 +53,28 @@ impl Subsystems {
         }
     }
 
-    /// Resumes everything that has waited for the script.
-    fn script_is_over(&mut self, engine: &mut Engine) {
-        let SlowScript { link, terminate, .. } = std::mem::take(&mut self.slow_script);
-        squall_commands::shards::apply_changes(engine, self);
-        self.effects.wake_all_clients(engine);
+    /// Answers `caller`, and resumes everything that has waited for its script.
+    ///
+    /// Whoever is served first may begin the next script. So the primary's stream comes first, and then the clients
+    /// from the one after `caller` on. Two clients that repeat their scripts would otherwise starve all the rest.
+    fn script_is_over(&mut self, engine: &mut Engine, caller: ClientId) {
+        let SlowScript { link, terminate, has_delayed_copies, .. } = std::mem::take(&mut self.slow_script);
         self.effects.extend(link.map(Effect::WakeLink));
+        // The simulator, which has no stopwatch, draws the order of the woken connections by itself.
+        let is_order_kept = engine.process_info.stopwatch.is_some();
+        if is_order_kept {
+            let later = engine.clients.ids().filter(|id| *id > caller);
+            let earlier = engine.clients.ids().filter(|id| *id < caller);
+            self.effects.extend(later.chain(earlier).map(Effect::WakeClient));
+        }
+        self.release_late_reply(engine, caller);
+        squall_commands::shards::apply_changes(engine, self);
+        if !is_order_kept {
+            self.effects.wake_all_clients(engine);
+        }
+        if has_delayed_copies {
+            self.start_due_copies(engine);
+        }
         if let Some(wish) = terminate {
             self.terminate(engine, wish);
         }

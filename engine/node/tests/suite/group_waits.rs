@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use squall_clock::Mono;
 use squall_resp::Value;
 
+use crate::common::STOPWATCH;
 use crate::groups::{group, logs, millis, primary};
-use crate::mesh::{A, B, C, Mesh, STOPWATCH, assert_in_step, seconds};
+use crate::mesh::{A, B, C, Mesh, assert_in_step, seconds};
 
 const ENDLESS_READ: [&str; 3] = ["EVAL_RO", "while true do end", "0"];
 /// Writes two keys, 600 ms apart.

@@ -1,9 +1,11 @@
 //! Slow scripts: which clients wait, which get an error, how a script is ended, and what it leaves.
 
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
+use squall_node::Effect;
 use squall_resp::Value;
 
-use crate::common::World;
+use crate::common::{STOPWATCH, World};
+use crate::mesh::{A, B, pair};
 
 const FOREVER: &str = "while true do end";
 const SLOW: &str = "redis.call('incr', 'n') for i = 1, 3000000 do end redis.call('incr', 'n') return 'done'";
@@ -216,4 +218,45 @@ fn the_clock_of_a_script_advances_with_its_slices() {
     assert_eq!(world.reply(client), None);
     world.advance(Nanos::from_millis(10));
     assert_eq!(world.reply(client), Some(bulk("over")));
+}
+
+#[test]
+fn clients_that_repeat_slow_scripts_take_turns() {
+    STOPWATCH.set(Some(|| Mono(0)));
+    let mut world = World::new(&[]);
+    STOPWATCH.set(None);
+    for name in ["a", "b", "c"] {
+        let client = world.connect();
+        let request = format!("EVAL \"for i = 1, 1e6 do end redis.call('append', 'order', '{name}')\" 0\r\n");
+        world.send(client, request.repeat(2).as_bytes());
+    }
+    world.advance(Nanos::from_millis(100));
+    let reader = world.connect();
+    assert_eq!(world.call(reader, &["GET", "order"]), bulk("abcabc"));
+}
+
+#[test]
+fn a_replica_resumes_its_stream_before_any_client_can_begin_the_next_script() {
+    let mut mesh = pair(&[]);
+    mesh.send(B, &["EVAL_RO", "for i = 1, 1e6 do end", "0"]);
+    assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
+    let mut now = mesh.now;
+    let node = &mut mesh.servers[B].node;
+    let first_effect = (0..100).find_map(|_| {
+        now.mono = now.mono + Nanos::from_millis(1);
+        node.timeout(now);
+        std::iter::from_fn(|| node.poll_effect())
+            .find(|effect| matches!(effect, Effect::WakeLink(_) | Effect::WakeClient(_)))
+    });
+    assert!(matches!(first_effect, Some(Effect::WakeLink(_))));
+}
+
+#[test]
+fn a_save_point_is_kept_between_scripts_that_follow_each_other() {
+    let mut world = World::new(&["--save", "1 1"]);
+    let client = world.connect();
+    world.advance(Nanos::from_secs(3));
+    world.send(client, format!("EVAL \"{SLOW}\" 0\r\n").repeat(100).as_bytes());
+    world.advance(Nanos::from_millis(400));
+    assert!(world.disk.files.contains_key("dump.rdb"));
 }

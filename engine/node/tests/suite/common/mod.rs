@@ -2,6 +2,7 @@
 //! fail, and reads the bytes that would reach a socket.
 #![allow(dead_code, reason = "each test file uses its own part")]
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, IoSlice};
 
@@ -63,6 +64,11 @@ pub struct World {
 
 pub const START: Now = Now { mono: Mono(1_000_000_000), unix_us: 1_700_000_000_000_000 };
 
+thread_local! {
+    /// The stopwatch of the servers that this test starts from now on.
+    pub static STOPWATCH: Cell<Option<fn() -> Mono>> = const { Cell::new(None) };
+}
+
 impl World {
     /// A node with these settings on an empty disk.
     pub fn new(settings: &[&str]) -> World {
@@ -82,7 +88,11 @@ impl World {
             None => Err(format!("no file {path}")),
         };
         let config = Config::from_command_line(&args, &mut read).expect("the test's settings are right");
-        let options = NodeOptions { config, seed: [7; 32], environment: ProcessInfo::default() };
+        let options = NodeOptions {
+            config,
+            seed: [7; 32],
+            environment: ProcessInfo { stopwatch: STOPWATCH.get(), ..ProcessInfo::default() },
+        };
         let mut world = World {
             node: Node::new(options, now),
             observed: Observed::default(),

@@ -2,7 +2,6 @@
 //! in pieces of any size, and a connection can break at any byte.
 #![allow(dead_code, reason = "each test file uses its own part")]
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{ErrorKind, IoSlice};
 
@@ -13,7 +12,7 @@ use squall_node::{
 };
 use squall_resp::{Value, decode, encode_command};
 
-use crate::common::{MemoryDisk, START, check_invariants};
+use crate::common::{MemoryDisk, START, STOPWATCH, check_invariants};
 
 pub struct Mesh {
     pub now: Now,
@@ -67,11 +66,6 @@ pub struct Wire {
 enum End {
     Client(ClientId),
     Bus(LinkId),
-}
-
-thread_local! {
-    /// The stopwatch of the servers that this test starts from now on.
-    pub static STOPWATCH: Cell<Option<fn() -> Mono>> = const { Cell::new(None) };
 }
 
 const FIRST_PORT: usize = 7000;
