@@ -15,7 +15,7 @@ use crate::measures::judged_share::{shortfall, too_little_judged};
 use crate::report::NothingTested;
 use crate::report::json::tallies_json;
 
-/// Further kinds of failures are dropped, and their seeds are not counted as failed. The hunt has failed by then.
+/// Further kinds of failures get no finding of their own. Their seeds still count as failed.
 const FINDINGS_MAX: usize = 50;
 /// The rows `not judged` can name keys, of which a program may have any number.
 const UNJUDGED_KINDS_MAX: usize = 50;
@@ -49,6 +49,8 @@ pub struct HuntSummary {
     pub probes: BTreeMap<Probe, (u64, u64)>,
     /// One entry for each kind of failure.
     pub findings: Vec<Finding>,
+    /// The failed seeds for whose kind `findings` had no room.
+    pub unlisted_failures: u64,
     /// The seeds that did harm of any kind.
     pub harmed: u64,
     /// Each kind of harm, by its measure.
@@ -151,12 +153,12 @@ impl HuntSummary {
                 }
             }
             None if has_room => self.findings.push(Finding { first: result.clone(), count: 1 }),
-            None => {}
+            None => self.unlisted_failures += 1,
         }
     }
 
     pub fn failed(&self) -> u64 {
-        self.findings.iter().map(|finding| finding.count).sum()
+        self.findings.iter().map(|finding| finding.count).sum::<u64>() + self.unlisted_failures
     }
 
     /// Whether no seed has tested anything, or none has come to its end.

@@ -60,6 +60,15 @@ fn the_scheduler_returns_to_families_with_rare_probes() {
 }
 
 #[test]
+fn a_summary_counts_failed_seeds_beyond_the_kinds_that_it_lists() {
+    let mut summary = HuntSummary::default();
+    for length in 1..=60 {
+        summary.add(&result(length as u64, &[], &[&"x".repeat(length)]));
+    }
+    assert_eq!((summary.findings.len(), summary.failed()), (50, 60));
+}
+
+#[test]
 fn a_summary_groups_failures_and_lists_unreached_probes() {
     let mut summary = HuntSummary::default();
     summary.add(&result(7, &[Probe::Promoted], &["lost-writes is 3; at most 0 expected"]));
