@@ -603,8 +603,8 @@ impl Testbed for RealWorld {
     fn flip_bit(&self, id: MachineId, path: &str, offset: u64) -> io::Result<()> {
         let file = self.directory(id).join(path);
         let mut bytes = std::fs::read(&file)?;
-        let byte = usize::try_from(offset / 8).ok().and_then(|index| bytes.get_mut(index));
-        *byte.ok_or(io::ErrorKind::UnexpectedEof)? ^= 1 << (offset % 8);
+        let byte = usize::try_from(offset).ok().and_then(|index| bytes.get_mut(index));
+        *byte.ok_or(io::ErrorKind::UnexpectedEof)? ^= 1;
         std::fs::write(&file, bytes)
     }
 
