@@ -55,7 +55,8 @@ impl Measures {
             let is_always_judged = measure.must_be_zero.is_some() || measure.is_finding;
             is_known && (is_always_judged || is_of_programs || is_wanted(measure.name))
         };
-        // The clients of a run that never began have not started. Its harm must not be reported as unknown.
+        // A run that never began has no final data, so measures such as `lost-writes` are unknown. But its clients have
+        // not started, and cannot have been harmed. The verdict must not say that an unknown number of writes was lost.
         let can_change = |measure: &Measure| measure.harm.is_none() || !record.never_began();
         let applicable = MEASURES.iter().filter(|it| it.subject.is_in(scenario) && can_change(it));
         let wanted = || MEASURES.iter().filter(is_wanted);
@@ -111,6 +112,8 @@ impl Measures {
     fn of_programs(&self, name: &str, is_chosen: impl Fn(&str) -> bool) -> Option<Amount> {
         self.findings.programs.first()?;
         let measure = measure_by_name(name).filter(|measure| measure.covers_programs)?;
+        // With programs, such a measure is left uncomputed only if it needs the final data and that could not be read.
+        // Then it is unknown for the programs too. Otherwise the absence of findings means zero.
         Some(match self.without_programs(name) {
             Amount::Unknown => Amount::Unknown,
             _ => self.findings.amount(name, is_chosen).unwrap_or(measure.unit.amount(0)),
@@ -129,8 +132,10 @@ impl Measures {
                 self.findings.proof(name, is_chosen),
             );
         }
-        // So programs count only for `at_most = 0`, or if they alone can change the measure.
-        match self.applies_without_programs(name) && !matches!(expectation.at_most, Some(Bound::Count(0))) {
+        // So programs count only for a limit of zero, however it is written, or if they alone can change the measure.
+        let is_zero =
+            |bound: &Bound| measure_by_name(name).is_some_and(|it| bound.number_in(it.unit) == Ok(0));
+        match self.applies_without_programs(name) && !expectation.at_most.as_ref().is_some_and(is_zero) {
             true => (self.without_programs(name), self.proof(name).to_vec()),
             false => (self.get(name), self.proof_with_programs(name)),
         }
