@@ -43,8 +43,9 @@ fn keeps_old_writes(scenario: &Scenario) -> bool {
         Fault::PowerLoss { empty_disk, .. } => *empty_disk,
         Fault::FlipBit { .. } => true,
         Fault::Disk { state, .. } => {
-            // A disk that is slow, full or failing keeps what it has synced. No bound is claimed under any other
-            // setting.
+            // A disk that is slow, full or failing keeps what it has synced. One that lies, rots, tears or shortens
+            // writes may not. A stalled disk damages nothing, but it can hold up the sync of earlier writes for any
+            // time.
             let DiskFault { latency, capacity, read_only, fails, .. } = state.clone();
             *state != DiskFault { latency, capacity, read_only, fails, ..DiskFault::default() }
         }
@@ -57,6 +58,7 @@ fn keeps_old_writes(scenario: &Scenario) -> bool {
         Order::Replicate { node, .. } => node == first,
         _ => false,
     });
+    // With `maxmemory` a key of any age may be evicted, which looks like the loss of all its writes.
     (is_logged || is_saved)
         && !scenario.server.contains_key("maxmemory")
         && !faults().any(destroys_files)

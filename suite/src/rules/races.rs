@@ -7,6 +7,9 @@
 //! point's `neighbour` is the read, and its `request` is where the operation is held. A replay *diverges* if it
 //! gets another reply than the recorded one. To *rewind* is to give an operation the data that an earlier one began
 //! with.
+//!
+//! The point's `partner` is a third request. In a race of an operation with itself, it is the write that depends on
+//! the read. Otherwise it is a request of the second operation: its read of the key, or its invalidation of a cache.
 
 use std::collections::BTreeSet;
 
@@ -241,6 +244,8 @@ impl Trial<'_> {
         let tail = self.replay(once.operation, |position| position >= write);
         let is_optimistic = head.requests.iter().any(Request::watches);
         let run = self.attempt(Fault::Around { operation: once.operation.id.clone(), head, tail }).await?;
+        // The real operation has changed a watched key, so the replay's EXEC gets another reply than the recorded one.
+        // That is how WATCH protects a correct program. Any divergence after a WATCH is taken for this.
         let is_refused = is_optimistic && matches!(run.injection, Injection::Diverged(_));
         if is_refused { Ok(None) } else { injected(run).map(Some) }
     }
@@ -267,6 +272,7 @@ impl Trial<'_> {
             (serial.run, serial.judged.operation),
         ];
         let mut harmless = self.statistics_of(&calls);
+        // A lease holds the token of whichever client took it last, which rightly depends on the order of the two.
         harmless.extend(leases(self.base, once.operation).iter().map(|key| self.noise.key_name(key)));
         // The loser of a race may have drawn an ID in vain. A counter that the operation reads may be a limit instead.
         let is_read = |key: &Key| found.requests().flat_map(Request::keys_read).any(|read| read == key);
@@ -295,6 +301,7 @@ impl Trial<'_> {
     /// The later operation begins before the earlier one. Only the earlier one can be replayed, since only it was recorded
     /// with the data that both then find.
     pub(super) async fn race_with_next(&mut self) -> Result<Verdict, Abort> {
+        // The plan gives each point of this kind a partner and a key. Without them there would be no race to try.
         let (Some(later_read), Some(key)) = (self.point.partner, &self.point.key) else {
             return Ok(Verdict::Passed);
         };
@@ -372,6 +379,7 @@ impl Trial<'_> {
 
     /// The next operation changes the source of a cache entry, and invalidates the entry before it is written.
     pub(super) async fn stale_fill(&mut self) -> Result<Verdict, Abort> {
+        // The plan gives each point of this kind a partner and a key. Without them nothing could make a fill stale.
         let (Some(invalidation), Some(entry)) = (self.point.partner, &self.point.key) else {
             return Ok(Verdict::Passed);
         };

@@ -57,9 +57,11 @@ impl Activity {
         self.was_cut_off || self.failed_attempt.is_some()
     }
 
-    /// Whether faults that began at `trouble` may have ended the activity. One that was already overdue then had ended
-    /// by itself. Most commands of a program depend on its data and its callers, so a routine is a suspect only if it
-    /// met a failure.
+    /// Whether faults that began at `trouble` may have ended the activity. If its next request was due before that
+    /// time, the program had ended it by itself.
+    ///
+    /// A consumer is meant to listen for good, so any later end is suspect. A routine may also stop because the
+    /// program's work is done. It is suspect only if the program met a failure around the routine's last request.
     pub fn may_have_been_ended(&self, trouble: Mono) -> bool {
         self.expected_by() >= trouble && (self.role != Role::Routine || self.was_cut_off)
     }

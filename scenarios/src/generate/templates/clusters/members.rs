@@ -81,6 +81,8 @@ pub(super) fn new_addresses(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng) -
     }
     draft.lasting = Span::from_millis(met + 6 * draft.timeout());
     draft.expect_exactly("members", names.len() as u64);
+    // Lost writes have no limit. Until the operator comes, a primary that has moved may be replaced by nodes that
+    // cannot find it, while clients still reach it.
     draft.expectations.push(expect_zero("unexpected-members"));
     draft
 }
@@ -119,6 +121,8 @@ pub(super) fn forgotten_nodes(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng)
     draft.lasting = Span::from_millis(at + patience + 5 * draft.timeout());
     draft.without = vec![gone];
     draft.expect_exactly("promotions", 1);
+    // Detecting the failure takes up to one and a half node timeouts. The rest is for one election and the clients'
+    // retries, which an early FORGET must not delay.
     draft.expect_at_most("longest-outage", 4 * draft.timeout());
     draft
 }
