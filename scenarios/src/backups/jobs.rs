@@ -1,6 +1,7 @@
 //! Runs the entries of `[[backup]]`, and keeps a journal of what they report.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
@@ -34,6 +35,8 @@ pub(super) struct Journal {
     /// The store at the end of each job that removes backups.
     pub(super) after_retention: Vec<FrozenStore>,
     pub(super) restores: Vec<CompletedRestore>,
+    /// When each backup of a cluster has succeeded or failed, by its index in `[[backup]]`.
+    pub(super) cluster_backup_ends: BTreeMap<usize, Mono>,
     /// The files of each BACKUP that was sealed.
     pub(super) sealed: Vec<(Moment, Files)>,
     /// The files of each restore that no node has started with.
@@ -95,6 +98,7 @@ impl Backups {
             BackupJob::BackUpCluster { node, delay, .. } => {
                 let delay = delay.map_or(Nanos::ZERO, |delay| delay.0);
                 drop(self.back_up_cluster(host, node, keep, delay, false).await);
+                self.journal.borrow_mut().cluster_backup_ends.insert(number, self.world.now());
             }
             BackupJob::BackupCommand { node } => drop(self.seal_backup(host, node).await),
             BackupJob::Restore { node, back, rots } => {

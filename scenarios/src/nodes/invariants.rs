@@ -8,7 +8,6 @@ use std::rc::Rc;
 
 use squall_clock::Mono;
 use squall_driver::{Node, Observed};
-use squall_net::Host;
 use squall_sim::SimHost;
 
 use crate::excuses::{Excuse, Excuses};
@@ -52,7 +51,6 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
     let observed =
         RefCell::new(if is_faithful { log.observed.for_another_process() } else { Observed::default() });
     let needs_excuse = Cell::new(!is_faithful);
-    let host = host.clone();
     move |node| {
         if needs_excuse.take() && is_compared_with_others(node) {
             log.excuses.borrow_mut().grant(Excuse::UnfaithfulDisk, 1);
@@ -72,8 +70,7 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
         }
         // Only the time until the slice is due counts, so a script that is never resumed explains no wait.
         if let Some(due) = observed.next_script_slice() {
-            let remaining = due.since(host.now().mono);
-            log.script_slices.borrow_mut().add(&name, world.now()..world.now() + remaining);
+            log.script_slices.borrow_mut().add(&name, world.now()..due.max(world.now()));
         }
         for key in observed.take_evicted_keys() {
             let key = String::from_utf8_lossy(&key).into_owned();

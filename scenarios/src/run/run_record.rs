@@ -123,6 +123,8 @@ pub struct BackupVerdict {
     pub seconds: usize,
     /// When a restore has restarted a node during the run.
     pub(crate) restarts: Vec<Mono>,
+    /// When each backup of a cluster has succeeded or failed, by its index in `[[backup]]`.
+    pub(crate) cluster_backup_ends: BTreeMap<usize, Mono>,
     pub(crate) excuses: Excuses,
 }
 

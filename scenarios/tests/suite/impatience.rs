@@ -216,3 +216,12 @@ fn a_disk_stays_stalled_when_another_of_its_faults_ends() {
         assert!((value(&report, "longest-outage") - outage).abs() < 0.2, "{report}");
     }
 }
+
+#[test]
+fn replies_are_judged_again_after_the_backup_of_a_cluster() {
+    let backup = "backup = [{ at = '1s', do = 'back-up-cluster', node = 'a1' }]\nfaults.duration = '12s'";
+    let report = played(&format!("{CLUSTER}\n{backup}"), &["rate = 10, in_flight = 2".to_owned()]);
+    // The backup and the recovery from it take about five seconds.
+    assert!((30.0..70.0).contains(&value(&report, "unjudged-replies")), "{report}");
+    assert_eq!(value(&report, "late-replies"), 0.0, "{report}");
+}

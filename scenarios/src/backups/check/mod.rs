@@ -89,6 +89,7 @@ pub(super) async fn check(backups: &Backups, host: &SimHost) -> BackupVerdict {
     checker.check_offers_beside_archive(&store).await;
     checker.check_restores(&journal).await;
     checker.verdict.restarts = journal.restores.iter().map(|restore| restore.at).collect();
+    checker.verdict.cluster_backup_ends.clone_from(&journal.cluster_backup_ends);
     checker.check_retention(&journal, &store).await;
     checker.check_last_backup(&journal).await;
     checker.verdict.successes = journal.successes.len();
@@ -364,8 +365,11 @@ impl Checker<'_> {
         };
         let names = backups.scenario.nodes.iter().map(|node| &node.get_ref().name);
         let Some(primary) = names.filter(is_primary).find(|name| self.can_be_backed_up(name)) else { return };
-        // Without a log, a server may have restarted empty.
-        let may_be_new = !backups.scenario.server.contains_key("appendonly");
+        // A server without a log may have restarted empty, and the others may have copied its new dataset.
+        let may_be_new = backups.scenario.nodes.iter().any(|node| {
+            let appendonly = backups.scenario.directive(&node.get_ref().name, "appendonly");
+            appendonly.is_none_or(|value| !value.eq_ignore_ascii_case("yes"))
+        });
         let made = match backups.scenario.cluster {
             Some(_) => backups.back_up_cluster(self.host, primary, None, Nanos::ZERO, may_be_new).await,
             None => backups.back_up(primary, &backups.store.client(None, None), None, may_be_new).await,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::backups::BackupJob;
 use squall_scenario_format::file::{Order, Scenario, Setting};
 use squall_scenario_format::sentinel_group::DOWN_AFTER_MS;
 use squall_sim::{Fault, InjectedFault};
@@ -111,8 +112,12 @@ fn planned_changes(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> 
     }
     // A restore stops its node and starts it again, without a fault or an order.
     periods.extend(record.backups.restarts.iter().map(|at| *at..*at));
-    if scenario.cluster.is_some() {
-        periods.extend(scenario.backups.iter().map(|step| record.begin + step.get_ref().at.0..NEVER));
+    for (number, step) in scenario.backups.iter().map(toml::Spanned::get_ref).enumerate() {
+        if matches!(step.job, BackupJob::BackUpCluster { .. }) {
+            // A pause that a failed backup leaves behind runs out after a second, which is within `SETTLING_TIME`.
+            let end = record.backups.cluster_backup_ends.get(&number).copied().unwrap_or(NEVER);
+            periods.push(record.begin + step.at.0..end);
+        }
     }
     periods
 }
