@@ -35,12 +35,14 @@ impl FinalState {
     /// Fails if the nodes have not converged yet: they disagree, or a replica's offset differs from its primary's.
     /// With `allows_ping`, it may differ by one PING: a lasting lag can keep one in flight at every look.
     /// With `compares_keys`, each replica is also compared with its primary key by key.
+    /// `resent_settings` are the parameters with their values, as in redis.conf, that may have been set late.
     pub(crate) async fn read(
         host: &impl TestbedHost,
         scenario: &Scenario,
         history: &History,
         allows_ping: bool,
         compares_keys: bool,
+        resent_settings: &[String],
     ) -> Result<FinalState, String> {
         let clustered = scenario.cluster.is_some() || scenario.has_cluster_sites();
         let wanted = nodes_to_agree(scenario);
@@ -54,7 +56,7 @@ impl FinalState {
         let offsets = states.iter().map(|(name, state)| (name.clone(), (state.replid.clone(), state.offset)));
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
         check_at_rest(scenario, &states)?;
-        check_parameters(scenario, &mut nodes).await?;
+        let late_settings = check_parameters(scenario, &mut nodes, resent_settings).await?;
         let mut datasets = Vec::new();
         // A server with shards has no one offset. Its sampler compares the digests of each shard.
         let has_replicas = states.iter().any(|(_, state)| !state.is_primary);
@@ -71,6 +73,7 @@ impl FinalState {
             differences = compare_replicas(host, scenario, &states, &datasets).await?;
         }
         let mut excuses = Excuses::default();
+        excuses.grant(Excuse::ResentOperation, late_settings);
         if allows_ping {
             excuses.grant(Excuse::PingInFlight, level_offsets(&mut datasets));
         }
@@ -127,26 +130,32 @@ impl FinalState {
     }
 }
 
-/// Every node must have the values that `parameters` of `[recovery]` names.
+/// Every node must have the values that `parameters` of `[recovery]` names. Returns the number of parameters for
+/// which all have one of `resent_settings` instead.
 async fn check_parameters<H: TestbedHost>(
     scenario: &Scenario,
     nodes: &mut [NodeClient<H>],
-) -> Result<(), String> {
+    resent_settings: &[String],
+) -> Result<usize, String> {
+    let mut late_settings = 0;
     for (name, expected) in &scenario.recovery.parameters {
         let mut allowed = expected.config_lines(name);
-        for NodeClient { node, client, .. } in nodes.iter_mut() {
+        for (position, NodeClient { node, client, .. }) in nodes.iter_mut().enumerate() {
             let reply = client.call(&[b"CONFIG", b"GET", name.as_bytes()]).await;
             let value = reply.ok().and_then(|reply| reply_text(array(reply).pop()?));
             let value = value.ok_or_else(|| format!("{node} does not return its parameter {name}"))?;
             let found = Setting::Text(value).config_lines(name).concat();
             if !allowed.contains(&found) {
-                return Err(format!("{node} has {found} instead of {}", allowed.join(" or ")));
+                if position > 0 || !resent_settings.contains(&found) {
+                    return Err(format!("{node} has {found} instead of {}", allowed.join(" or ")));
+                }
+                late_settings += 1;
             }
             // Whichever of several values has won at this node must have won at the others too.
             allowed = vec![found];
         }
     }
-    Ok(())
+    Ok(late_settings)
 }
 
 /// Raises each offset to the end of its history: digests are compared at equal offsets, and a PING changes no data.

@@ -98,6 +98,25 @@ pub(crate) async fn run_orders<H: TestbedHost>(
     }
 }
 
+/// The parameter and the value of each CONFIG SET at `proxy-port` that took so long that an attempt may have timed out.
+/// Such an attempt goes on waiting for a primary at the proxy, and can overwrite the value of a later order.
+pub(crate) fn resent_settings(scenario: &Scenario, completed: &[CompletedOrder]) -> Vec<String> {
+    // While orders are left, an earlier value may only mean that the later one is still to come.
+    if completed.len() < scenario.operator.len() {
+        return Vec::new();
+    }
+    let setting = |done: &CompletedOrder| {
+        let Order::SendToProxy { words, .. } = &done.order else { return None };
+        let [command, _, name, value] = &words[..] else { return None };
+        command.eq_ignore_ascii_case("config").then(|| format!("{name} {value}"))
+    };
+    completed
+        .iter()
+        .filter(|done| done.at.since(done.began) >= PROXY_ORDER_TIMEOUT)
+        .filter_map(setting)
+        .collect()
+}
+
 impl<H: TestbedHost> Operator<H> {
     /// Carries out an order, and returns whether it was completed.
     async fn execute(&self, order: &Order, completed: &RefCell<Vec<CompletedOrder>>) -> bool {

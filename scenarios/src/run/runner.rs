@@ -39,7 +39,7 @@ use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::cancellation::Cancellation;
 use crate::run::command_trigger::await_command;
 use crate::run::machine_room::MachineRoom;
-use crate::run::operator::{Operator, run_on_machine, run_orders};
+use crate::run::operator::{Operator, resent_settings, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::run::program::{Guest, await_services};
 use crate::run::run_record::RunRecord;
@@ -639,15 +639,20 @@ impl<W: Testbed> Runner<W> {
         // Squall's own digest covers all data. That of another server does not, and an upgrade may bring one in.
         let compares_keys = self.real_servers.iter().any(|server| !server.is_squall)
             || self.scenario.upgrades().next().is_some();
+        let orders = Rc::clone(&self.orders);
         let found = run_on_machine(&self.world, self.observer, move |host| {
             let (scenario, history) = (Rc::clone(&scenario), history.clone());
+            let orders = Rc::clone(&orders);
             async move {
                 loop {
                     let is_late = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
                     // On a link that stays slow, a PING may always be on its way. A replica may lack it only after
                     // half of the time has brought no exact match.
                     let allows_ping = scenario.fault_phase.permanent && is_late;
-                    match FinalState::read(&host, &scenario, &history, allows_ping, compares_keys).await {
+                    let resent = resent_settings(&scenario, &orders.borrow());
+                    match FinalState::read(&host, &scenario, &history, allows_ping, compares_keys, &resent)
+                        .await
+                    {
                         Ok(state) => return Ok(state),
                         Err(reason) if host.world().now() >= deadline => return Err(reason),
                         Err(_) => host.world().sleep(POLL_INTERVAL).await,
