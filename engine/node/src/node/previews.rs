@@ -3,7 +3,7 @@
 //! server.
 
 use squall_cluster::needs_partial_mesh;
-use squall_commands::table::{Group, Row};
+use squall_commands::table::Row;
 use squall_store::Db;
 
 use super::Node;
@@ -23,11 +23,6 @@ impl Preview {
             node.engine.stats.has_queried_other_shards()
                 || has_run(node, |row| matches!(row.command.name, "ft._shard" | "ts._shard"))
         }),
-        Preview::new("whole databases", |node| {
-            node.config().cluster_enabled && !node.config().cluster_whole_databases.is_empty()
-        }),
-        Preview::new("split transactions", |node| node.config().proxy_split_transactions),
-        Preview::new("shared parameters", |node| node.engine.shared.has_parameters()),
         Preview::new("the partial mesh", |node| node.cluster().is_some_and(needs_partial_mesh)),
         Preview::new("shards in a cluster", |node| node.config().shard.is_some()),
         Preview::new("reconciliation of sites", |node| {
@@ -38,10 +33,9 @@ impl Preview {
             is_site(node) && any_database(node, |db| db.held_kinds().module_types)
         }),
         Preview::new("clusters as sites", |node| is_site(node) && node.config().has_cluster_bus()),
-        Preview::new("the commands of Redis 8.12", |node| {
-            // The new string commands do not count, because Memcached requests are translated into them.
-            has_run(node, |row| row.command.since == "8.12.0" && row.command.group != Group::String)
-                || any_database(node, |db| db.held_kinds().expiring_members || db.blessed_len() > 0)
+        Preview::new("ZMOVE at sites", |node| {
+            is_site(node)
+                && has_run(node, |row| matches!(row.command.name, "zmove" | "bzmove" | "zmovemember"))
         }),
     ];
 

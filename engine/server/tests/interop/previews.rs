@@ -27,15 +27,12 @@ macro_rules! cases {
 
 cases! {
     queries_over_shards: "queries over several shards",
-    whole_databases: "whole databases",
-    split_transactions: "split transactions",
-    shared_parameters: "shared parameters",
     partial_mesh: "the partial mesh",
     shards: "shards in a cluster",
     reconciliation: "reconciliation of sites",
     module_types_between_sites: "module types between sites",
     clusters_as_sites: "clusters as sites",
-    newest_commands: "the commands of Redis 8.12",
+    zmove_at_sites: "ZMOVE at sites",
 }
 
 #[test]
@@ -114,27 +111,6 @@ fn queries_over_shards(name: &str) {
     assert_eq!(previews_at_exit(answering), [name]);
 }
 
-fn whole_databases(name: &str) {
-    let server =
-        start(&format!("--cluster-enabled yes --cluster-port {} --cluster-whole-databases 1", free_port()));
-    assert_eq!(previews_at_exit(server), [name]);
-}
-
-fn split_transactions(name: &str) {
-    let server = start("");
-    call(&server, "CONFIG SET proxy-split-transactions yes");
-    // A server that goes on running names it too, and its last look does not repeat the line.
-    await_preview(&server, name);
-    assert_eq!(previews_at_exit(server), [name]);
-}
-
-fn shared_parameters(name: &str) {
-    let proxy_port = free_port();
-    let server = start(&format!("--proxy-port {proxy_port}"));
-    Client::connect(proxy_port).done(&["CONFIG", "SET", "maxmemory", "1gb"]);
-    assert_eq!(previews_at_exit(server), [name]);
-}
-
 fn partial_mesh(name: &str) {
     let port = free_port();
     let bus_port = free_port();
@@ -185,6 +161,8 @@ fn reconciliation(name: &str) {
     assert!(previews_at_exit(start(&careful)).is_empty());
     let server = start(&careful);
     call(&server, "CONFIG SET site-refuse-writes-at-risk no");
+    // A server that goes on running names it too, and its last look does not repeat the line.
+    await_preview(&server, name);
     assert_eq!(previews_at_exit(server), [name]);
 }
 
@@ -194,22 +172,28 @@ fn clusters_as_sites(name: &str) {
     assert_eq!(previews_at_exit(server), [name]);
 }
 
-fn newest_commands(name: &str) {
+fn zmove_at_sites(name: &str) {
+    let ports = [free_port(), free_port()];
+    let site = Server::start_at(ports[0], &options(&site_options("fra", ports)));
+    let _other = Server::start_at(ports[1], &options(&site_options("nyc", ports)));
+    eventually("the sites have met", || {
+        !matches!(site.client().ask(&["ZMOVE", "from", "to", "MIN"]), Value::Error(_))
+    });
     // The command leaves nothing in the data, and the reset takes it out of the statistics.
-    let server = start("");
-    call(&server, "SPERSIST set MEMBERS 1 member");
-    call(&server, "CONFIG RESETSTAT");
-    assert_eq!(previews_at_exit(server), [name]);
+    call(&site, "CONFIG RESETSTAT");
+    assert_eq!(previews_at_exit(site), [name]);
+}
 
-    for write in ["BLESS SET set NO-EVICT", "SEXPIRE set 1000 MEMBERS 1 member"] {
-        let primary = start("");
-        call(&primary, "SADD set member");
-        call(&primary, write);
-        // The replica gets the data in a snapshot, and executes no command.
-        let replica = start(&format!("--replicaof 127.0.0.1 {}", primary.port()));
-        eventually("the key has arrived", || replica.client().ask(&["EXISTS", "set"]) == Value::Integer(1));
-        assert_eq!(previews_at_exit(replica), [name], "{write}");
-    }
+#[test]
+fn the_stable_features_of_the_proxy_cause_no_warning() {
+    let proxy_port = free_port();
+    let server = start(&format!(
+        "--proxy-port {proxy_port} --cluster-enabled yes --cluster-port {} --cluster-whole-databases 1",
+        free_port()
+    ));
+    call(&server, "CLUSTER ADDSLOTSRANGE 0 16383");
+    Client::connect(proxy_port).done(&["CONFIG", "SET", "proxy-split-transactions", "yes"]);
+    assert!(previews_at_exit(server).is_empty());
 }
 
 #[test]
@@ -217,10 +201,16 @@ fn a_server_that_is_no_site_may_have_expiry_times_and_module_types() {
     let server = start("");
     call(&server, "SET session value EX 1000");
     call(&server, "JSON.SET cart $ {}");
+    call(&server, "SADDEX set EX 1000 MEMBERS 1 member");
+    call(&server, "ZMOVE from to MIN");
     assert!(previews_at_exit(server).is_empty());
 }
 
 #[test]
 fn a_log_that_is_turned_off_stays_empty() {
-    assert!(previews_at_exit(start("--proxy-split-transactions yes --loglevel nothing")).is_empty());
+    let site = site_options("fra", [free_port(), free_port()]);
+    assert!(
+        previews_at_exit(start(&format!("{site} --site-refuse-writes-at-risk no --loglevel nothing")))
+            .is_empty()
+    );
 }

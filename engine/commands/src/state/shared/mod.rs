@@ -62,11 +62,6 @@ impl SharedSettings {
         (self.generation > self.saved_generation).then(|| (self.generation, self.settings.encode()))
     }
 
-    pub fn has_parameters(&self) -> bool {
-        // Their names sort first.
-        matches!(self.settings.entries.keys().next(), Some((Kind::Parameter, _)))
-    }
-
     pub fn has_user(&self, name: &[u8]) -> bool {
         let entry = self.settings.entries.get(&(Kind::User, name.to_vec()));
         entry.is_some_and(|entry| matches!(entry.content, Content::Set(_)))
