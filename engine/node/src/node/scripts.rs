@@ -60,18 +60,11 @@ impl Subsystems {
     fn script_is_over(&mut self, engine: &mut Engine, caller: ClientId) {
         let SlowScript { link, terminate, has_delayed_copies, .. } = std::mem::take(&mut self.slow_script);
         self.effects.extend(link.map(Effect::WakeLink));
-        // The simulator, which has no stopwatch, draws the order of the woken connections by itself.
-        let is_order_kept = engine.process_info.stopwatch.is_some();
-        if is_order_kept {
-            let later = engine.clients.ids().filter(|id| *id > caller);
-            let earlier = engine.clients.ids().filter(|id| *id < caller);
-            self.effects.extend(later.chain(earlier).map(Effect::WakeClient));
-        }
+        let later = engine.clients.ids().filter(|id| *id > caller);
+        let earlier = engine.clients.ids().filter(|id| *id < caller);
+        self.effects.extend(later.chain(earlier).map(Effect::WakeClient));
         self.release_late_reply(engine, caller);
         squall_commands::shards::apply_changes(engine, self);
-        if !is_order_kept {
-            self.effects.wake_all_clients(engine);
-        }
         if has_delayed_copies {
             self.start_due_copies(engine);
         }
