@@ -337,12 +337,26 @@ impl Exchange {
         // 2. sgp forks from nyc's dataset, and nyc then from that of sgp, since neither has fra's stable values.
         // 3. Each of these full syncs makes fra's wait begin anew, so they go on for ever.
         let stalled = self.peers.values().filter(|peer| peer.stalled.is_some()).filter_map(Peer::connected);
-        let turn = stalled.map(|status| self.turn(ledger, status)).max()?;
+        let mut turn = stalled.clone().map(|status| self.turn(ledger, status)).max()?;
+        // A fork helps only if it unites datasets that have parted. Otherwise:
+        //
+        // 1. fra and nyc have parted, and sgp has forked from fra's dataset.
+        // 2. nyc forks from fra's dataset too, or fra forks from that of nyc. Neither result includes sgp's fork.
+        // 3. Again two sites have parted and the third is behind one of them, and so on for ever.
+        //
+        // So nyc chooses sgp's dataset, and fra waits until the turns of all others are over, including those that yield.
+        let fewest_left_out = stalled.map(|status| self.sites_left_out(ledger, status)).min()?;
+        if fewest_left_out > 0 && self.is_superseded(ledger) {
+            turn += 2 * (self.peers.len() as u64 + 1);
+        }
+        let is_best_source = |(_, peer): &(&String, &Peer)| {
+            peer.connected().is_some_and(|status| self.sites_left_out(ledger, status) == fewest_left_out)
+        };
         let is_due = |(_, peer): &(&String, &Peer)| {
             peer.stalled
                 .is_some_and(|(since, _)| now >= since + self.timeout(Nanos::from_secs(TURN_SECONDS * turn)))
         };
-        let (site, peer) = self.peers.iter().find(is_due)?;
+        let (site, peer) = self.peers.iter().filter(is_best_source).find(is_due)?;
         let mut delivered = peer.connected()?.seen.clone();
         delivered.intersect(&ledger.seen);
         // Comparing keys loses concurrent increments, so it is only for batches that have left the log.
@@ -353,6 +367,19 @@ impl Exchange {
             Recovery::Reconcile
         };
         Some((site.clone(), recovery))
+    }
+
+    /// How many connected sites have stable batches that a fork from the dataset of `source` would lack.
+    fn sites_left_out(&self, ledger: &Ledger, source: &Status) -> usize {
+        let mut united = ledger.seen.clone();
+        united.unite(&source.seen);
+        self.peers.values().filter_map(Peer::connected).filter(|other| !united.covers(&other.stable)).count()
+    }
+
+    /// Whether a connected site has all that is stable here, and further stable batches that this site lacks.
+    fn is_superseded(&self, ledger: &Ledger) -> bool {
+        let mut others = self.peers.values().filter_map(Peer::connected);
+        others.any(|other| other.seen.covers(&ledger.stable) && !ledger.seen.covers(&other.stable))
     }
 
     /// How many turns of `TURN_SECONDS` this site waits before it forks from the dataset of `other`.
