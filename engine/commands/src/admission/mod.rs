@@ -4,6 +4,7 @@
 //! [`Preconditions`], the state of the server and of the session yields the set of unmet ones, and only if
 //! the two sets intersect are the checks made one by one.
 
+mod bus_break;
 mod group;
 mod permissions;
 mod routing;
@@ -123,6 +124,9 @@ impl Engine {
             && request.is_paused(&self.data, &self.scripts)
         {
             return Err(Admission::Wait(Hold::Pause));
+        }
+        if self.routing.is_some() && call.row.is_routed() && self.takes_bus_break() {
+            return Err(Admission::Wait(Hold::Group));
         }
         // Messages take no room in a site's log, and a Sentinel's must not wait.
         if self.is_held(Hold::Backpressure)

@@ -1,5 +1,5 @@
 //! Measures the duration of commands with the clock in `ProcessInfo::stopwatch`. INFO, SLOWLOG and LATENCY
-//! report it, but no decision depends on it. Simulated nodes have no such clock.
+//! report it, and groups and clusters interrupt long pipelines by it. Simulated nodes have no such clock.
 //!
 //! A command begins when the previous one in the same turn ends. This way each command costs one reading of
 //! the clock, and each turn one more.

@@ -190,3 +190,22 @@ fn members_at_maxclients_fail_over_and_still_refuse_clients() {
     mesh.run(millis(200));
     assert_error(mesh.reply(next), "ERR max number of clients");
 }
+
+#[test]
+fn a_long_pipeline_is_interrupted_for_the_cluster_bus_too() {
+    static READING: AtomicU64 = AtomicU64::new(0);
+    static COMMAND_NANOS: AtomicU64 = AtomicU64::new(0);
+    STOPWATCH.set(Some(|| Mono(READING.fetch_add(COMMAND_NANOS.load(Ordering::Relaxed), Ordering::Relaxed))));
+    let mut mesh = Mesh::of(1, &["--cluster-enabled", "yes", "--cluster-node-timeout", "400"]);
+    STOPWATCH.set(None);
+    assert_eq!(mesh.text(A, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]), "OK");
+    mesh.run(seconds(3));
+    COMMAND_NANOS.store(millis(20).0, Ordering::Relaxed);
+    mesh.send_raw(A, &b"INCR count\r\n".repeat(100));
+    let answered = std::iter::from_fn(|| mesh.reply(A)).count();
+    assert!((1..10).contains(&answered), "{answered}");
+    COMMAND_NANOS.store(0, Ordering::Relaxed);
+    mesh.run(seconds(1));
+    assert_eq!(answered + std::iter::from_fn(|| mesh.reply(A)).count(), 100);
+    assert_eq!(mesh.text(A, &["GET", "count"]), "100");
+}
