@@ -5,7 +5,6 @@
 //! The members' own messages arrive as requests too. They touch no data, and **never wait** for what holds up clients,
 //! such as a script or CLIENT PAUSE. The others would take this member for dead, or miss its vote.
 
-use squall_clock::Nanos;
 use squall_dataset::error::READONLY;
 
 use super::Admission;
@@ -35,13 +34,6 @@ impl Engine {
                 "replconf" => call.args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")),
                 _ => false,
             }
-    }
-
-    /// Whether this turn has run for so long that a primary has to hold further requests until the next one. A pipeline
-    /// of short commands would otherwise hold up the heartbeats like a single long one, and could cause an election.
-    #[inline]
-    pub fn owes_heartbeat(&self) -> bool {
-        self.stopwatch.busy_time() > Nanos::from_millis(self.config.group_timeout_ms / 4)
     }
 
     /// Whether clients wait for a script. After `busy-reply-threshold` they are served again, for `-BUSY` and for

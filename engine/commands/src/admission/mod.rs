@@ -4,7 +4,7 @@
 //! [`Preconditions`], the state of the server and of the session yields the set of unmet ones, and only if
 //! the two sets intersect are the checks made one by one.
 
-mod bus_break;
+mod breaks;
 mod group;
 mod permissions;
 mod routing;
@@ -18,7 +18,6 @@ use squall_site_data::site_slot;
 pub(crate) use self::group::fails_probation;
 use self::routing::Redirect;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
-use crate::node_status::GroupService;
 use crate::request::Request;
 use crate::table::{Call, Flag, Footprint, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
@@ -64,9 +63,6 @@ impl Engine {
     /// Makes the checks one by one, in the order of Redis.
     pub(crate) fn admit(&mut self, request: &Request<'_>, session: &Session) -> Result<(), Admission> {
         let call = &request.call;
-        if matches!(self.node_status.group, Some(GroupService::Serves)) && self.owes_heartbeat() {
-            self.set_group_service(GroupService::Waits);
-        }
         if let Some(service) = &self.node_status.group
             && !session.is_primary_link()
         {
@@ -80,7 +76,12 @@ impl Engine {
             if self.clients_wait_for_script() && self.may_be_member(session) {
                 return Err(Admission::Wait(Hold::Script));
             }
-            self.must_await_commit |= service.admit(request, session, self.routing.is_some())?;
+            let uses_data = service.admit(request, session, self.routing.is_some())?;
+            // An election takes several exchanges, each of which may have to wait for a break.
+            if uses_data && self.takes_break(self.config.group_timeout_ms / 16) {
+                return Err(Admission::Wait(Hold::Group));
+            }
+            self.must_await_commit |= uses_data;
             if !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
                 return Ok(());
             }
@@ -125,7 +126,10 @@ impl Engine {
         {
             return Err(Admission::Wait(Hold::Pause));
         }
-        if self.routing.is_some() && call.row.is_routed() && self.takes_bus_break() {
+        if self.routing.is_some()
+            && call.row.is_routed()
+            && self.takes_break(self.config.cluster_node_timeout_ms / 4)
+        {
             return Err(Admission::Wait(Hold::Group));
         }
         // Messages take no room in a site's log, and a Sentinel's must not wait.

@@ -23,9 +23,9 @@ pub struct NodeStatus {
     /// Set while the append-only file cannot be written. Writes are rejected with this reason.
     pub aof_write_error: Option<String>,
     pub unlogged: Unlogged,
-    /// Until when a node of a cluster holds requests back to attend to the bus. Admission sets this after a long turn,
+    /// Until when the node holds requests back to attend to its peers. Admission sets this after a long turn,
     /// and the node's timer clears it.
-    pub bus_break_until: Option<Mono>,
+    pub break_until: Option<Mono>,
     /// What this server may do with data as a member of a group. `None` for a server that belongs to none.
     pub group: Option<GroupService>,
     /// In a cluster: the identity of the node that has to answer at each address.

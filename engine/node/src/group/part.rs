@@ -19,7 +19,6 @@ impl GroupPart {
         let Some(GroupState { group, .. }) = self.running() else { return };
         let primary = group.primary().map(|member| &member.address);
         let service = match group.service(engine.data.now.mono) {
-            Service::Serves if engine.owes_heartbeat() => GroupService::Waits,
             Service::Serves => GroupService::Serves,
             Service::Waits => GroupService::Waits,
             Service::Replica if group.is_removed() => GroupService::Removed,

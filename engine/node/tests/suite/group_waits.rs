@@ -160,13 +160,17 @@ fn a_long_pipeline_is_interrupted_for_heartbeats() {
     STOPWATCH.set(Some(|| Mono(READING.fetch_add(COMMAND_NANOS.load(Ordering::Relaxed), Ordering::Relaxed))));
     let mut mesh = group(&[]);
     STOPWATCH.set(None);
-    COMMAND_NANOS.store(millis(20).0, Ordering::Relaxed);
-    mesh.send_raw(A, &b"GET begun\r\n".repeat(100));
-    let answered = std::iter::from_fn(|| mesh.reply(A)).count();
-    assert!((1..10).contains(&answered), "{answered}");
-    COMMAND_NANOS.store(0, Ordering::Relaxed);
     mesh.run(millis(100));
-    assert_eq!(answered + std::iter::from_fn(|| mesh.reply(A)).count(), 100);
+    for at in [A, B] {
+        assert_eq!(mesh.text(at, &["READONLY"]), "OK");
+        COMMAND_NANOS.store(millis(5).0, Ordering::Relaxed);
+        mesh.send_raw(at, &b"GET begun\r\n".repeat(100));
+        let answered = std::iter::from_fn(|| mesh.reply(at)).count();
+        assert!((1..10).contains(&answered), "{answered}");
+        COMMAND_NANOS.store(0, Ordering::Relaxed);
+        mesh.run(millis(100));
+        assert_eq!(answered + std::iter::from_fn(|| mesh.reply(at)).count(), 100);
+    }
 }
 
 #[test]
