@@ -130,6 +130,8 @@ pub struct Session {
     pub commands_processed: u64,
     /// The connection was accepted beyond `maxclients`, because it may come from another member of the group.
     pub is_over_limit: bool,
+    /// The client closed its sending side while no CLIENT PAUSE was in force.
+    pub has_ended_unpaused: bool,
     /// Bytes of an incomplete request, or of requests that have to wait. The driver holds them.
     pub pending_input_bytes: usize,
     /// The part of them for which no key is evicted.
@@ -246,6 +248,7 @@ impl Session {
             last_command: None,
             commands_processed: 0,
             is_over_limit: false,
+            has_ended_unpaused: false,
             pending_input_bytes: 0,
             spared_input_bytes: 0,
             has_lost_messages: false,

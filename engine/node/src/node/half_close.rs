@@ -41,7 +41,10 @@ fn may_wait_for_ever(engine: &Engine, subsystems: &Subsystems, session: &Session
     }
     // XREAD is a blocking command, but may merely be waiting for the thread that writes its long reply.
     let is_slow_read = session.blocked == Some(BlockedOn::Pending { only_reads: true });
+    // Redis would have executed all requests of a client whose input had ended before the pause began.
+    let precedes_pause = session.has_ended_unpaused && engine.data.client_pause().is_some();
     let is_paused = session.is_postponed
+        && !precedes_pause
         && session.frontend.is_direct()
         && subsystems.waiters.waits_for(session.id, Hold::Pause);
     is_paused || is_in_blocking_command(engine, session) && !is_slow_read
@@ -65,6 +68,7 @@ pub(super) fn report_blocking(
 pub(crate) fn input_ended(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId) {
     let Some(mut client) = engine.clients.take(id) else { return };
     client.has_input_ended = true;
+    client.session.has_ended_unpaused = engine.data.client_pause().is_none();
     cancel_endless_wait(engine, subsystems, &mut client.session);
     engine.clients.put_back(client);
 }

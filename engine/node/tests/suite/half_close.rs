@@ -45,3 +45,21 @@ fn a_client_does_not_linger_for_ever_behind_a_hanging_disk() {
     assert_eq!(world.closed, [client]);
     assert_eq!(world.received(client), b"");
 }
+
+#[test]
+fn a_pause_that_begins_after_the_end_of_the_input_drops_no_request() {
+    // The long reply waits for the log, and the last request waits behind it.
+    let mut world = World::new(&["--appendonly", "yes"]);
+    world.held = vec![DiskQueue::Log];
+    let client = world.connect();
+    world.send(client, b"SETRANGE long 100000 x\r\nGET long\r\n");
+    world.send(client, b"INCR n\r\n");
+    world.node.client_input_ended(client, world.now);
+    let operator = world.connect();
+    world.call(operator, &["CLIENT", "PAUSE", "100", "WRITE"]);
+    world.held.clear();
+    world.settle();
+    assert_eq!(world.call(operator, &["EXISTS", "n"]), Value::Integer(0));
+    world.advance(Nanos::from_millis(200));
+    assert_eq!(world.call(operator, &["EXISTS", "n"]), Value::Integer(1));
+}
