@@ -225,13 +225,15 @@ fn clients_that_repeat_slow_scripts_take_turns() {
     STOPWATCH.set(Some(|| Mono(0)));
     let mut world = World::new(&[]);
     STOPWATCH.set(None);
+    // The pause lets all requests arrive before the first one runs.
+    let reader = world.connect();
+    world.call(reader, &["CLIENT", "PAUSE", "10"]);
     for name in ["a", "b", "c"] {
         let client = world.connect();
         let request = format!("EVAL \"for i = 1, 1e6 do end redis.call('append', 'order', '{name}')\" 0\r\n");
         world.send(client, request.repeat(2).as_bytes());
     }
     world.advance(Nanos::from_millis(100));
-    let reader = world.connect();
     assert_eq!(world.call(reader, &["GET", "order"]), bulk("abcabc"));
 }
 
