@@ -31,9 +31,8 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
     {
         // A listener whose state is at some primaries and not at others would miss messages unnoticed.
         client.must_close |= matches!(gather.finish, Finish::Subscribe | Finish::Listen(_));
-        // The shard that runs a script knows why it cannot be killed.
-        let refusal =
-            replies.iter().find(|it| engine.config.shard.is_some() && it.starts_with(b"-UNKILLABLE"));
+        // The shard that runs a script knows why it cannot be killed. The others only say that they run none.
+        let refusal = replies.iter().find(|it| it.starts_with(b"-UNKILLABLE"));
         return reply.raw(refusal.unwrap_or(error));
     }
     match (gather.finish, success) {

@@ -51,6 +51,7 @@ mod password_files;
 mod persistence;
 mod previews;
 mod process;
+mod proxy_port;
 mod redis_benchmark;
 mod redis_cli;
 mod redis_py;
