@@ -225,3 +225,17 @@ fn replies_are_judged_again_after_the_backup_of_a_cluster() {
     assert!((30.0..70.0).contains(&value(&report, "unjudged-replies")), "{report}");
     assert_eq!(value(&report, "late-replies"), 0.0, "{report}");
 }
+
+#[test]
+fn a_bulk_load_may_wait_for_the_window_of_a_distant_proxy() {
+    let setup = "node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }]
+                 zone = [{ name = 'x', machines = ['a'] }, { name = 'y', machines = ['b'] }]
+                 route = [{ between = ['x', 'y'], link.latency = '10ms' }]
+                 faults.duration = '3s'";
+    let load = "kind = 'counters', rate = 5000, in_flight = 5000, batch = 5000, until = '1s', timeout = '9s', \
+                proxy = true, write_to = ['b']";
+    let report = played(setup, &[load, "kind = 'appends'"].map(str::to_owned));
+    // Forty windows take a round trip of 20 ms each.
+    assert!(value(&report, "longest-outage") > 0.7, "{report}");
+    assert_eq!(value(&report, "late-replies"), 0.0, "{report}");
+}

@@ -6,7 +6,7 @@
 //!
 //! A site at its `site-log-max-size` also makes writes wait for other sites. A reply that only this explains is excused.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use squall_analysis::outage::waits_for_elements;
@@ -36,6 +36,12 @@ const OVERHEAD_BYTES: u64 = 200;
 const VALUES_PER_TRANSACTION: u64 = 128;
 /// A value crosses up to three links: to a proxy, to the primary, and to a replica.
 const TRANSFERS_MAX: f64 = 3.0;
+/// A proxy forwards at most this many requests of one connection at a time.
+const PROXY_WINDOW: u64 = 128;
+/// Each window takes a round trip to the primary, and in a group another one to its replicas.
+const TRIPS_PER_WINDOW: u64 = 4;
+/// A window may also wait for two syncs at the primary and two at a replica: the one under way, and its own.
+const SYNCS_PER_WINDOW: Nanos = Nanos::from_millis(2);
 
 pub(super) fn judge(
     scenario: &Scenario,
@@ -75,7 +81,9 @@ pub(super) fn judge(
         let owner = if workload.pool { dispatch.session } else { 0 };
         let is_reader = !workload.read_from.is_empty() && operation.action == Action::Read;
         let connection = (&operation.client, owner, is_reader, &operation.node);
-        let tried_at = connections.entry(connection).or_default().add(start..end, operation.is_served());
+        let connection = connections.entry(connection).or_default();
+        let tried_at = connection.add(start..end, operation.is_served());
+        let queueing = links.wait_at_proxy(workload, connection.enqueue(start..end));
         if disturbances.all.touches(tried_at..end) || blocking_clients.contains(&operation.client) {
             found.unjudged_replies += 1;
             continue;
@@ -87,7 +95,7 @@ pub(super) fn judge(
         // counts as late however soon the connection ended.
         let is_dropped = operation.was_disconnected() && !is_at_drained_proxy(record, workload, operation);
         let is_explained_by = |waits: &Periods| {
-            let bound = waits.time_within(start..end) + attempts + transfer + dispatch.backed_off;
+            let bound = waits.time_within(start..end) + attempts + queueing + transfer + dispatch.backed_off;
             end.since(start) <= bound && !is_dropped
         };
         if !is_explained_by(&busy) {
@@ -154,9 +162,21 @@ struct ConnectionUse {
     /// A failed operation counts only from its end, because those that began meanwhile share its broken connection.
     /// If it never counted, a client that is never served again would never be judged again.
     failure: Option<Range<Mono>>,
+    /// The ends of the operations in progress, in the order in which they were sent.
+    ends: VecDeque<Mono>,
 }
 
 impl ConnectionUse {
+    /// Adds an operation to those in progress, and returns how many are ahead of it.
+    fn enqueue(&mut self, operation: Range<Mono>) -> u64 {
+        while self.ends.front().is_some_and(|end| *end <= operation.start) {
+            self.ends.pop_front();
+        }
+        let ahead = self.ends.len() as u64;
+        self.ends.push_back(operation.end);
+        ahead
+    }
+
     /// Adds an operation, and returns when the connection was last tried before it.
     fn add(&mut self, operation: Range<Mono>, is_served: bool) -> Mono {
         if let Some(failure) = self.failure.take_if(|failure| failure.end <= operation.start) {
@@ -210,6 +230,17 @@ impl SlowestLink {
         let for_replicas = workload.wait.map_or(Nanos::ZERO, |wait| wait.within.0);
         let for_elements = Nanos(if waits_for_elements(operation) { workload.timeout.0.0 / 2 } else { 0 });
         DISKS_AND_TIMERS + travel + Nanos(PAUSE_PER_NODE.0 * other_nodes) + for_replicas + for_elements
+    }
+
+    /// How long a proxy may need for the full windows of requests that are ahead of an operation on its connection.
+    fn wait_at_proxy(&self, workload: &WorkSpec, operations_ahead: u64) -> Nanos {
+        if !workload.proxy || !workload.is_pipelined() {
+            return Nanos::ZERO;
+        }
+        let requests_each = 1 + u64::from(!workload.preceded_by.is_empty());
+        let windows = operations_ahead.min(workload.in_flight.into()) * requests_each / PROXY_WINDOW;
+        let per_window = Nanos(self.latency.0.saturating_mul(TRIPS_PER_WINDOW)) + SYNCS_PER_WINDOW;
+        Nanos(per_window.0.saturating_mul(windows))
     }
 
     /// How long the links need for `bytes` of all clients. In the worst case these all queue at the narrowest link,
