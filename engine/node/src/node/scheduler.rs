@@ -34,7 +34,9 @@ pub(crate) enum CursorUser {
 }
 
 deadlines! { Job(engine, node)
-    Expiry: at_once_if(node.cron.is_expiry_due) => node.cron.expire_slice(engine),
+    /// A slice can delete nothing during a script, so it stays due until the script's end. Clients that repeat slow
+    /// scripts would otherwise keep all expired keys in memory.
+    Expiry: at_once_if(node.cron.is_expiry_due && !engine.scripts.is_suspended()) => node.cron.expire_slice(engine),
     LazyFree: engine.has_lazy_free_work().then_some(node.cron.next_free_slice) => node.cron.free_slice(engine),
     Indexing: at_once_if(engine.data.has_index_work()) => node.index_slice(engine),
     /// Queries, and other commands that take several turns.

@@ -238,6 +238,19 @@ fn clients_that_repeat_slow_scripts_take_turns() {
 }
 
 #[test]
+fn keys_expire_between_slow_scripts_that_leave_no_gap() {
+    let mut world = World::new(&[]);
+    let reader = world.connect();
+    world.call(reader, &["SET", "session", "v", "PX", "20"]);
+    // DBSIZE counts an expired key until it is deleted, so the last script sees whether that has happened.
+    let script = "for i = 1, 3e6 do end redis.call('set', 'size', redis.call('dbsize'))";
+    let client = world.connect();
+    world.send(client, format!("EVAL \"{script}\" 0\r\n").repeat(6).as_bytes());
+    world.advance(Nanos::from_secs(1));
+    assert_eq!(world.call(reader, &["GET", "size"]), bulk("1"));
+}
+
+#[test]
 fn a_replica_resumes_its_stream_before_any_client_can_begin_the_next_script() {
     let mut mesh = pair(&[]);
     mesh.send(B, &["EVAL_RO", "for i = 1, 1e6 do end", "0"]);
