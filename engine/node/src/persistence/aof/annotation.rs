@@ -45,7 +45,9 @@ pub(crate) enum Annotation {
         is_primary: bool,
     },
     Ended(u64),
-    /// An unknown or malformed line, which is taken for another program's and skipped, or a [`record_piece`].
+    /// A piece of a consensus group's record, whose text [`record_piece`] returns.
+    Record,
+    /// An unknown or malformed line, which is taken for another program's and skipped.
     Other,
 }
 
@@ -75,6 +77,9 @@ impl Annotation {
         }
         if let Some(seconds) = line.strip_prefix(b"#TS:") {
             return std::str::from_utf8(seconds).ok()?.parse().ok().map(|at| Annotation::Time(Some(at)));
+        }
+        if line.starts_with(RECORD_PREFIX) {
+            return Some(Annotation::Record);
         }
         if line == b"#UNTIMED" {
             return Some(Annotation::Time(None));
@@ -142,9 +147,9 @@ pub(crate) fn put_record(log: &mut BytesMut, text: &str) {
     }
 }
 
-/// The piece of a record in the line at the start of `input`, if it has one.
-pub(crate) fn record_piece(input: &[u8]) -> Option<&[u8]> {
-    input.strip_prefix(RECORD_PREFIX)?.split(u8::is_ascii_control).next()
+/// The text of the [`Annotation::Record`] with which `input` begins.
+pub(crate) fn record_piece(input: &[u8]) -> &[u8] {
+    input[RECORD_PREFIX.len()..].split(u8::is_ascii_control).next().unwrap_or_default()
 }
 
 /// Starts a group. The durable length has a fixed width, so that it can be filled in when the group ends.

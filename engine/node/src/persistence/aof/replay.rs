@@ -207,17 +207,16 @@ impl Replay {
     ) -> Result<(), String> {
         self.has_ended = item == Item::Ended;
         match item {
-            Item::Other => match record_piece(rest) {
-                Some([]) => {
+            Item::Record => match record_piece(rest) {
+                [] => {
                     let text = String::from_utf8(std::mem::take(&mut self.record));
                     self.base.attachments.group_records.extend(text.ok());
                 }
-                Some(piece) => self.record.extend_from_slice(piece),
-                None => {}
+                piece => self.record.extend_from_slice(piece),
             },
             // A record lies within one group of commands, so these pieces are left of a torn one.
             Item::Synced(_) => self.record.clear(),
-            Item::Time(_) | Item::Role { .. } | Item::Ended => {}
+            Item::Time(_) | Item::Role { .. } | Item::Ended | Item::Other => {}
             Item::DatasetId(dataset_id) => {
                 self.base.dataset_id = Some(dataset_id.map_or(NO_DATASET_ID.to_owned(), |id| id.to_string()));
             }

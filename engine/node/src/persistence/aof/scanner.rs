@@ -61,6 +61,8 @@ pub(crate) enum Item {
     },
     /// The server has given up this log.
     Ended,
+    /// A piece of a consensus group's record.
+    Record,
     /// Another annotation.
     Other,
 }
@@ -214,6 +216,7 @@ impl Scanner {
             return Err(self.damage(DamageKind::Line));
         }
         let item = match Annotation::parse(line) {
+            Annotation::Record => Item::Record,
             Annotation::Other => Item::Other,
             Annotation::Time(seconds) => Item::Time(seconds),
             Annotation::Role { is_primary } => Item::Role { is_primary },
