@@ -17,6 +17,9 @@ pub use squall_dataset::budgets::repeats_arguments;
 
 /// The version of the directives. A server refuses links of a later one.
 pub const LINK_VERSION: i64 = 1;
+/// The largest window: a proxy forwards at most this many requests of one client at a time. Even after many short
+/// replies, all the next ones may be long.
+pub const WINDOW_MAX: usize = 128;
 
 pub const COMMANDS: &[Command] = &[Command::container("proxy", SUBCOMMANDS)
     .group(Group::Server)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{Bytes, BytesMut};
 use squall_clock::Mono;
 use squall_commands::ClientId;
-use squall_commands::proxy::Merge;
+use squall_commands::proxy::{Merge, WINDOW_MAX};
 use squall_commands::scripts::ScriptDigest;
 use squall_resp::{Output, OwnedArgs};
 use squall_store::Slot;
@@ -24,8 +24,6 @@ const BYTES_MAX: usize = 1 << 20;
 const WINDOW_START: usize = 16;
 /// The factor by which the window grows whenever a client has filled it and the replies were short.
 const WINDOW_GROWTH: usize = 4;
-/// The largest window. Even after many short replies, all the next ones may be long.
-const WINDOW_MAX: usize = 128;
 /// The least size of a block of `Queue::arena`.
 const BLOCK_BYTES: usize = 2048;
 

@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use squall_analysis::outage::waits_for_elements;
 use squall_clock::{Mono, Nanos};
+use squall_commands::proxy;
 use squall_scenario_format::file::Scenario;
 use squall_sim::{Action, Latency, Operation, Outcome, WorkKind, WorkSpec};
 
@@ -36,9 +37,7 @@ const OVERHEAD_BYTES: u64 = 200;
 const VALUES_PER_TRANSACTION: u64 = 128;
 /// A value crosses up to three links: to a proxy, to the primary, and to a replica.
 const TRANSFERS_MAX: f64 = 3.0;
-/// A proxy forwards at most this many requests of one connection at a time.
-const PROXY_WINDOW: u64 = 128;
-/// Each window takes a round trip to the primary, and in a group another one to its replicas.
+/// Each window of a proxy takes a round trip to the primary, and in a group another one to its replicas.
 const TRIPS_PER_WINDOW: u64 = 4;
 /// A window may also wait for two syncs at the primary and two at a replica: the one under way, and its own.
 const SYNCS_PER_WINDOW: Nanos = Nanos::from_millis(2);
@@ -134,10 +133,13 @@ fn awaited_until(record: &RunRecord, workload: &WorkSpec, operation: &Operation)
 /// Whether the operation went to the `proxy-port` of a drained node, which closes each new connection after an error.
 /// If the request arrives first, a reset takes the place of that error.
 fn is_at_drained_proxy(record: &RunRecord, workload: &WorkSpec, operation: &Operation) -> bool {
+    if !workload.proxy {
+        return false;
+    }
     let last =
         record.samples.iter().rfind(|sample| sample.node == operation.node && sample.at <= operation.invoked);
     let managed = last.and_then(|sample| sample.state.managed.as_ref());
-    workload.proxy && managed.is_some_and(|managed| managed.is_drained)
+    managed.is_some_and(|managed| managed.is_drained)
 }
 
 /// For each site with backpressure, the times in which it held writes back or any node was computing. All nodes of the
@@ -238,7 +240,8 @@ impl SlowestLink {
             return Nanos::ZERO;
         }
         let requests_each = 1 + u64::from(!workload.preceded_by.is_empty());
-        let windows = operations_ahead.min(workload.in_flight.into()) * requests_each / PROXY_WINDOW;
+        let windows =
+            operations_ahead.min(workload.in_flight.into()) * requests_each / proxy::WINDOW_MAX as u64;
         let per_window = Nanos(self.latency.0.saturating_mul(TRIPS_PER_WINDOW)) + SYNCS_PER_WINDOW;
         Nanos(per_window.0.saturating_mul(windows))
     }
