@@ -115,6 +115,18 @@ impl Group {
         self.interim_datasets.retain(|interim| Some(interim) != self.dataset.as_ref());
     }
 
+    /// Tells a primary without shared settings whether it has lost the group's dataset. While its replicas are down, it
+    /// would otherwise take itself for a new server, report that it is ready, and deny the shared users.
+    ///
+    /// The name of the connection carries the warning. So the sentinel's user needs no further right, and the warning
+    /// does not outlive the sentinel that would have to withdraw it.
+    pub fn warn_of_lost_dataset(&mut self, core: &mut Core, address: &Address) {
+        let server = &self.servers[address];
+        let is_warned = server.info.may_lack_settings && self.has_interim_dataset(server);
+        let purpose = if is_warned { "cmd-dataset-lost" } else { "cmd" };
+        self.servers.get_mut(address).expect("it was found above").commands.set_purpose(core, purpose);
+    }
+
     pub fn give_up_dataset_of(&mut self, address: &Address) {
         let dataset = self.servers[address].info.dataset.clone();
         if let Some(dataset) = dataset.filter(|dataset| !self.interim_datasets.contains(dataset)) {

@@ -24,6 +24,8 @@ pub(crate) struct Link {
     /// When data arrived last.
     pub heard_at: Mono,
     pending: VecDeque<Request>,
+    /// The end of the connection's name, as it was last sent.
+    purpose: &'static str,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -97,7 +99,13 @@ impl Link {
     }
 
     /// The connection is established: authenticates, and names the connection for CLIENT LIST.
-    pub fn opened(&mut self, core: &mut Core, local_host: &str, credentials: &Credentials, purpose: &str) {
+    pub fn opened(
+        &mut self,
+        core: &mut Core,
+        local_host: &str,
+        credentials: &Credentials,
+        purpose: &'static str,
+    ) {
         let LinkState::Connecting(connection) = self.state else { return };
         local_host.clone_into(&mut self.local_host);
         self.state = LinkState::Open(connection);
@@ -106,6 +114,15 @@ impl Link {
             ("", "") => {}
             ("", password) => self.send(core, &["AUTH", password], Request::Login),
             (user, password) => self.send(core, &["AUTH", user, password], Request::Login),
+        }
+        self.purpose = "";
+        self.set_purpose(core, purpose);
+    }
+
+    /// Names the connection after its purpose, unless it has that name already.
+    pub fn set_purpose(&mut self, core: &mut Core, purpose: &'static str) {
+        if std::mem::replace(&mut self.purpose, purpose) == purpose {
+            return;
         }
         let name = format!("sentinel-{}-{purpose}", &core.my_id[..8]);
         self.send(core, &["CLIENT", "SETNAME", &name], Request::Other);

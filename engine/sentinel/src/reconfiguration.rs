@@ -71,6 +71,7 @@ impl Group {
             }
         }
         self.note_interim_dataset(address);
+        self.warn_of_lost_dataset(core, address);
         self.note_sync_of_replaced_primary(core, address);
         if core.tilt_since.is_some() {
             return;

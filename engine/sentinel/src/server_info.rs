@@ -18,6 +18,8 @@ pub(crate) struct ServerInfo {
     pub uptime_seconds: u64,
     /// It has started without files, and has been a primary ever since. So no sentinel has promoted it.
     pub has_started_empty: bool,
+    /// It is a primary that has just started without shared settings, and cannot tell whether it has lost them.
+    pub may_lack_settings: bool,
     /// Replicas that a primary lists.
     pub replicas: Vec<Address>,
     pub primary: Option<Address>,
@@ -47,6 +49,7 @@ impl Default for ServerInfo {
             restore_stamp: None,
             uptime_seconds: 0,
             has_started_empty: false,
+            may_lack_settings: false,
             replicas: Vec::new(),
             primary: None,
             is_linked: false,
@@ -83,6 +86,7 @@ impl ServerInfo {
                 "restore_stamp" if is_restore_stamp(value) => info.restore_stamp = Some(value.to_owned()),
                 "uptime_in_seconds" => info.uptime_seconds = value.parse().unwrap_or_default(),
                 "started_empty" => info.has_started_empty = value == "1",
+                "may_lack_shared_settings" => info.may_lack_settings = value == "1",
                 "master_host" => host = value,
                 "master_port" => port = value,
                 "master_link_status" => info.is_linked = value == "up",

@@ -253,7 +253,12 @@ impl Engine {
 
     /// Settings never travel from a plain replica to its primary, so only a failover would bring them back.
     pub fn may_have_lost_settings(&self, node: &dyn ConfigControl) -> bool {
-        has_proxy_port(&self.config) && self.shared.digest == 0 && node.may_have_lost_disk(self)
+        self.is_proxy_without_settings() && node.may_have_lost_disk(self)
+    }
+
+    /// Whether this server has a `proxy-port`, and no shared setting at all.
+    pub fn is_proxy_without_settings(&self) -> bool {
+        has_proxy_port(&self.config) && self.shared.digest == 0
     }
 
     /// The servers that have the current settings: the primaries, since others may be as new as this one.

@@ -338,7 +338,7 @@ impl ConfigControl for Subsystems {
     }
 
     fn may_have_lost_disk(&self, engine: &Engine) -> bool {
-        self.replication.may_have_lost_disk(engine.data.now.mono)
+        self.replication.may_have_lost_disk(engine)
     }
 
     fn config_rewrite(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {

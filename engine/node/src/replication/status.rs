@@ -113,9 +113,9 @@ impl Replication {
     }
 
     /// Whether this primary still waits to learn if it has lost its disk (see `empty_start`).
-    pub fn may_have_lost_disk(&self, now: Mono) -> bool {
+    pub fn may_have_lost_disk(&self, engine: &Engine) -> bool {
         self.upstream.is_none()
-            && self.empty_start.as_ref().is_some_and(|start| start.may_have_lost_disk(now))
+            && self.empty_start.as_ref().is_some_and(|start| start.may_have_lost_disk(engine))
     }
 
     /// How many replicas INFO calls `online`.
@@ -275,6 +275,13 @@ impl Replication {
         }
         if self.upstream.is_none() && self.empty_start.as_ref().is_some_and(|start| !start.has_files) {
             fields.add("started_empty", true);
+        }
+        // This asks the sentinels to say whether the server has lost a dataset (see `empty_start`).
+        if self.upstream.is_none()
+            && engine.is_proxy_without_settings()
+            && self.empty_start.as_ref().is_some_and(|start| start.may_await_failover(engine.data.now.mono))
+        {
+            fields.add("may_lack_shared_settings", true);
         }
         if let Some(stamp) = self.generation().restore_stamp() {
             fields.add("restore_stamp", stamp);

@@ -91,6 +91,22 @@ fn a_primary_that_has_lost_the_shared_users_waits_after_another_restart_too() {
 }
 
 #[test]
+fn a_primary_without_shared_users_waits_up_to_a_minute_while_a_sentinel_warns_it() {
+    let mut mesh = Mesh::of(1, &["--proxy-port", "6380"]);
+    mesh.call(A, &["CLIENT", "SETNAME", "sentinel-00000001-cmd"]);
+    mesh.another_client(A);
+    mesh.run(seconds(6));
+    assert_eq!(ready(&mut mesh, A), "OK");
+    assert_eq!(mesh.info(A, "may_lack_shared_settings"), "1");
+    mesh.call(A, &["CLIENT", "SETNAME", "sentinel-00000002-cmd-dataset-lost"]);
+    mesh.another_client(A);
+    mesh.run(seconds(50));
+    assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
+    mesh.run(seconds(5));
+    assert_eq!(ready(&mut mesh, A), "OK");
+}
+
+#[test]
 fn a_replica_whose_disk_hangs_stops_taking_the_stream() {
     let mut mesh = pair(&["--appendonly", "yes"]);
     mesh.servers[B].hold_disk = true;
