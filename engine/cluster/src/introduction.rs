@@ -5,6 +5,8 @@
 //! word. Any other node waits until each healthy member has spoken. Neither waits longer than the node
 //! timeout: the manager may be an older release, and a member that is silent for so long counts as away.
 
+use std::collections::BTreeSet;
+
 use squall_clock::Mono;
 
 use crate::cluster::Cluster;
@@ -35,6 +37,18 @@ impl Cluster {
         matches!(self.introduction, Introduction::Done) || self.members.tally().joined == 1
     }
 
+    /// Whether each healthy member has a link to this node, counting the links that have been silent since
+    /// their node became a member. Without those, a working cluster would be unready until the next pings.
+    fn is_dialled_by_all(&self) -> bool {
+        // Right after a MEET, the only known member has such a link, while the rest have yet to hear of this
+        // node. So the cluster has to be up, with no handshake under way.
+        if !self.is_ok() || !self.members.peers().all(Member::has_joined) {
+            return false;
+        }
+        let diallers: BTreeSet<_> = self.links.iter().filter_map(|(_, link)| link.dialler()).collect();
+        self.members.peers().filter(|node| node.is_healthy()).all(|node| diallers.contains(&node.id))
+    }
+
     pub(crate) fn poll_introduction(&mut self) {
         if self.members.is_alone() {
             self.introduction = Introduction::Pending { since: None, is_new: true };
@@ -50,7 +64,7 @@ impl Cluster {
         let is_known = if is_new && self.is_managed() {
             false
         } else {
-            self.members.is_partial_mesh() || peers.all(has_spoken)
+            self.members.is_partial_mesh() || peers.all(has_spoken) || is_new && self.is_dialled_by_all()
         };
         self.introduction = if is_known || self.now.mono.since(since) >= self.options.node_timeout {
             Introduction::Done

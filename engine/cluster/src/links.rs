@@ -34,6 +34,8 @@ pub struct Link {
     /// The node at the other end. An inbound link has it from the first header of a member. An outbound link
     /// has it from the start, unless it only probes a seed.
     pub node: Option<NodeId>,
+    /// The sender of the last header on this link, even if it was no member then.
+    last_sender: Option<NodeId>,
     pub created: Now,
     /// When the link has last carried a message.
     pub used: Mono,
@@ -42,6 +44,14 @@ pub struct Link {
     /// The addresses of both ends; `local_host` is only known for inbound links.
     pub peer_host: String,
     pub local_host: String,
+}
+
+impl Link {
+    /// The node that has opened this inbound link. It may have become a member only after its first ping, and
+    /// its next header, which sets `node`, can be half a node timeout away.
+    pub(crate) fn dialler(&self) -> Option<NodeId> {
+        self.node.or(self.last_sender).filter(|_| self.direction == Direction::Inbound)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,8 +95,16 @@ impl Waiting {
 impl Links {
     fn add(&mut self, direction: Direction, peer_host: String, local_host: String, created: Now) -> BusLink {
         let used = created.mono;
-        let link =
-            Link { direction, node: None, created, used, is_from_primary: false, peer_host, local_host };
+        let link = Link {
+            direction,
+            node: None,
+            last_sender: None,
+            created,
+            used,
+            is_from_primary: false,
+            peer_host,
+            local_host,
+        };
         self.last_id += 1;
         self.by_id.insert(BusLink(self.last_id), link);
         BusLink(self.last_id)
@@ -104,7 +122,7 @@ impl Links {
     /// Whether the node that dialled this link has given it up, and has dialled another one.
     pub fn is_replaced(&self, id: BusLink) -> bool {
         let dialled_by = |link: &Link| link.node.filter(|_| link.direction == Direction::Inbound);
-        let node = self.get(id).and_then(dialled_by);
+        let node = self.get(id).and_then(Link::dialler);
         node.is_some() && self.by_id.range(id..).skip(1).any(|(_, newer)| dialled_by(newer) == node)
     }
 
@@ -203,7 +221,8 @@ impl Cluster {
         while let Some(link) = self.links.by_id.get_mut(&id) {
             link.used = now.mono;
             // Any program can connect to the port. It must not make this node buffer half a gigabyte.
-            let is_member = link.node.is_some_and(|node| self.members.joined(node).is_some());
+            let is_member =
+                link.node.or(link.dialler()).is_some_and(|node| self.members.joined(node).is_some());
             let bytes_max = if is_member { MESSAGE_BYTES_MAX } else { UNKNOWN_SENDER_BYTES_MAX };
             let len = match message_bytes(input, bytes_max) {
                 Ok(Some(len)) if len <= input.len() => len,
@@ -217,6 +236,7 @@ impl Cluster {
                 Ok(message) => {
                     if let wire::Message::Full { header, .. } = &message {
                         link.is_from_primary = header.primary.is_none();
+                        link.last_sender = Some(header.sender);
                     }
                     self.receive(id, message)
                 }

@@ -35,8 +35,11 @@ impl Cluster {
                 }
                 // A message on a link that its sender has replaced is dropped, because later ones may already
                 // have come over the new link.
-                let known =
-                    self.links.get(link).filter(|_| !self.links.is_replaced(link)).and_then(|link| link.node);
+                let known = self
+                    .links
+                    .get(link)
+                    .filter(|_| !self.links.is_replaced(link))
+                    .and_then(|link| link.node.or(link.dialler()));
                 let known = known.and_then(|node| self.members.get_mut(node));
                 if let Some(node) = known.filter(|node| node.has_joined()) {
                     node.data_received = Some(now);
