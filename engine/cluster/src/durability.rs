@@ -190,6 +190,11 @@ impl Durability {
         (self.urgency == SaveUrgency::Now && self.in_flight.is_none()).then_some(self.retry_at.max(now))
     }
 
+    /// Drops an action that still waits for the disk.
+    pub fn cancel(&mut self, action: Deferred) {
+        self.deferred.retain(|(_, waiting)| *waiting != action);
+    }
+
     /// Drops the actions of a former role, after a reset or a change of the primary.
     pub fn cancel_deferred(&mut self) {
         self.deferred.clear();

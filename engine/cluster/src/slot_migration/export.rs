@@ -13,6 +13,8 @@ use crate::probes::ClusterProbe;
 use crate::slots::SlotSet;
 use crate::{Epoch, JobId, NodeId, ShardId};
 
+const CANNOT_SAVE: &str = "the source cannot save its cluster configuration";
+
 /// A migration at its source. It may take several attempts.
 pub(crate) struct Export {
     pub slots: SlotSet,
@@ -429,6 +431,8 @@ impl Cluster {
             self.close_migration_link(link);
         }
         if was_released {
+            // A write that this attempt has asked for must not pass for the release of the next one.
+            self.durability.cancel(Deferred::GrantSlots(name));
             self.push_migration_order(MigrationOrder::Record { job: name, record: None });
             self.durability.save_and_announce();
         }
@@ -499,6 +503,10 @@ impl Cluster {
         }
         match state {
             State::Waiting { until } if until <= now.mono => self.start_attempt(name),
+            // GRANT needs a write of nodes.conf. Clients must not wait for a disk that has refused one.
+            State::Paused { .. } | State::Releasing { durable: false, .. } if self.durability.is_failing => {
+                self.attempt_failed(name, CANNOT_SAVE);
+            }
             // Clients wait, so the pause is bounded. That is safe only before GRANT, which is why the later
             // states have no timeout.
             State::Paused { since } | State::Releasing { since, .. }
@@ -522,6 +530,14 @@ impl Cluster {
         // shard, or to one without replicas.
         if shard.is_some() && self.members.get(target).is_some_and(|node| node.shard != shard) {
             return self.end_export(name, JobState::Failed, "the target has left its shard");
+        }
+        // An attempt would copy all keys and pause the clients in vain. The wait does not count towards the
+        // timeout for progress, which is meant for a target that is gone.
+        if self.durability.is_failing {
+            let export = self.migrations.export_mut(name);
+            CANNOT_SAVE.clone_into(&mut export.status.message);
+            export.last_progress = now.mono;
+            return export.enter(State::Waiting { until: now.mono + RETRY_DELAY }, now);
         }
         match self.connect_to_shard(target, name) {
             Some((link, primary)) => {

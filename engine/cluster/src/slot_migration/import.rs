@@ -223,6 +223,10 @@ impl Cluster {
         if self.migrations.is_busy_with(slots, Some(name)) {
             return Some("Another migration has some of these slots");
         }
+        // After GRANT, the clients of the slots would wait until this node has saved its claim.
+        if self.durability.is_failing {
+            return Some("I cannot save my cluster configuration");
+        }
         None
     }
 
