@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand_core::Rng;
-use squall_clock::{Mono, Nanos, Now};
+use squall_clock::{Mono, Nanos, Now, UnixMs};
 use squall_dataset::Caller;
 use squall_dataset::notifications::Notification;
 use squall_resp::Output;
@@ -100,6 +100,9 @@ pub struct Engine {
     pub(crate) routed_slot: Option<Slot>,
     /// Writes to them are postponed.
     pub migrating_keys: MigratingKeys,
+    /// The keys of migrating slots that a MIGRATE has sent without getting a reply, by database and name, with the
+    /// expiry time that was sent. The target may have copies of them.
+    pub(crate) unconfirmed_copies: BTreeMap<(usize, Vec<u8>), UnixMs>,
     /// Set by a flush of all databases if save points are configured, so that a restart does not bring the
     /// old dataset back.
     pub snapshot_requested: bool,
@@ -187,6 +190,7 @@ impl Engine {
             must_await_commit: false,
             routing: None,
             migrating_keys: BTreeSet::new(),
+            unconfirmed_copies: BTreeMap::new(),
             snapshot_requested: false,
             has_taken_moved_key: false,
             slept: Nanos::ZERO,

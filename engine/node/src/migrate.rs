@@ -114,6 +114,12 @@ impl MigrateJobs {
         let may_delete = engine.data.role != Role::Replica && (is_complete || request.flag_commands == 0);
         let has_arrived = |key| may_delete && confirmed.get(request.setup_commands + key) == Some(&true);
         let arrived: Vec<bool> = (0..request.keys.len()).map(has_arrived).collect();
+        // The keys leave only over an open connection, and after the setup has been confirmed.
+        if peer.is_open()
+            && let Some(answered) = confirmed.len().checked_sub(request.setup_commands)
+        {
+            engine.note_unconfirmed_copies(request.db, request.keys.get(answered..).unwrap_or_default());
+        }
         engine.finish_migrate(&request, &arrived);
         effects.answer(engine, requester, |reply| match refusal {
             Some(text) => reply.error(&format!("ERR Target instance replied with error: {text}")),

@@ -1,5 +1,7 @@
 //! Keys that arrive or leave with their slot raise no keyspace events: for clients, they have not changed.
 
+use squall_clock::UnixMs;
+
 use crate::state::routing::SlotOwner;
 use crate::{Engine, Role};
 
@@ -19,11 +21,36 @@ impl Engine {
         match routing.owner(slot) {
             // The slot is lost, and its keys are being deleted. A replica may not know yet of a slot that its shard has won.
             SlotOwner::OtherNode(owner) if routing.my_primary != Some(owner) => is_primary || event == "del",
-            _ => {
-                event == "expired"
-                    && routing.is_open(slot)
-                    && self.migrating_keys.contains(&(db, key.to_vec()))
+            _ => event == "expired" && routing.is_open(slot) && self.may_expire_at_target(db, key),
+        }
+    }
+
+    /// Whether the target of a MIGRATE may have a copy of the key, and so report its expiry. The source cannot find
+    /// that out, and stays silent, because a message may be lost in a failure but must not be repeated.
+    fn may_expire_at_target(&self, db: usize, key: &[u8]) -> bool {
+        let name = (db, key.to_vec());
+        self.migrating_keys.contains(&name) || self.unconfirmed_copies.contains_key(&name)
+    }
+
+    /// Notes keys that a MIGRATE has sent, and to which the target has not replied.
+    pub fn note_unconfirmed_copies(&mut self, db: usize, keys: &[Vec<u8>]) {
+        for key in keys {
+            if let Some(at) = self.expiry_in_migrating_slot(db, key) {
+                self.unconfirmed_copies.insert((db, key.clone()), at);
             }
         }
+    }
+
+    /// Forgets the copies whose key is gone or has another expiry time, or whose slot no longer moves. The target's
+    /// event does not stand for the expiry of such a key.
+    pub fn forget_outdated_copies(&mut self) {
+        let mut copies = std::mem::take(&mut self.unconfirmed_copies);
+        copies.retain(|(db, key), at| self.expiry_in_migrating_slot(*db, key) == Some(*at));
+        self.unconfirmed_copies = copies;
+    }
+
+    fn expiry_in_migrating_slot(&self, db: usize, key: &[u8]) -> Option<UnixMs> {
+        self.routing.as_deref()?.migrating_to(self.data.slot_of_key(db, key))?;
+        self.data.keyspace.db(db).lookup(key)?.expire_at()
     }
 }

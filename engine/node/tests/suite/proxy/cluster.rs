@@ -299,6 +299,32 @@ fn keys_that_move_raise_no_events_and_expire_once() {
 }
 
 #[test]
+fn a_key_that_a_failed_migrate_leaves_at_both_shards_expires_once() {
+    let mesh = &mut cluster(&["--notify-keyspace-events", "Kx"]);
+    let [source, target] = [A, B].map(|at| order(mesh, at, "CLUSTER MYID"));
+    let listener = &mut Plain::at(mesh, C);
+    listener.ask(mesh, "PSUBSCRIBE __keyspace*");
+    order(mesh, A, "SET b 1 PX 1000");
+    order(mesh, A, "SET {b}changed 1 PX 60000");
+    order(mesh, B, &format!("CLUSTER SETSLOT 3300 IMPORTING {source}"));
+    order(mesh, A, &format!("CLUSTER SETSLOT 3300 MIGRATING {target}"));
+    mesh.send(A, &["MIGRATE", "h", &port(B), "", "0", "1000", "KEYS", "b", "{b}changed"]);
+    mesh.settle();
+    // The keys arrive, and the replies are lost.
+    let wire = *mesh.wires.keys().next_back().expect("MIGRATE has connected");
+    while mesh.deliver_up(wire, usize::MAX) > 0 {}
+    mesh.cut(wire);
+    assert_eq!([A, B].map(|at| order(mesh, at, "CLUSTER COUNTKEYSINSLOT 3300")), ["2", "2"]);
+    assert_eq!(listener.receive(mesh, seconds(2)), "[pmessage __keyspace* __keyspace@0__:b expired]");
+    // The target's copy does not have the new expiry time, so the source reports it.
+    order(mesh, A, "PEXPIRE {b}changed 1000");
+    assert_eq!(
+        listener.receive(mesh, seconds(2)),
+        "[pmessage __keyspace* __keyspace@0__:{b}changed expired]"
+    );
+}
+
+#[test]
 fn own_messages_follow_the_replies_before_them() {
     let mesh = &mut cluster(&[]);
     let client = &mut Plain::at(mesh, A);
