@@ -89,6 +89,24 @@ fn the_proxy_swarm_draws_the_features_of_the_proxy() {
     assert_draws(&find_source("proxy-swarm").expect("it is built in"), &features);
 }
 
+fn assert_proxy_swarm_passes(seed: u64) {
+    let scenario = find_source("proxy-swarm").expect("it is built in").scenario_for(seed).scenario;
+    let report = play("proxy-swarm", &scenario, RunOptions::verdict(seed)).expect("nothing panics");
+    assert!(report.passed(), "{report}");
+}
+
+/// The primary returns without its disk, and all replicas that have the users stay down for 13 seconds.
+#[test]
+fn sentinels_keep_an_empty_primary_from_denying_users() {
+    assert_proxy_swarm_passes(2539);
+}
+
+/// Ten nodes meet at once, so that most of them are dialled by nodes that they do not know yet.
+#[test]
+fn the_nodes_of_a_new_cluster_are_ready_before_their_next_pings() {
+    assert_proxy_swarm_passes(2576);
+}
+
 #[test]
 fn a_parameter_that_has_not_reached_every_node_fails_the_run() {
     for (order, is_shared) in [("send-to-proxy", true), ("send", false)] {
