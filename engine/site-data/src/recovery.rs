@@ -231,7 +231,8 @@ pub(crate) fn catch_up(
     if let Some(rebase) = rebase {
         let (state, keys) = changes.received.state_and_keys();
         let rebaser = rebaser.get_or_insert_with(|| Rebaser::new(rebase, state, &own.state.ledger));
-        if !rebaser.prepare(state, &keys, SLICE_LOG_BYTES)
+        if !rebaser.find_contexts(&own.state.ledger)
+            || !rebaser.prepare(state, &keys, SLICE_LOG_BYTES)
             || !rebaser.read_own_log(&own.state.ledger, SLICE_LOG_BYTES)
         {
             return Ok(false);

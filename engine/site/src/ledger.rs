@@ -42,9 +42,7 @@ impl Batch {
     /// Decodes a batch. Returns `None` unless every effect can be read, so that no batch is applied in part.
     pub fn read(bytes: Bytes) -> Option<Batch> {
         let mut from = Reader(&bytes);
-        let version = Version::read(&mut from)?;
-        let site = from.text()?;
-        let learned = VersionVector::read(&mut from)?;
+        let (version, site, learned) = Batch::read_head(&mut from)?;
         let effects_at = bytes.len() - from.0.len();
         while !from.0.is_empty() {
             Effect::read(&mut from)?;
@@ -64,6 +62,10 @@ impl Batch {
         let effects_at = bytes.len();
         effects.for_each(|effect| effect.write(&mut bytes));
         Batch { version, site: site.to_owned(), learned: learned.clone(), effects_at, bytes: bytes.into() }
+    }
+
+    fn read_head(from: &mut Reader<'_>) -> Option<(Version, String, VersionVector)> {
+        Some((Version::read(from)?, from.text()?, VersionVector::read(from)?))
     }
 
     pub(crate) fn write_head(out: &mut Vec<u8>, version: Version, site: &str, learned: &VersionVector) {
@@ -300,6 +302,12 @@ impl Ledger {
 
     pub fn batch(&self, writer: Writer, number: u64) -> Option<Batch> {
         Batch::read(self.logged(writer, number)?.0.clone())
+    }
+
+    /// The [`Batch::learned`] of a batch in the log, without the cost of decoding its effects.
+    pub(crate) fn learned_at(&self, writer: Writer, number: u64) -> Option<VersionVector> {
+        let (bytes, _) = self.logged(writer, number)?;
+        Batch::read_head(&mut Reader(bytes)).map(|(_, _, learned)| learned)
     }
 
     /// The batches that `other` lacks, writer by writer and so not in causal order. Returns `None` if some of

@@ -18,12 +18,14 @@
 //!
 //! `expired` has the exceptions for keys that have expired on one side.
 
+mod context;
 mod expired;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use self::context::ContextSearch;
 use self::expired::OwnExpiries;
 pub use self::expired::Present;
 use crate::changed_keys::ChangedKeys;
@@ -34,6 +36,9 @@ use crate::message::Protocol;
 use crate::state::State;
 use crate::store::{Content, Key, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
+
+/// The number of deltas of causal contexts that one slice reads. The effects of their batches are not decoded.
+const SLICE_DELTAS: usize = 8_192;
 
 /// What the other sites had when this one stopped sending.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
@@ -61,6 +66,8 @@ pub struct Rebaser {
     onto: VersionVector,
     /// What each writer had really seen at its last batch.
     knew: BTreeMap<Writer, VersionVector>,
+    /// The searches that have yet to correct `knew`.
+    searches: Vec<ContextSearch>,
     /// Values with which a counter or a bitmap began, and which were added to another.
     steps: BTreeSet<Place>,
     /// Values that were left out.
@@ -108,20 +115,20 @@ impl Rebaser {
         onto.unite(&state.ledger.stable);
         let mut read = state.ledger.dropped.clone();
         read.unite(&state.ledger.agreed);
-        // The other dataset may overstate what a writer had seen, but this site's own ledger does not:
-        //
-        // 1. sgp has the first of nyc's batches, and rebases them onto fra's dataset. They now claim to have
-        //    seen fra's writes.
-        // 2. nyc rebases its later batches onto the dataset of sgp.
-        // 3. If it believed that claim, it would overwrite fra's keys without reporting a loss.
-        let really_seen_by = |writer| {
+        // Each ledger gives an upper bound of what a writer had seen. `find_contexts` narrows that down.
+        let claimed_for = |writer| {
             let mut knew = state.ledger.knew(writer);
             knew.intersect(&own.knew(writer));
             (writer, knew)
         };
         Rebaser {
             onto,
-            knew: own.seen.iter().map(|(writer, _)| really_seen_by(writer)).collect(),
+            knew: own.seen.iter().map(|(writer, _)| claimed_for(writer)).collect(),
+            searches: own
+                .seen
+                .iter()
+                .filter_map(|(writer, _)| ContextSearch::new(writer, &state.ledger, own))
+                .collect(),
             steps: BTreeSet::new(),
             replaced: BTreeSet::new(),
             begun: BTreeSet::new(),
@@ -157,6 +164,20 @@ impl Rebaser {
                 let Some(left) = bytes.checked_sub(batch.bytes.len()) else { return false };
                 bytes = left;
             }
+        }
+        true
+    }
+
+    /// Searches a slice of this site's log for what its writers had really seen. Returns true once that is known,
+    /// which has to be before the first batch is rebased.
+    pub fn find_contexts(&mut self, own: &Ledger) -> bool {
+        let mut budget = SLICE_DELTAS;
+        while let Some(search) = self.searches.last_mut() {
+            if !search.read(own, &mut budget) {
+                return false;
+            }
+            self.knew.entry(search.writer).and_modify(|knew| *knew = search.correct(knew));
+            self.searches.pop();
         }
         true
     }

@@ -210,6 +210,7 @@ impl World {
             }
             Recovery::Rebase(rebase) | Recovery::RebaseAndFork(rebase) => {
                 let mut rebaser = Rebaser::new(rebase, &data.state, &own);
+                while !rebaser.find_contexts(&own) {}
                 while let Some(batch) = own.next_batch_for(&data.state.ledger, Some(rebase))? {
                     self.has_rebased = true;
                     data.merge(&rebaser.rebase(
