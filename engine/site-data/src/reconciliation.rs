@@ -28,6 +28,7 @@ use squall_store::{Cursor, Entry};
 use crate::author::Author;
 use crate::definitions::DEFINITIONS_DB;
 use crate::elements::{content_of, expiry_of, kind_of};
+use crate::eviction::id;
 use crate::recovery::{Changes, SLICE_LOG_BYTES};
 use crate::site::{BesideKeys, Garbage, Shared, is_in};
 
@@ -56,6 +57,8 @@ pub(crate) struct Reconciler {
     pending: BTreeMap<OwnedKey, Version>,
     /// The keys to which those batches have appended.
     appended: BTreeSet<OwnedKey>,
+    /// The [`id`] of each key to which those batches have given birth.
+    born: BTreeSet<u64>,
     /// The keys that both sites have changed, and at which this site's value has replaced the other one.
     won: BTreeSet<OwnedKey>,
     /// The removals in this site's log of which the other dataset has not been told yet.
@@ -82,6 +85,7 @@ impl Reconciler {
                 .map(|name| ((DEFINITIONS_DB, name.clone()), Version::STABLE))
                 .collect(),
             appended: BTreeSet::new(),
+            born: BTreeSet::new(),
             won: BTreeSet::new(),
             logged_removals: ChangedKeys::default(),
             dropped_removals: Box::new(std::iter::empty()),
@@ -92,7 +96,8 @@ impl Reconciler {
     pub fn into_garbage(self) -> Garbage {
         let keys = self.pending.into_keys().chain(self.appended).chain(self.won);
         let their_keys = self.their_keys.into_iter().flat_map(ChangedKeys::into_pieces);
-        Box::new(keys.map(|(_, name)| name).chain(their_keys).chain(self.dropped_removals))
+        let born = self.born.into_iter().map(|_| Vec::new());
+        Box::new(keys.map(|(_, name)| name).chain(born).chain(their_keys).chain(self.dropped_removals))
     }
 
     /// Does one slice. Returns true when the other dataset has all that `data` has changed until now, and has
@@ -165,6 +170,9 @@ impl Reconciler {
                 self.logged_removals.note_removal(effect, batch.version, is_gone);
                 if change.is_append() {
                     self.appended.insert((key.db, key.name.to_vec()));
+                }
+                if change.is_birth() {
+                    self.born.insert(id(key));
                 }
                 match change {
                     Change::WithinSite(_) => {}
@@ -306,12 +314,36 @@ impl Reconciler {
             // The delete is in the log, or is the only way in which the key can have gone.
             their_kind.is_some() && (own_change.is_some() || has_all)
         };
+        let has_expired =
+            own.state.versions.hides_a_value(key) || own.state.changed.may_have_expired(key, is_new_there);
         // The following decides only whether a loss is reported, and in doubt it is.
-        let has_changed =
-            own_change.is_some() || !exists && own.state.changed.may_have_deleted(key, is_new_there);
+        //
+        // The changed keys forget a key that is gone, so an expiry or an eviction may hide a change:
+        //
+        // 1. fra prolongs a session, while nyc adds a field to it.
+        // 2. The old time passes at nyc, which deletes the session to free memory. Then both logs overflow.
+        // 3. fra's session stays, without the field that a merge would have kept.
+        //
+        // That cannot be if the site that has the key has created it, and the opposite one has never seen it.
+        let is_data = key.db != DEFINITIONS_DB;
+        let has_forgotten = is_data
+            && !exists
+            && their_change.is_some()
+            && (has_expired || own.beside.evictions.has_evicted())
+            && self.their_keys.as_ref().is_some_and(|keys| !keys.has_birth(key, is_new_here));
+        let have_forgotten = is_data
+            && their_kind.is_none()
+            && (have_evicted
+                || self.their_keys.as_ref().is_some_and(|keys| keys.may_have_expired(key, is_new_here)))
+            && !own.state.changed.has_birth(key, is_new_there)
+            && !self.born.contains(&id(key));
+        let has_changed = own_change.is_some()
+            || has_forgotten
+            || !exists && own.state.changed.may_have_deleted(key, is_new_there);
         let have_deleted =
             || self.their_keys.as_ref().is_some_and(|keys| keys.may_have_deleted(key, is_new_here));
-        let have_changed = their_change.is_some() || !is_current || their_kind.is_none() && have_deleted();
+        let have_changed =
+            their_change.is_some() || have_forgotten || !is_current || their_kind.is_none() && have_deleted();
         let has_appended = own.state.changed.has_appended(key, is_new_there)
             || !self.appended.is_empty() && self.appended.contains(&(key.db, key.name.to_vec()));
         let have_appended = || {
@@ -332,8 +364,6 @@ impl Reconciler {
             // A cache cannot tell whether it has deleted or evicted this key. The key stays, which may undo a delete.
             changes.lose(key, Loser::ThisSite, data);
         }
-        let has_expired =
-            own.state.versions.hides_a_value(key) || own.state.changed.may_have_expired(key, is_new_there);
         let yields_as_expired = !is_carried && has_expired && their_change.is_some();
         if only_one_lives || yields_as_expired {
             changes.note_left_out(key, (self.writer, &own.home), now.0)?;

@@ -115,7 +115,7 @@ impl ChangedKeys {
     }
 
     /// Whether a batch for which `counts` is true has given birth to the key.
-    pub(crate) fn has_birth(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
+    pub fn has_birth(&self, key: Key<'_>, counts: impl Fn(Version) -> bool) -> bool {
         self.versions(birth_id(id_of(key))).any(counts)
     }
 

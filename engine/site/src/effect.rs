@@ -247,7 +247,7 @@ impl<'a> Change<'a> {
         matches!(self, Change::Expired(_) | Change::Delete { has_expired: true, .. })
     }
 
-    pub(crate) fn is_birth(self) -> bool {
+    pub fn is_birth(self) -> bool {
         matches!(self, Change::Set { is_birth: true, .. } | Change::Begin { is_birth: true })
     }
 

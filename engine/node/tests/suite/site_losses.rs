@@ -473,3 +473,26 @@ fn a_delete_that_a_cache_cannot_tell_from_an_eviction_is_counted() {
     assert_eq!(say(mesh, A, "MGET deleted evicted"), "1 1");
     assert_eq!(["deleted", "evicted"].map(|key| is_reported(mesh, key)), [true, false]);
 }
+
+#[test]
+fn a_change_of_a_key_that_was_then_freed_is_counted_if_another_site_has_prolonged_the_key() {
+    for policy in ["noeviction", "volatile-lru"] {
+        for (prolonging, full) in [(A, B), (B, A)] {
+            let mesh = &mut limited(2);
+            say(mesh, A, "HSET session user 1; EXPIRE session 3");
+            mesh.run(seconds(1));
+            mesh.isolate(A);
+            assert_eq!(say(mesh, prolonging, "SET new 1; PERSIST session"), "1");
+            say(mesh, full, "HSET session cart 2");
+            mesh.run(seconds(5));
+            say(mesh, full, &format!("CONFIG SET maxmemory 1 maxmemory-policy {policy}; SET more 1"));
+            assert_eq!(say(mesh, full, "CONFIG SET maxmemory 1gb; DBSIZE"), "0");
+            [A, B].into_iter().for_each(|at| overflow_log(mesh, at));
+            say(mesh, prolonging, "SET logged 1");
+            reconcile(mesh);
+            assert_eq!(say(mesh, prolonging, "HGETALL session"), "user 1");
+            let reported = ["session", "new", "logged"].map(|key| is_reported(mesh, key));
+            assert_eq!(reported, [true, false, false], "{policy} at {full}");
+        }
+    }
+}
