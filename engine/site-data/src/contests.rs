@@ -8,7 +8,9 @@
 //! `squall-site` decides which effects a contest needs. This module supplies the clock and the stored keys.
 
 use squall_dataset::Dataset;
-use squall_site::{Circumstances, Effect, Record, Resolution, SlotRange, VersionVector, Writer};
+use squall_site::{
+    Circumstances, ContestSearch, Effect, Record, Resolution, SlotRange, VersionVector, Writer,
+};
 
 use crate::expiry::{has_expired, stored_entry};
 use crate::prolonged_keys::has_stable_elements;
@@ -34,6 +36,13 @@ impl SiteData<'_> {
     pub fn has_contests(&self, slots: SlotRange) -> bool {
         let range = self.site.range(slots).filter(|range| range.has_writer());
         range.and_then(|range| range.state()).is_some_and(|state| state.versions.has_contests())
+    }
+
+    /// Does a slice of the search for the contests that an earlier primary may have left unresolved in a range.
+    /// Returns true at its end.
+    pub fn reopen_contests(&mut self, slots: SlotRange, search: &mut ContestSearch) -> bool {
+        let shared = self.site.range_mut(slots).and_then(|range| range.shared.as_mut());
+        shared.is_none_or(|shared| shared.state.versions.reopen_contests(search))
     }
 
     /// Takes some of the contests of a range. Returns the record that resolves them, unless they need no

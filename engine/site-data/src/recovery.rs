@@ -14,8 +14,8 @@
 use rand_core::Rng;
 use squall_dataset::Dataset;
 use squall_site::{
-    Change, Effect, Key, Ledger, Loser, Merging, Present, Protocol, Rebase, Rebaser, Record, Recovery,
-    SlotRange, VersionVector, Writer, run_bytes,
+    Change, ContestSearch, Effect, Key, Ledger, Loser, Merging, Present, Protocol, Rebase, Rebaser, Record,
+    Recovery, SlotRange, VersionVector, Writer, run_bytes,
 };
 
 use crate::contests::Resolver;
@@ -37,8 +37,8 @@ pub(crate) const SLICE_LOG_BYTES: usize = 32 << 10;
 #[derive(Default)]
 pub struct RecoveryProgress {
     has_begun: bool,
-    /// The next page of the copy's versions that a merge searches for late writes, before it begins.
-    searched_page: usize,
+    /// The search of the copy's versions for late writes, which precedes a merge.
+    late_writes: ContestSearch,
     stage: Stage,
     reconciled: Reconciled,
     /// The size that the next slice needs, so that ordering its late edits stays a fixed share of its work.
@@ -289,7 +289,7 @@ impl SiteData<'_> {
         if !progress.has_begun && *recovery == Recovery::Merge {
             let versions = &mut received.shared.state.versions;
             if !versions
-                .reopen_late_writes(&mut progress.searched_page, |key| has_expired(self.data, key, None))
+                .reopen_late_writes(&mut progress.late_writes, |key| has_expired(self.data, key, None))
             {
                 range.copy = copy;
                 return Ok(None);

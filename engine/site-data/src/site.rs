@@ -379,7 +379,7 @@ impl SiteData<'_> {
             range.unstable_expiries = UnstableExpiries::default();
             // The contests that an earlier primary has left open must not be resolved now. That primary may
             // have reported their batches, so other sites may have dropped the versions that a resolution
-            // refers to.
+            // refers to. Where that cannot be, the new primary finds them again by `reopen_contests`.
             if let Some(shared) = &mut range.shared {
                 shared.state.versions.forget_contests();
             }

@@ -132,4 +132,4 @@ pub use store::{Content, Key, Saved, SavedKey, Store};
 pub use stored::StateReader;
 pub use table::Table;
 pub use version_vector::{Version, VersionVector, Writer};
-pub use versions::{Circumstances, Contest, Element, Name, Resolution, Value, Versions};
+pub use versions::{Circumstances, Contest, ContestSearch, Element, Name, Resolution, Value, Versions};

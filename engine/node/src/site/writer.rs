@@ -7,8 +7,8 @@ use rand_core::Rng;
 use squall_commands::sites::{MergeUnit, RecoveryProgress, SiteRange};
 use squall_commands::{ClientId, Engine};
 use squall_site::{
-    Action, Connection, Exchange, Message, Options, Published, Record, Recovery, SlotRange, Standing,
-    VersionVector, Writer,
+    Action, Connection, ContestSearch, Exchange, Message, Options, Published, Record, Recovery, SlotRange,
+    Standing, VersionVector, Writer,
 };
 
 use super::checks::Checks;
@@ -39,6 +39,8 @@ pub(crate) struct RangeWriter {
     pub safety: Safety,
     pub full_sync: Option<FullSync>,
     recovery: RecoveryProgress,
+    /// The search for the contests that an earlier writer has postponed. Each writer does it at most once.
+    postponed_contests: ContestSearch,
     pub checks: Checks,
     /// This range's share of `site-log-max-size`.
     pub bytes_max: u64,
@@ -102,6 +104,7 @@ impl RangeWriter {
             safety: Safety::default(),
             full_sync: None,
             recovery: RecoveryProgress::default(),
+            postponed_contests: ContestSearch::default(),
             checks: Checks::default(),
             bytes_max: engine.config.site_log_bytes_max,
             has_records: false,
@@ -277,6 +280,10 @@ impl RangeWriter {
         effects: &mut Effects,
         heard: &mut Vec<Published>,
     ) -> bool {
+        if !self.find_postponed_contests(engine) {
+            self.has_records = true;
+            return false;
+        }
         let before = engine.data.propagation.len();
         let mut has_settled = false;
         let ordering_steps = |engine: &Engine, slots| {
@@ -318,6 +325,21 @@ impl RangeWriter {
         unit.end(&mut engine.data);
         self.untold_bytes += engine.data.propagation.len() - before;
         self.recover(engine, effects)
+    }
+
+    /// Does a slice of the search for contests that an earlier writer has postponed, and returns true once
+    /// records may be applied. Open contests are neither stored nor replicated, so without the search:
+    ///
+    /// 1. nyc returns to an old backup and creates a set, which expires. fra has a permanent set of that name.
+    /// 2. nyc merges fra's set from the backlog, and restarts before it has caught up.
+    /// 3. fra cannot merge nyc's late batch, and takes nyc's dataset. No site resolves the contest, so fra's
+    ///    members expire with nyc's time.
+    ///
+    /// The resolutions follow the late batches. So they reach fra only with a dataset, which has the versions
+    /// that they name.
+    fn find_postponed_contests(&mut self, engine: &mut Engine) -> bool {
+        !self.exchange.is_outdated_with_late_batches(ledger(engine, self.slots))
+            || engine.own_site().reopen_contests(self.slots, &mut self.postponed_contests)
     }
 
     /// Resolves the contests at the keys that this turn has merged. Otherwise an expired value could return

@@ -358,6 +358,38 @@ fn a_backup_merges_from_the_backlog_a_second_time() {
 }
 
 #[test]
+fn a_restart_while_a_backup_catches_up_lets_no_key_expire_with_its_namesake() {
+    let mesh = &mut sites(2);
+    say(mesh, A, "SET before 1");
+    heal(mesh);
+    let backup = mesh.servers[B].disk.clone();
+    say(mesh, A, "SADD roles guest");
+    (0..60).for_each(|_| repeat(mesh, A, 1, "'SET', 'filler', string.rep('x', 10000)"));
+    heal(mesh);
+    mesh.isolate(A);
+    let disk_of_fra = mesh.servers[A].disk.clone();
+    mesh.servers[B].disk = backup;
+    start(mesh, B, 2);
+    assert_eq!(say(mesh, B, "SADD roles admin; EXPIRE roles 1"), "1");
+    mesh.run(seconds(2));
+    reconcile(mesh);
+
+    // Both disks go back to the moment at which nyc had merged half of the backlog.
+    mesh.isolate(A);
+    let mut files = mesh.servers[B].disk.files.iter_mut();
+    let (_, log) = files.find(|(name, _)| name.ends_with("incr.aof")).expect("it has a log");
+    assert!(log.len() > 600_000);
+    log.truncate(300_000);
+    start(mesh, B, 2);
+    assert_eq!(say(mesh, B, "STRLEN filler"), "10000");
+    mesh.servers[A].disk = disk_of_fra;
+    start(mesh, A, 2);
+    reconcile(mesh);
+    assert_eq!([say(mesh, A, "SMEMBERS roles"), say(mesh, A, "TTL roles")], ["guest", "-1"]);
+    assert_at_rest(mesh, &[A, B]);
+}
+
+#[test]
 fn deletes_do_not_touch_the_elements_that_have_outlasted_an_earlier_one() {
     let mesh = &mut sites(2);
     mesh.isolate(A);

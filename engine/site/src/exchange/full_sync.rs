@@ -98,6 +98,14 @@ impl Exchange {
         self.shared(ledger).is_some_and(|ledger| ledger.seen.covers(&self.agreed_elsewhere))
     }
 
+    /// Whether this site is outdated, and has batches that another site lacks and can never merge. Their
+    /// authors had not seen all that is agreed there.
+    pub fn is_outdated_with_late_batches(&self, ledger: Option<&Ledger>) -> bool {
+        let Some(ledger) = self.shared(ledger) else { return false };
+        let mut statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
+        statuses.any(|status| !ledger.seen.covers(&status.agreed) && !status.seen.covers(&ledger.seen))
+    }
+
     /// The batches whose versions other sites have dropped. A write whose author has not seen them cannot be
     /// merged there.
     fn stable_elsewhere(&self) -> VersionVector {

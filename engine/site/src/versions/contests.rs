@@ -11,8 +11,8 @@
 //! Each value of a hash field is a generation of its own. Every primary that merges the writes resolves their contest, so the
 //! result depends neither on the path by which they came nor on the site that made them.
 //!
-//! A primary resolves a contest in the turn of the merge, and never later. Its effects therefore reach the other sites before
-//! its report does, and find the versions that they name.
+//! A primary resolves a contest in the turn of the merge, or if its site is outdated, in the turn in which that has caught
+//! up. Its effects therefore reach the other sites before its report does, and find the versions that they name.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +38,13 @@ pub struct Contest {
     field: Option<Name>,
     /// The last batch that has added to it.
     pub cause: Version,
+}
+
+/// The position of a search through all versions for contests. No key may get versions before its end.
+#[derive(Default, Debug)]
+pub struct ContestSearch {
+    /// `None` before the first slice.
+    pages_left: Option<usize>,
 }
 
 /// What a primary knows of a contested key besides its versions.
@@ -125,35 +132,65 @@ impl Versions {
     /// In a dataset that has come from another site: opens a contest for each key that has outlasted a delete only by late
     /// writes, if it `has_expired_at_home`. The other site could not know that, because the delete has taken the deadline.
     ///
-    /// One call searches a slice of the table from `page` on, and advances that. It returns true at the end of the table,
-    /// which must not change before then.
+    /// One call does a slice of the search, and returns true at its end.
     pub fn reopen_late_writes(
         &mut self,
-        page: &mut usize,
+        search: &mut ContestSearch,
         has_expired_at_home: impl Fn(Key<'_>) -> bool,
     ) -> bool {
-        const SLICE_ROWS: usize = 16_384;
-        let mut searched = 0;
-        while let Some(rows) = self.keys.page(*page) {
-            if searched >= SLICE_ROWS {
-                return false;
+        self.search_slice(search, |key, versions, contests| {
+            let Some(generations) = &versions.generations else { return };
+            let has_late_writes =
+                generations.list.iter().any(|generation| matches!(generation.life, Life::Late { .. }));
+            if has_late_writes
+                && has_expired_at_home(key)
+                && let Some(cause) = versions.value_versions().next()
+            {
+                contests.insert((key.db, key.name.into(), None), cause);
             }
-            searched += rows.len();
-            *page += 1;
-            for row in rows {
-                let Form::General(versions) = &row.form else { continue };
-                let Some(generations) = &versions.generations else { continue };
-                let has_late_writes =
-                    generations.list.iter().any(|generation| matches!(generation.life, Life::Late { .. }));
-                if has_late_writes
-                    && has_expired_at_home(row.key())
-                    && let Some(cause) = versions.value_versions().next()
-                {
-                    self.contests.insert((row.db, row.name.clone(), None), cause);
+        })
+    }
+
+    /// Opens a contest for each key and each field that has several generations, since an earlier primary may have
+    /// left it unresolved. One call does a slice of the search, and returns true at its end.
+    pub fn reopen_contests(&mut self, search: &mut ContestSearch) -> bool {
+        if !self.has_generations {
+            return true;
+        }
+        self.search_slice(search, |key, versions, contests| {
+            // The true cause is not known any more, so the oldest value stands for it.
+            let Some(cause) = versions.value_versions().min() else { return };
+            if versions.generations.is_some() {
+                contests.entry((key.db, key.name.into(), None)).or_insert(cause);
+            }
+            for (kind, field) in versions.elements.keys() {
+                if *kind == Kind::Hash && versions.is_field_contested(field) {
+                    contests.entry((key.db, key.name.into(), Some(field.clone()))).or_insert(cause);
+                }
+            }
+        })
+    }
+
+    /// Lets `examine` open contests for a slice of the keys. Returns true when it has had all keys.
+    fn search_slice(
+        &mut self,
+        search: &mut ContestSearch,
+        mut examine: impl FnMut(Key<'_>, &KeyVersions, &mut Contests),
+    ) -> bool {
+        const SLICE_ROWS: usize = 16_384;
+        let pages_left = search.pages_left.get_or_insert(self.keys.pages_len());
+        let mut searched = 0;
+        // The last page comes first, because a table that shrinks moves rows to earlier pages.
+        while *pages_left > 0 && searched < SLICE_ROWS {
+            *pages_left -= 1;
+            for row in self.keys.page(*pages_left).into_iter().flatten() {
+                searched += 1;
+                if let Form::General(versions) = &row.form {
+                    examine(row.key(), versions, &mut self.contests);
                 }
             }
         }
-        true
+        *pages_left == 0
     }
 
     /// The effects that resolve a contest, in their order.

@@ -85,7 +85,7 @@ use foldhash::fast::FixedState;
 use squall_base::allocation::{allocation_bytes, arc_bytes};
 
 use self::contests::Contests;
-pub use self::contests::{Circumstances, Contest, Resolution};
+pub use self::contests::{Circumstances, Contest, ContestSearch, Resolution};
 pub use self::element::{Element, Value};
 use self::expired_key::{ExpiredKey, ExpiringBatch};
 use self::generations::Event;
