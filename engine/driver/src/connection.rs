@@ -112,7 +112,9 @@ impl<H: Host, S: Stream> Connection<H, S> {
 
     /// The same, for a client that another thread has served until now.
     pub fn with_earlier_input(self, input: BytesMut) -> Connection<H, S> {
-        Connection { buffered_input: input, is_certificate_known: true, ..self }
+        // An empty buffer may still hold memory.
+        let buffered_input = if input.is_empty() { BytesMut::new() } else { input };
+        Connection { buffered_input, is_certificate_known: true, ..self }
     }
 
     fn serve(&mut self, cx: &mut Context<'_>) -> Result<(), Interrupt> {
@@ -122,7 +124,11 @@ impl<H: Host, S: Stream> Connection<H, S> {
             return Err(Interrupt::Idle);
         }
         if self.notify.take_notification() || self.has_output {
-            self.exchange_buffered(cx, SendWhen::Now)?;
+            if self.buffered_input.is_empty() {
+                self.send_without_input(cx)?;
+            } else {
+                self.exchange_buffered(cx, SendWhen::Now)?;
+            }
         }
         loop {
             let had_output = self.has_output;
@@ -242,6 +248,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
     }
 
     /// Gives `input` to the node and sends the output, and repeats that while sending makes room for more input.
+    /// `input` is not empty.
     fn exchange(
         &mut self,
         cx: &mut Context<'_>,
@@ -249,40 +256,11 @@ impl<H: Host, S: Stream> Connection<H, S> {
         sending: SendWhen,
     ) -> Result<(), Interrupt> {
         let driver = self.driver.clone();
-        // Without input no command runs, so the cost of reading the clock is saved.
-        let (mut node, now) = if input.is_empty() { driver.continue_turn() } else { driver.begin_turn() };
+        let (mut node, now) = driver.begin_turn();
         loop {
-            if !input.is_empty() {
-                driver.timer.invalidate();
-                self.kind.data(&mut node, input, now);
-            }
-            let woken = driver.perform_effects(&mut node, now);
-            // Who publishes to thousands does not wait until all of them have the message.
-            let sending = if woken > AUDIENCE_MAX { SendWhen::Now } else { sending };
-            self.check_open()?;
-            // A request has begun a pause, in which no reply may leave. The poll after the pause sends the
-            // output and offers the remaining input.
-            if driver.is_paused() {
-                self.has_output = true;
-                self.accepts_input = false;
-                driver.notify_after_pause(&self.notify);
-                return Err(Interrupt::Idle);
-            }
-            let waited = !input.is_empty() && !self.kind.wants_input(&node);
-            let sent = match sending {
-                SendWhen::Now => match self.send_exclusively(cx, &mut node, now) {
-                    Err(_) if self.kind.has_requests_to_finish(&node, waited) => {
-                        NodeOutput { kind: self.kind, node: &mut node, now, is_drained: false }.discard();
-                        Ok(false)
-                    }
-                    sent => sent,
-                },
-                SendWhen::AfterOthers => Ok(self.schedule_send(cx, &node)),
-            };
-            driver.end_turn(&mut node, now);
-            self.has_output = sent?;
-            self.check_open()?;
-            self.accepts_input = self.kind.wants_input(&node);
+            driver.timer.invalidate();
+            self.kind.data(&mut node, input, now);
+            let waited = self.finish_turn(cx, &mut node, now, !input.is_empty(), sending)?;
             // Input that had to wait is offered again once the node accepts it. It has already left the
             // socket, so no read would bring the task back to it.
             if !(waited && self.accepts_input) {
@@ -297,6 +275,55 @@ impl<H: Host, S: Stream> Connection<H, S> {
         }
     }
 
+    /// Sends the output of earlier turns. No command runs, so the cost of reading the clock is saved.
+    fn send_without_input(&mut self, cx: &mut Context<'_>) -> Result<(), Interrupt> {
+        let driver = self.driver.clone();
+        let (mut node, now) = driver.continue_turn();
+        self.finish_turn(cx, &mut node, now, false, SendWhen::Now)?;
+        Ok(())
+    }
+
+    /// Performs the node's effects, and sends the output or schedules that. Returns whether input is left that the
+    /// node did not accept before the output was sent.
+    #[inline(always)]
+    fn finish_turn(
+        &mut self,
+        cx: &mut Context<'_>,
+        node: &mut Node,
+        now: Now,
+        has_input_left: bool,
+        sending: SendWhen,
+    ) -> Result<bool, Interrupt> {
+        let woken = self.driver.perform_effects(node, now);
+        // Who publishes to thousands does not wait until all of them have the message.
+        let sending = if woken > AUDIENCE_MAX { SendWhen::Now } else { sending };
+        self.check_open()?;
+        // A request has begun a pause, in which no reply may leave. The poll after the pause sends the
+        // output and offers the remaining input.
+        if self.driver.is_paused() {
+            self.has_output = true;
+            self.accepts_input = false;
+            self.driver.notify_after_pause(&self.notify);
+            return Err(Interrupt::Idle);
+        }
+        let waited = has_input_left && !self.kind.wants_input(node);
+        let sent = match sending {
+            SendWhen::Now => match self.send_exclusively(cx, node, now) {
+                Err(_) if self.kind.has_requests_to_finish(node, waited) => {
+                    NodeOutput { kind: self.kind, node, now, is_drained: false }.discard();
+                    Ok(false)
+                }
+                sent => sent,
+            },
+            SendWhen::AfterOthers => Ok(self.schedule_send(cx, node)),
+        };
+        self.driver.end_turn(node, now);
+        self.has_output = sent?;
+        self.check_open()?;
+        self.accepts_input = self.kind.wants_input(node);
+        Ok(waited)
+    }
+
     /// Schedules a poll after those that are already due, if there is output. Returns whether there is.
     fn schedule_send(&self, cx: &Context<'_>, node: &Node) -> bool {
         let has_output = self.kind.has_output(node);
@@ -307,6 +334,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
     }
 
     /// Sends output while no watchdog writes.
+    #[inline]
     fn send_exclusively(
         &mut self,
         cx: &mut Context<'_>,
@@ -373,6 +401,7 @@ impl<H: Host, S: Stream> Future for Connection<H, S> {
 }
 
 impl ConnectionKind {
+    #[inline]
     fn data(self, node: &mut Node, input: &mut BytesMut, now: Now) {
         match self {
             ConnectionKind::Client(id) => node.client_data(id, input, now),
@@ -387,6 +416,7 @@ impl ConnectionKind {
         }
     }
 
+    #[inline]
     fn wants_input(self, node: &Node) -> bool {
         match self {
             ConnectionKind::Client(id) => node.wants_input(id),
@@ -418,6 +448,7 @@ impl ConnectionKind {
         }
     }
 
+    #[inline]
     fn output_slices<'a>(self, node: &'a Node, slices: &mut [IoSlice<'a>]) -> usize {
         match self {
             ConnectionKind::Client(id) => node.output_slices(id, slices),
@@ -451,6 +482,7 @@ impl NodeOutput<'_> {
 }
 
 impl Unsent for NodeOutput<'_> {
+    #[inline]
     fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         self.kind.output_slices(self.node, slices)
     }
@@ -459,6 +491,7 @@ impl Unsent for NodeOutput<'_> {
         self.is_drained
     }
 
+    #[inline]
     fn advance(&mut self, count: usize) {
         match self.kind {
             ConnectionKind::Client(id) => self.is_drained = self.node.output_written(id, count, self.now),

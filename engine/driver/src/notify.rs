@@ -49,6 +49,7 @@ impl Notify {
     }
 
     /// Makes the current task the receiver.
+    #[inline]
     pub fn register(&self, cx: &Context<'_>) {
         let mut owner = self.waker.borrow_mut();
         match &*owner {

@@ -66,9 +66,10 @@ pub(crate) fn receive(
     buffer: &mut BytesMut,
     bytes_max: usize,
 ) -> io::Result<Option<usize>> {
-    match poll_read_buf(Pin::new(stream), cx, &mut buffer.limit(bytes_max))? {
-        Poll::Ready(0) => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "closed by the peer")),
-        Poll::Ready(count) => Ok(Some(count)),
+    match poll_read_buf(Pin::new(stream), cx, &mut buffer.limit(bytes_max)) {
+        Poll::Ready(Ok(0)) => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "closed by the peer")),
+        Poll::Ready(Ok(count)) => Ok(Some(count)),
+        Poll::Ready(Err(error)) => Err(error),
         Poll::Pending => Ok(None),
     }
 }
@@ -111,9 +112,10 @@ pub(crate) fn write(
         [one] => Pin::new(stream).poll_write(cx, one),
         several => Pin::new(stream).poll_write_vectored(cx, several),
     };
-    match written? {
-        Poll::Ready(0) => Err(io::ErrorKind::WriteZero.into()),
-        Poll::Ready(count) => Ok(Some(count)),
+    match written {
+        Poll::Ready(Ok(0)) => Err(io::ErrorKind::WriteZero.into()),
+        Poll::Ready(Ok(count)) => Ok(Some(count)),
+        Poll::Ready(Err(error)) => Err(error),
         Poll::Pending => Ok(None),
     }
 }
