@@ -297,6 +297,7 @@ impl Engine {
     }
 
     /// Completes a command: its error reply, its propagation, its statistics.
+    #[inline(always)]
     pub(crate) fn finish_command(
         &mut self,
         running: RunningCommand,

@@ -37,6 +37,7 @@ impl Engine {
         self.data.free_step(budget)
     }
 
+    #[inline]
     pub fn has_lazy_free_work(&self) -> bool {
         self.data.has_lazy_free_work() || self.site.as_ref().is_some_and(|site| site.has_work())
     }

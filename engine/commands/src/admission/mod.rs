@@ -55,7 +55,7 @@ impl From<CommandError> for Admission {
 
 impl Engine {
     /// False if [`Engine::admit`] would let the command run, whatever its arguments are.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn needs_admission(&self, row: &Row, session: &Session) -> bool {
         self.node_status.group.is_some() || row.preconditions.intersects(self.unmet_preconditions(session))
     }
@@ -297,6 +297,7 @@ impl Engine {
 }
 
 /// A site that takes no writes refuses them when they are queued.
+#[inline]
 pub(crate) fn check_site(Engine { data, site, .. }: &Engine, calls: &[Call<'_>], db: usize) -> CommandResult {
     let Some(site) = site.as_ref().filter(|site| !site.serves_all_slots()) else {
         return Ok(());

@@ -1,7 +1,8 @@
-//! A hash map by client id that finds the most recently changed entry without hashing.
+//! A hash map by client id that finds the most recently used entry without hashing.
 //!
 //! Reading a request, executing it and sending its reply look up the same client about seven times in a row.
 
+use std::cell::Cell;
 use std::hash::BuildHasher;
 
 use foldhash::fast::FixedState;
@@ -12,8 +13,8 @@ use crate::session::ClientId;
 #[derive(Default)]
 pub(super) struct ClientMap<V> {
     table: HashTable<(ClientId, V)>,
-    /// Where `get_mut` last found an entry. This is only a hint, since the entry may have gone or moved.
-    recent_bucket: usize,
+    /// Where the last search found an entry. This is only a hint, since the entry may have gone or moved.
+    recent_bucket: Cell<usize>,
 }
 
 fn hash(id: ClientId) -> u64 {
@@ -33,15 +34,16 @@ impl<V> ClientMap<V> {
         Some(value)
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn get(&self, id: ClientId) -> Option<&V> {
-        self.table.get_bucket(self.bucket_of(id)?).map(|(_, value)| value)
+        self.recent(id).or_else(|| self.search(id))
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn get_mut(&mut self, id: ClientId) -> Option<&mut V> {
-        self.recent_bucket = self.bucket_of(id)?;
-        self.table.get_bucket_mut(self.recent_bucket).map(|(_, value)| value)
+        // This leaves the hint at the entry.
+        self.get(id)?;
+        self.table.get_bucket_mut(self.recent_bucket.get()).map(|(_, value)| value)
     }
 
     pub fn len(&self) -> usize {
@@ -52,16 +54,20 @@ impl<V> ClientMap<V> {
         self.table.is_empty()
     }
 
-    #[inline]
-    fn bucket_of(&self, id: ClientId) -> Option<usize> {
-        match self.table.get_bucket(self.recent_bucket) {
-            Some((recent, _)) if *recent == id => Some(self.recent_bucket),
-            _ => self.search(id),
+    /// The value of `id`, if the hint points to its entry.
+    #[inline(always)]
+    fn recent(&self, id: ClientId) -> Option<&V> {
+        match self.table.get_bucket(self.recent_bucket.get()) {
+            Some((recent, value)) if *recent == id => Some(value),
+            _ => None,
         }
     }
 
+    /// Finds the value of `id` by its hash, and points the hint to its entry.
     #[inline(never)]
-    fn search(&self, id: ClientId) -> Option<usize> {
-        self.table.find_bucket_index(hash(id), |(other, _)| *other == id)
+    fn search(&self, id: ClientId) -> Option<&V> {
+        let bucket = self.table.find_bucket_index(hash(id), |(other, _)| *other == id)?;
+        self.recent_bucket.set(bucket);
+        self.table.get_bucket(bucket).map(|(_, value)| value)
     }
 }

@@ -71,7 +71,7 @@ impl Client {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn memory(&self) -> ClientMemory {
         let queued = self.session.transaction.as_ref().map_or(0, |transaction| transaction.queued_bytes());
         let prepared = self.session.field_sets.heap_bytes();
@@ -104,6 +104,7 @@ impl ClientMemory {
         self.links += other.links;
     }
 
+    #[inline]
     fn subtract(&mut self, other: ClientMemory) {
         self.memory_bytes -= other.memory_bytes;
         self.buffer_bytes -= other.buffer_bytes;
@@ -193,6 +194,7 @@ impl Clients {
     }
 
     /// Takes the client out to serve it. `None` if it is disconnected or already taken.
+    #[inline]
     pub fn take(&mut self, id: ClientId) -> Option<Box<Client>> {
         let mut client = self.by_id.get_mut(id)?.take()?;
         self.total_memory.subtract(std::mem::take(&mut client.counted_memory));
@@ -240,10 +242,12 @@ impl Clients {
     }
 
     /// The client; `None` while it is being served.
+    #[inline]
     pub fn get(&self, id: ClientId) -> Option<&Client> {
         self.by_id.get(id)?.as_deref()
     }
 
+    #[inline]
     pub fn get_mut(&mut self, id: ClientId) -> Option<&mut Client> {
         self.by_id.get_mut(id)?.as_deref_mut()
     }

@@ -101,7 +101,10 @@ impl CommandTable {
         }
         assert!(top_level_len * 2 < BUCKETS, "too many commands for the look-up table");
         let mut buckets = Box::new([Bucket::default(); BUCKETS]);
-        for (index, row) in rows[..top_level_len].iter().enumerate() {
+        // The most used commands have short names. They choose their buckets first, so that one probe finds them.
+        let mut shortest_first: Vec<_> = rows[..top_level_len].iter().enumerate().collect();
+        shortest_first.sort_by_key(|(_, row)| row.command.name.len());
+        for (index, row) in shortest_first {
             let name = NameKey::of(row.command.name.as_bytes());
             let mut slot = name.bucket();
             while buckets[slot].name.len != 0 {
@@ -143,7 +146,7 @@ impl CommandTable {
             let slot = &self.buckets[at];
             if slot.name == name && name.len != 0 {
                 let row = &self.rows[slot.row as usize];
-                if name.is_whole() || row.command.name.as_bytes().eq_ignore_ascii_case(text) {
+                if name.is_whole() || has_long_name(row, text) {
                     return Some(row);
                 }
             }
@@ -247,16 +250,17 @@ impl Row {
 impl NameKey {
     #[inline]
     fn of(name: &[u8]) -> NameKey {
-        let (head, tail) = match name.len() {
-            0 => (0, 0),
+        let head = match name.len() {
+            0 => 0,
             1..4 => {
                 let ends = u64::from(name[0]) | u64::from(name[name.len() - 1]) << 8;
-                (ends | u64::from(name[name.len() / 2]) << 16, 0)
+                ends | u64::from(name[name.len() / 2]) << 16
             }
-            4..8 => (u64::from(read_u32(name)) | u64::from(read_u32(&name[name.len() - 4..])) << 32, 0),
-            _ => (read_u64(name), read_u64(&name[name.len() - 8..])),
+            4..8 => u64::from(read_u32(name)) | u64::from(read_u32(&name[name.len() - 4..])) << 32,
+            _ => read_u64(name),
         };
-        NameKey { head: lower_case(head), tail: lower_case(tail), len: name.len() }
+        let tail = name.last_chunk().map_or(0, |tail| lower_case(u64::from_le_bytes(*tail)));
+        NameKey { head: lower_case(head), tail, len: name.len() }
     }
 
     /// Whether the key contains the whole name.
@@ -270,6 +274,12 @@ impl NameKey {
         let mixed = self.head ^ self.tail.rotate_left(29) ^ self.len as u64;
         (mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - BUCKETS.ilog2())) as usize
     }
+}
+
+/// Compares a name of which a [`NameKey`] holds only the ends.
+#[cold]
+fn has_long_name(row: &Row, name: &[u8]) -> bool {
+    row.command.name.as_bytes().eq_ignore_ascii_case(name)
 }
 
 /// Converts eight bytes to lower case at once.

@@ -13,8 +13,13 @@ use squall_lua::errors::push_record;
 use squall_lua::{Item, Stack};
 
 /// Pushes a complete reply.
+#[inline]
 pub(crate) fn push_reply(stack: &mut Stack<'_>, reply: &[u8]) -> mlua::Result<()> {
-    Reader { rest: reply }.value(stack)
+    match reply {
+        // Most writes answer with a small count, which needs no reader.
+        [b':', digit @ b'0'..=b'9', b'\r', b'\n'] => stack.push(Item::Number(f64::from(digit - b'0'))),
+        _ => Reader { rest: reply }.value(stack),
+    }
 }
 
 /// Replaces the top value by a table that has it under this name.
