@@ -56,6 +56,7 @@ impl ReplyGate {
     }
 
     /// Holds the session's new output back until the append-only file and the group have come that far.
+    #[inline]
     pub fn hold(&mut self, session: &mut Session, log: Option<u64>, committed: Option<u64>) {
         let ReplyWait { log: awaited_log, committed: awaited_commit, .. } = &mut session.reply_wait;
         self.log.hold(session.id, awaited_log, log);

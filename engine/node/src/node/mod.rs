@@ -401,7 +401,7 @@ impl Node {
 
     /// Prefetches the keys of clients that are about to be served, so that their cache misses overlap.
     pub fn look_ahead<'i>(&mut self, inputs: impl Iterator<Item = (ClientId, &'i [u8])> + Clone) {
-        self.subsystems.prefetcher.prefetch_for_clients(&self.engine, inputs);
+        crate::prefetch::for_clients(&self.engine, inputs);
     }
 
     /// Takes the next slow read that may begin. The driver calls this after `Effect::RunSlowReads`.

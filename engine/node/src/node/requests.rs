@@ -16,7 +16,7 @@ use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
 use crate::effect::{Effect, Effects};
 use crate::proxy::{self, Proxy, Surroundings, Wait};
-use crate::{reply_gate, slice};
+use crate::{prefetch, reply_gate, slice};
 
 /// A batch is flushed early when its writes exceed this size. Later requests of the batch may have to wait
 /// for the replicas to take these writes.
@@ -284,6 +284,7 @@ pub(crate) fn bytes_wanted(engine: &Engine, id: ClientId) -> usize {
     engine.clients.get(id).map_or(0, |client| client.bytes_wanted())
 }
 
+#[inline]
 pub(crate) fn has_output(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
     let Some(client) = engine.clients.get(id) else { return false };
     let has_stream = || subsystems.replication.output_slices(id, &mut [IoSlice::new(&[])]) > 0;
@@ -361,18 +362,30 @@ pub(crate) fn output_written(
 
 /// Closes a client whose unread output exceeds `client-output-buffer-limit`. Replication enforces the limit
 /// for replicas itself.
+#[inline(always)]
 pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client) {
     let limit = client.session.output_limit(&engine.config.client_output_buffer_limit);
     let Some(limit) = limit.filter(|_| !client.session.close_after_reply) else { return };
+    if limit.hard_bytes_max == 0 && limit.soft_bytes_max == 0 && !client.session.has_lost_messages {
+        client.session.over_soft_limit_since = None;
+    } else {
+        enforce_output_limit(engine, subsystems, client, limit);
+    }
+}
+
+/// The rest of [`close_if_over_limit`], which ordinary clients skip because they have no limit by default.
+#[inline(never)]
+fn enforce_output_limit(
+    engine: &mut Engine,
+    subsystems: &mut Subsystems,
+    client: &mut Client,
+    limit: OutputLimit,
+) {
     let OutputLimit {
         hard_bytes_max: hard_bytes,
         soft_bytes_max: soft_bytes,
         soft_seconds_max: soft_seconds,
     } = limit;
-    if hard_bytes == 0 && soft_bytes == 0 && !client.session.has_lost_messages {
-        client.session.over_soft_limit_since = None;
-        return;
-    }
     let pending = (client.output.len() + client.session.proxy_bytes) as u64;
     let session = &mut client.session;
     let now = engine.data.now.mono;
@@ -462,6 +475,7 @@ fn may_be_evicted(session: &Session) -> bool {
     !is_link && !session.is_replica() && !session.no_evict
 }
 
+#[cold]
 fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, bytes: u64) {
     engine.stats.evicted_clients += 1;
     subsystems.effects.warning(format!("Evicting client id={} for maxmemory-clients ({bytes} bytes)", id.0));
@@ -534,7 +548,7 @@ fn take_request(
                 return Step::Gathered;
             }
             if consumed < input.len() && input.len() <= *cold_bytes {
-                let seen = subsystems.prefetcher.prefetch(engine, session.db, input, limits, spared);
+                let seen = prefetch::for_pipeline(engine, session.db, input, spared);
                 *cold_bytes = input.len().saturating_sub(seen);
             }
             let replica_bytes = if session.peer == Peer::Replica { Some(output.len()) } else { None };
@@ -660,6 +674,7 @@ impl Surroundings for Subsystems {
 
 /// Closes a client that exceeds `client-query-buffer-limit`, with one long request or by sending too much
 /// while it is blocked.
+#[cold]
 fn close_over_query_limit(
     engine: &mut Engine,
     subsystems: &mut Subsystems,
@@ -676,6 +691,7 @@ fn close_over_query_limit(
 
 /// Disconnects a replica that has sent a command with a reply. The replica would mistake the reply for a part
 /// of the dataset or of the replication stream.
+#[cold]
 fn refuse_reply_to_replica(subsystems: &mut Subsystems, client: &mut Client) {
     subsystems.effects.warning(format!(
         "Replica id={} addr={} sent a command that has a reply, disconnecting it",

@@ -32,7 +32,6 @@ use crate::listeners::Listeners;
 use crate::metrics::{self, Metrics};
 use crate::migrate::MigrateJobs;
 use crate::persistence::{Outcome, Persistence, SaveFor};
-use crate::prefetch::Prefetcher;
 use crate::proxy::Proxy;
 use crate::replication::{Replication, StreamInput};
 use crate::resharding::Part;
@@ -90,7 +89,6 @@ pub(crate) struct Subsystems {
     pub appendonly_clients: Vec<ClientId>,
     pub proxy: Proxy,
     pub loopbacks: Loopbacks,
-    pub prefetcher: Prefetcher,
     /// A reusable buffer for the command into which a Memcached request is translated.
     pub memcached_command: squall_resp::OwnedArgs,
     pub slow_script: SlowScript,
@@ -144,7 +142,6 @@ impl Subsystems {
             appendonly_clients: Vec::new(),
             proxy: Proxy::default(),
             loopbacks: Loopbacks::default(),
-            prefetcher: Prefetcher::default(),
             memcached_command: Default::default(),
             slow_script: SlowScript::default(),
             member_reserve: MemberReserve::default(),

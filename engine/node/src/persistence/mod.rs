@@ -353,6 +353,7 @@ impl Persistence {
     }
 
     /// The next time at which a log has to be synced or retried, or a delayed load ends.
+    #[inline(always)]
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let log = self.log.next_timeout(&engine.config, self.is_saving());
         if self.delayed_load.is_none() && !self.import_log.is_recording() {

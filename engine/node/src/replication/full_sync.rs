@@ -50,6 +50,7 @@ impl FullSync {
 impl Replication {
     /// When the next slice of a full synchronisation is due. `is_queued` tells whether the replicas are
     /// already in the queue for the snapshot cursor.
+    #[inline]
     pub fn next_full_sync_slice(&self, engine: &Engine, is_queued: impl Fn() -> bool) -> Option<Mono> {
         let now = engine.data.now.mono;
         let Some(sync) = &self.full_sync else {

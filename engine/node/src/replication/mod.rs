@@ -266,6 +266,7 @@ impl Replication {
         }
     }
 
+    #[inline(always)]
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let now = engine.data.now.mono;
         let link = self

@@ -55,6 +55,7 @@ impl WaitClients {
         self.clients.remove(&id);
     }
 
+    #[inline]
     pub fn next_timeout(&self, now: Mono, may_ask: bool) -> Option<Mono> {
         if self.asks_replicas && may_ask {
             Some(now)
