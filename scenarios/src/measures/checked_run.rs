@@ -11,9 +11,9 @@ use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{
     AtomicityViolations, DeliveryReport, Divergence, FencingReport, ImpossibleOffset, Linearizability,
-    LockOverlap, LostWrites, MemoryReport, OffsetSample, PubSubReport, RateLimitReport, SessionViolations,
-    StaleReads, TransactionReport, check_atomicity, check_deliveries, check_fencing, check_memory,
-    check_pubsub, check_rate_limits, check_sessions, check_transactions, find_divergences,
+    LockOverlap, LostWrites, MemoryReport, MessageOrder, OffsetSample, PubSubReport, RateLimitReport,
+    SessionViolations, StaleReads, TransactionReport, check_atomicity, check_deliveries, check_fencing,
+    check_memory, check_pubsub_with, check_rate_limits, check_sessions, check_transactions, find_divergences,
     impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, reordered_requests, stale_reads,
     withdrawn_reads,
 };
@@ -76,8 +76,12 @@ results! {
     lock_overlaps(run): Vec<LockOverlap> = lock_overlaps(&run.record.lock_holds);
     atomicity(run): AtomicityViolations = check_atomicity(&run.record.history, &run.final_data);
     deliveries(run): DeliveryReport = check_deliveries(&run.record.history, &run.final_data);
-    pubsub(run): PubSubReport =
-        check_pubsub(&run.record.history, &run.record.received_messages, &run.record.subscriptions);
+    pubsub(run): PubSubReport = check_pubsub_with(
+        run.message_order(),
+        &run.record.history,
+        &run.record.received_messages,
+        &run.record.subscriptions,
+    );
     outage(run): Option<Outage> = outage_among(run, |_| true);
     write_outage(run): Option<Outage> = outage_among(run, |operation| operation.action != Action::Read);
     lag(run): Lag = Lag::of(run.record);
@@ -142,6 +146,11 @@ impl<'a> CheckedRun<'a> {
             self.record.recovered.is_some_and(|recovered| published >= recovered + LINKS_RECOVER_WITHIN)
         };
         self.pubsub().missed.iter().copied().filter(is_late).collect()
+    }
+
+    /// With `shards`, one server is several nodes, which the history cannot tell apart.
+    pub(super) fn message_order(&self) -> MessageOrder {
+        if self.scenario.has_shards() { MessageOrder::WithinChannel } else { MessageOrder::AcrossChannels }
     }
 
     pub(crate) fn keys(&self, which: fn(&Linearizability) -> bool) -> Amount {

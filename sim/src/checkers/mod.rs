@@ -48,7 +48,7 @@ pub use memory::{MEMORY_SLACK_BYTES, MemoryLimitViolation, MemoryReport, MemoryS
 pub use offsets::{ImpossibleOffset, OffsetSample, impossible_offsets};
 pub use old_names::*;
 pub use pipelines::reordered_requests;
-pub use pubsub::{DELIVERY_TIME_MAX, PubSubReport, check_pubsub};
+pub use pubsub::{DELIVERY_TIME_MAX, MessageOrder, PubSubReport, check_pubsub, check_pubsub_with};
 pub use rate_limits::{RateLimitReport, check_rate_limits};
 pub use sessions::{SessionViolations, check_sessions};
 pub use stale_reads::{StaleReads, stale_reads};

@@ -2,8 +2,9 @@
 //! node in their order.
 //!
 //! A broken connection may lose messages. But over one connection, no message arrives twice, and none arrives after a
-//! message that was published only when the first one had been acknowledged. Two further measures are the time that
-//! subscribers spent without a subscription, and the messages that were lost in spite of a subscription.
+//! message that was published only when the first one had been acknowledged. [`MessageOrder`] says whether that holds
+//! across channels. Two further measures are the time that subscribers spent without a subscription, and the messages
+//! that were lost in spite of a subscription.
 //!
 //! A write of `keyspace-events` counts as the publication of three events. Those of different keys have no order.
 
@@ -38,8 +39,29 @@ pub const DELIVERY_TIME_MAX: Nanos = Nanos::from_millis(500);
 /// The events of a key that is set with a time to live.
 const EVENTS_OF_A_WRITE: [&str; 3] = ["set", "expire", "expired"];
 
-/// Checks received messages against publications and subscriptions.
+/// Which messages of one node have to arrive in the order of their publication.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum MessageOrder {
+    /// All of them, whatever their channels.
+    AcrossChannels,
+    /// Those of the same channel. A history names a node by its machine. If that runs several nodes of a cluster, two
+    /// channels may belong to different ones, whose messages travel over different links.
+    WithinChannel,
+}
+
+/// Checks received messages against publications and subscriptions, with [`MessageOrder::WithinChannel`].
 pub fn check_pubsub(
+    history: &[Operation],
+    received: &[ReceivedMessage],
+    subscriptions: &[Subscription],
+) -> PubSubReport {
+    check_pubsub_with(MessageOrder::WithinChannel, history, received, subscriptions)
+}
+
+/// Checks received messages against publications and subscriptions, and requires the given order.
+pub fn check_pubsub_with(
+    order: MessageOrder,
     history: &[Operation],
     received: &[ReceivedMessage],
     subscriptions: &[Subscription],
@@ -53,8 +75,8 @@ pub fn check_pubsub(
     // For each subscriber, connection, message and keyspace event: how often it was received.
     let mut times: BTreeMap<(&str, u64, OpId, Option<&str>), u32> = BTreeMap::new();
     // For each subscriber, connection, channel and publishing node: the latest start of a publication whose message
-    // was received.
-    let mut latest: BTreeMap<(&str, u64, &str, &str), Mono> = BTreeMap::new();
+    // was received. The channel is `None` if all channels share one order.
+    let mut latest: BTreeMap<(&str, u64, Option<&str>, &str), Mono> = BTreeMap::new();
     let mut repeated = BTreeSet::new();
     let mut reordered = BTreeSet::new();
     let mut resurrected = BTreeSet::new();
@@ -91,6 +113,7 @@ pub fn check_pubsub(
         if publication.sends > 1 || is_echo || event.is_some() {
             continue;
         }
+        let channel = (order == MessageOrder::WithinChannel).then_some(channel.as_str());
         let latest = latest.entry((subscriber, *connection, channel, &publication.node)).or_default();
         // A publication without a reply may have happened at any time after it was sent.
         let answered = publication.completed.filter(|_| publication.is_acknowledged());
@@ -174,6 +197,17 @@ mod tests {
     fn overlapping_messages_and_reconnections_cause_no_violation() {
         let fine = channels(&published(), &hear(&[(1, 1), (1, 3), (1, 2), (2, 1), (2, 3)]));
         assert_eq!(fine, PubSubReport { received: 5, ..Default::default() });
+    }
+
+    #[test]
+    fn a_message_that_overtakes_one_of_another_channel_is_found() {
+        let mut published = published();
+        published[1].key = "other".to_owned();
+        let mut received = hear(&[(1, 2), (1, 1)]);
+        received[0].channel = "other".to_owned();
+        let reordered = |order| check_pubsub_with(order, &published, &received, &[]).reordered;
+        assert_eq!(reordered(MessageOrder::AcrossChannels), [OpId(1)]);
+        assert!(reordered(MessageOrder::WithinChannel).is_empty());
     }
 
     /// The first attempt was published at a node that did not reply in time. Its message may overtake those of the
