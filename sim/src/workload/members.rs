@@ -20,7 +20,12 @@ use crate::random::below;
 ///   script does not ask the clock whether it has, because clocks may jump.
 /// - `side:N` is 1 or 2, for the sorted set that has the member N. Its score is N.
 /// - `blessed` is 1 while the record itself is blessed.
+///
+/// All commands of a script count a time to live from the script's start. TIME comes first, because it moves on in a
+/// script that has run for long. SPEXPIRETIME returns -2 for a missing member, and -1 for one that never expires.
 const SCRIPT: &str = r#"local call = redis.call
+local clock = call('TIME')
+local now = clock[1] * 1000 + math.floor(clock[2] / 1000)
 local set, record = KEYS[3], KEYS[4]
 local step, member, from, life = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 local to = 3 - from
@@ -49,10 +54,10 @@ end
 local function note_move(name) if name then call('HSET', record, 'side:' .. name, to) end end
 if step == 'add' then
   call('SADDEX', set, 'PX', life, 'MEMBERS', 1, member)
-  note_time(expiry(member), life < 60000)
+  note_time(now + life, life < 60000)
 elseif step == 'expire' then
+  note_time(expiry(member) == -2 and -2 or now + life, life < 60000)
   call('SPEXPIRE', set, life, 'MEMBERS', 1, member)
-  note_time(expiry(member), life < 60000)
 elseif step == 'persist' then
   note_time(expiry(member) == -2 and -2 or -1, false)
   call('SPERSIST', set, 'MEMBERS', 1, member)
