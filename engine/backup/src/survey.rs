@@ -102,6 +102,9 @@ impl RemovalWatch {
     ) -> Result<bool> {
         // If no collector has been at work, the damage is real, even if its backup has been replaced since. Without this
         // rule, a damaged continuous backup would be examined again and again.
+        //
+        // A collector with `--exclusive` is not seen here, because its target may take no record. A backup that it
+        // removes meanwhile is reported as damaged. That backup is gone in any case, and the next survey omits it.
         if repository.list(REMOVALS, is_session).await? == self.records {
             return Ok(true);
         }
