@@ -89,8 +89,29 @@ impl Command {
         command
     }
 
+    /// Whether the command has this option, which is given in upper case. A key, a value or a name with the same
+    /// spelling does not count. It knows the syntax of SET, XREAD, XREADGROUP, CLIENT REPLY and the variants of EXPIRE.
     pub(crate) fn has_option(&self, option: &str) -> bool {
-        self.words.iter().skip(1).any(|word| word.eq_ignore_ascii_case(option.as_bytes()))
+        let mut position = match self.name {
+            "xread" | "xreadgroup" => 1,
+            // The key and the value come first.
+            "set" => 3,
+            // A key or a subcommand comes first.
+            _ => 2,
+        };
+        while let Some(word) = self.words.get(position) {
+            position += match word.to_ascii_uppercase().as_slice() {
+                word if word == option.as_bytes() => return true,
+                // Only names and IDs follow.
+                b"STREAMS" | b"FIELDS" | b"MEMBERS" => return false,
+                // The names of the group and of the consumer follow.
+                b"GROUP" => 3,
+                // A value follows.
+                b"IFEQ" | b"IFNE" => 2,
+                _ => 1,
+            };
+        }
+        false
     }
 
     /// Whether it looks at a value and leaves that as it is. GETEX counts, although it writes the TTL.
@@ -140,9 +161,21 @@ impl Command {
         if self.name == "evalsha" { "eval" } else { self.name }
     }
 
-    /// Whether its reply has any content: it is not nil, zero, an empty list or an error.
+    /// Whether its reply has any content: it is not nil, zero, an empty list, an error, or the command's own way of
+    /// saying that nothing is there.
     pub(crate) fn found_something(&self) -> bool {
-        self.reply.as_ref().is_some_and(has_content)
+        let Some(reply) = &self.reply else { return false };
+        let has_other_than = |nothing: &str| leaves(reply).iter().any(|leaf| leaf != nothing.as_bytes());
+        match self.name {
+            _ if matches!(reply, Value::Error(_)) => false,
+            "ttl" | "pttl" | "expiretime" | "pexpiretime" | "httl" | "hpttl" | "hexpiretime"
+            | "hpexpiretime" => has_other_than("-2"),
+            "type" => has_other_than("none"),
+            // The first leaf is the cursor. Any other than 0 counts as content, or the empty pages of one long scan
+            // would look like the polls of a worker.
+            "scan" | "hscan" | "sscan" | "zscan" => leaves(reply).len() > 1 || has_other_than("0"),
+            _ => has_content(reply),
+        }
     }
 }
 

@@ -777,6 +777,110 @@ def test_sell():
 }
 
 #[test]
+fn a_lost_ttl_an_unusual_empty_reply_and_the_name_of_an_option_hide_no_bug() {
+    if !has(PYTEST) {
+        return;
+    }
+    let app = r#"
+RESET = """local existed = redis.call('DEL', KEYS[1])
+redis.call('HSET', KEYS[1], 'user', 'ada')
+if existed == 0 then redis.call('EXPIRE', KEYS[1], 3600) end"""
+def reset():
+    try:
+        db.eval(RESET, 1, 'profile')
+    except redis.ConnectionError:
+        db.eval(RESET, 1, 'profile')
+def finish():
+    db.rename('waiting', 'done')
+def by_type():
+    return [db.type('done'), db.type('waiting')]
+def by_ttl():
+    return [db.ttl('done'), db.ttl('waiting')]
+def by_scan():
+    return [db.sscan('done'), db.sscan('waiting')]
+def count_blocks():
+    try:
+        blocks = db.xread({'block': 0})
+    except redis.ConnectionError:
+        return
+    db.set('height', len(blocks))
+"#;
+    let tests = r#"
+def test_reset():
+    app.reset()
+def test_readers():
+    app.db.sadd('waiting', 'job')
+    app.by_type()
+    app.by_ttl()
+    app.by_scan()
+    app.finish()
+def test_blocks():
+    app.count_blocks()
+"#;
+    let result = result(project(app, tests), &[], "pytest");
+    let mut found = ids(&result);
+    found.sort_unstable();
+    let expected =
+        ["doubled-write:reset", "race:by_scan", "race:by_ttl", "race:by_type", "silent-failure:count_blocks"];
+    assert_eq!(found, expected, "{result:#}");
+}
+
+#[test]
+fn the_write_of_a_service_is_not_hidden_by_a_later_write_or_script() {
+    if !has(PYTEST) {
+        return;
+    }
+    let service = r#"
+import os, redis, socket
+db = redis.Redis.from_url(os.environ['REDIS_URL'])
+server = socket.create_server(('', 5432))
+while True:
+    with server.accept()[0] as client:
+        if key := client.recv(100):
+            db.incr(key)
+"#;
+    let app = r#"
+import socket
+def ask_service(key):
+    with socket.create_connection(('localhost', 5432)) as service:
+        service.send(key)
+        service.recv(1)
+def then_write():
+    db.get('a')
+    ask_service(b'a')
+    db.incr('a')
+def then_script():
+    db.get('b')
+    ask_service(b'b')
+    db.eval('return 1', 0)
+def undisturbed():
+    total = int(db.get('c') or 0)
+    ask_service(b'other')
+    db.set('c', total + 5)
+"#;
+    let tests = r#"
+def test_all():
+    app.then_write()
+    app.then_script()
+    app.undisturbed()
+"#;
+    let scenario = r#"
+[[program]]
+name = "counter"
+run = "python3 service.py"
+background = true
+ready = { port = 5432 }
+"#;
+    let folder = project(app, tests);
+    write(&folder, "service.py", service);
+    write(&folder, "services.toml", scenario);
+    let result = result(&folder, &["--scenario", "services.toml"], "pytest");
+    assert_eq!(ids(&result), ["race:undisturbed"], "{result:#}");
+    let disturbed = not_judged(&result, "changed the same keys");
+    assert_eq!(disturbed, ["app.py:10", "app.py:14"], "{result:#}");
+}
+
+#[test]
 fn a_run_whose_data_cannot_be_put_back_is_no_pass() {
     if !has(PYTEST) {
         return;

@@ -271,7 +271,12 @@ impl Difference {
         self.0.values().filter(|of_key| of_key.wrong_facts().next().is_some())
     }
 
-    /// The real keys that are wrong, each with the fields that are. A value without fields has one with an empty name.
+    /// The real keys and fields that may be wrong. The empty field stands for all that has no field: a string, a
+    /// member, or the TTL of a key of any type. [`Difference::has_wrong_ttl`] tells the TTL from the others.
+    ///
+    /// Facts are counted over all keys of one masked name, so it is unknown which of those keys has the wrong one. Each
+    /// wrong field is therefore paired with each of them. A rule forgives a difference only if it can forgive all pairs,
+    /// so a needless pair never hides a fault.
     pub(crate) fn wrong_fields(&self) -> Vec<(&Key, &Bytes)> {
         let mut fields = Vec::new();
         for of_key in self.wrong() {
@@ -280,6 +285,13 @@ impl Difference {
             }
         }
         fields
+    }
+
+    /// Whether a TTL is missing or surplus at this key, or at another one with the same masked name.
+    pub(crate) fn has_wrong_ttl(&self, key: &Key) -> bool {
+        self.wrong()
+            .filter(|of_key| of_key.keys.all().any(|(own, _)| own == key))
+            .any(|of_key| of_key.facts.get(&Fact::HasTtl).is_some_and(|ttls| !ttls.is_balanced()))
     }
 
     /// The masked names of the keys that are wrong.

@@ -254,13 +254,18 @@ impl Trial<'_> {
         // duplicates. The data then differs only in places that the operation does not change without the fault.
         let is_untouched_without_fault = |(key, field): &(&Key, &Bytes)| {
             let value_in = |data: &Data| data.get(key).and_then(|entry| entry.value_of(field).cloned());
-            let has_members = once.after.get(key).is_some_and(|entry| entry.shape == Shape::Members);
+            // Members have no fields that could be told apart, and a TTL decides the fate of all fields. In both
+            // cases, the whole key has to be unchanged.
+            let concerns_whole_key = once
+                .after
+                .get(key)
+                .is_some_and(|entry| entry.shape == Shape::Members || difference.has_wrong_ttl(key));
             let is_unchanged = self.base.requests_of(once.operation).all(|it| it.change_of(key).is_none());
             // A key with a new ID in its name is in no recording, but is the very write that has been doubled.
             let is_new_id =
                 !self.request().keys().any(|own| own == *key) && self.noise.key_name(key) != key.name;
-            // Members have no fields that could be told apart, so there the whole key has to be unchanged.
-            !is_new_id && (is_unchanged || (!has_members && value_in(once.before) == value_in(once.after)))
+            !is_new_id
+                && (is_unchanged || (!concerns_whole_key && value_in(once.before) == value_in(once.after)))
         };
         if resent.has(Access::Script) && difference.wrong_fields().iter().all(is_untouched_without_fault) {
             return Ok(Verdict::Passed);

@@ -33,7 +33,9 @@ impl Trial<'_> {
         let listening = self.neighbour();
         // A command that catches up, such as XRANGE, does not name the key in its reply.
         let names: Vec<Vec<u8>> = listening.keys().map(|key| masked(&key.name)).collect();
-        let leaves = listening.data_commands().flat_map(|command| &command.reply).flat_map(masked_leaves);
+        // A remaining TTL may equal the one that was written, but a consumer that comes back later reads a lower one.
+        let reads = listening.data_commands().filter(|command| !command.name.ends_with("ttl"));
+        let leaves = reads.flat_map(|command| &command.reply).flat_map(masked_leaves);
         let mut payload: Vec<Bytes> = leaves.filter(|leaf| !names.contains(leaf)).map(Bytes::from).collect();
         // The recorded read may have brought several writes at once, and only the first is waited for.
         let words = self.request().commands.iter().flat_map(|command| &command.words);

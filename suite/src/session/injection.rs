@@ -6,9 +6,10 @@
 use std::cell::{Cell, RefCell};
 
 use squall_clock::{Mono, Nanos};
+use tokio::sync::MutexGuard;
 
 use super::consumers::Watch;
-use super::inspector::{Checkpoint, Inspector, words};
+use super::inspector::{Checkpoint, Inspector, Scope, words};
 use super::replayer::Replayer;
 use super::run::Run;
 use super::shared::POLL_INTERVAL;
@@ -62,6 +63,13 @@ impl Run {
         Replayer::new(&self.shared.stage.host, &self.shared.stage.node)
     }
 
+    /// Locks the inspector for a fault that is about to change the data.
+    async fn inspector_for_fault(&self) -> MutexGuard<'_, Inspector> {
+        let mut inspector = self.shared.inspector.lock().await;
+        self.note_writes_of_services(Scope::AllKeys, &mut inspector).await;
+        inspector
+    }
+
     pub(super) fn note_injection(&self) {
         self.progress.has_fired.set(true);
         self.progress.injected.set(Some((self.world().now(), self.requests_seen.get())));
@@ -84,7 +92,7 @@ impl Run {
         let Some(fault) = self.fault.as_ref().filter(|fault| fault.has_replay()) else { return };
         let _activity = self.activity(true);
         self.is_watching.set(true);
-        let mut inspector = self.shared.inspector.lock().await;
+        let mut inspector = self.inspector_for_fault().await;
         match fault {
             Fault::Crash { replay, downtime, leases, repairs, .. } => {
                 self.crash(replay, *downtime, leases, &mut inspector).await;
@@ -202,7 +210,7 @@ impl Run {
         let _activity = self.activity(true);
         match fault {
             Fault::Race { replay, lease, .. } => {
-                let mut inspector = self.shared.inspector.lock().await;
+                let mut inspector = self.inspector_for_fault().await;
                 if let Some(lease) = lease {
                     self.shared
                         .checked(inspector.write(&[(lease.database, words(&[b"DEL", &lease.name]))]).await);
@@ -210,7 +218,7 @@ impl Run {
                 self.replay(&mut self.replayer(), replay, &mut inspector).await;
             }
             Fault::Expiry { key, .. } => {
-                let mut inspector = self.shared.inspector.lock().await;
+                let mut inspector = self.inspector_for_fault().await;
                 self.shared.checked(inspector.write(&[(key.database, words(&[b"DEL", &key.name]))]).await);
                 self.note_injection();
             }
@@ -235,7 +243,7 @@ impl Run {
 
     /// Ends the lease of a lock, and lets another client take it.
     async fn hand_over(&self, lock: &Key) {
-        let mut inspector = self.shared.inspector.lock().await;
+        let mut inspector = self.inspector_for_fault().await;
         let data = self.watch(&mut inspector).await.unwrap_or_default();
         // Without the lock there is nothing to hand over. The fault then counts as not reached, and gets no
         // verdict.
@@ -284,7 +292,7 @@ impl Run {
                 deletions.extend(leases.map(|it| (it.key.database, words(&[b"DEL", &it.key.name]))));
             }
         }
-        let mut inspector = self.shared.inspector.lock().await;
+        let mut inspector = self.inspector_for_fault().await;
         self.shared.checked(inspector.write(&deletions).await);
     }
 

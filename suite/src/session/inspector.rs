@@ -10,7 +10,7 @@ use squall_resp::Value;
 use squall_sim::{Client, SimHost};
 
 use crate::command::{Command, elements, leaves};
-use crate::data::{Data, Entry, Key, Shape};
+use crate::data::{Change, Data, Entry, Key, Shape, changes};
 
 const TIMEOUT: Nanos = Nanos::from_secs(30);
 /// The client writes a whole batch before it reads, so a batch has to fit into the windows of the connection.
@@ -28,6 +28,14 @@ pub(super) struct Inspector {
     data: Data,
     /// The keys that may have changed since. `None` stands for all.
     stale: Option<BTreeSet<Key>>,
+}
+
+/// The keys that are searched for changes.
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
+    AllKeys,
+    /// The keys that these commands may change.
+    WrittenBy(&'a [Command]),
 }
 
 /// The data in a form that can be put back.
@@ -73,6 +81,23 @@ impl Inspector {
     /// Makes the next snapshot read all keys, after writes that have not passed `note_writes`.
     pub(super) fn forget(&mut self) {
         self.stale = None;
+    }
+
+    /// Reads keys again, and returns those that have changed although no write to them was noted.
+    pub(super) async fn unexplained_changes(&mut self, scope: Scope<'_>) -> Result<Vec<Key>, String> {
+        let has_noted_writes = self.stale.as_ref().is_none_or(|keys| !keys.is_empty());
+        let known = if has_noted_writes { self.snapshot().await? } else { Arc::clone(&self.data) };
+        match scope {
+            Scope::AllKeys => self.forget(),
+            Scope::WrittenBy(commands) => self.note_writes(commands),
+        }
+        let fresh = self.snapshot().await?;
+        let now = self.host.world().now();
+        let has_expired = |change: &Change| {
+            let expires = change.before.as_ref().and_then(|entry| entry.expires);
+            change.deletes() && expires.is_some_and(|at| at <= now)
+        };
+        Ok(changes(&known, &fresh).into_iter().filter(|it| !has_expired(it)).map(|it| it.key).collect())
     }
 
     /// The data as it is now. Only keys that may have changed are read again.

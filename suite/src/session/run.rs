@@ -12,7 +12,7 @@ use squall_clock::{Mono, Nanos};
 use squall_sim::World;
 
 use super::injection::Progress;
-use super::inspector::Inspector;
+use super::inspector::{Inspector, Scope};
 use super::shared::{POLL_INTERVAL, Shared};
 use crate::command::{Access, leaves};
 use crate::data::{Change, Data, Key, changes};
@@ -185,11 +185,23 @@ impl Run {
         self.shared.checked(inspector.snapshot().await)
     }
 
+    /// Marks the keys that services have changed as foreign in all operations that are running.
+    ///
+    /// Services write past the proxy, so their changes show only as a difference between the last snapshot and a fresh
+    /// read. This has to be called before a request or a fault changes the keys, or the next snapshot would ascribe the
+    /// service's change to that request or fault. It is also called at both bounds of an operation.
+    pub(super) async fn note_writes_of_services(&self, scope: Scope<'_>, inspector: &mut Inspector) {
+        if !self.shared.stage.has_services || !self.is_watching.get() || self.is_full() {
+            return;
+        }
+        let keys = self.shared.checked(inspector.unexplained_changes(scope).await).unwrap_or_default();
+        for position in self.open_operations.borrow().values() {
+            self.recording.borrow_mut().operations[*position].foreign_keys.extend(keys.iter().cloned());
+        }
+    }
+
     /// The data at a bound of an operation, which the recording keeps.
     async fn watch_bound(&self, inspector: &mut Inspector) -> Option<Data> {
-        if self.shared.stage.has_services {
-            inspector.forget();
-        }
         let data = self.watch(inspector).await?;
         // A snapshot that only the inspector and this function hold is new to the recording.
         if Arc::strong_count(&data) <= 2 {
@@ -204,6 +216,7 @@ impl Run {
             return;
         }
         self.before_operation(id, inspector).await;
+        self.note_writes_of_services(Scope::AllKeys, inspector).await;
         let before = self.watch_bound(inspector).await;
         let mut recording = self.recording.borrow_mut();
         self.open_operations.borrow_mut().insert(id.to_owned(), recording.operations.len());
@@ -238,6 +251,9 @@ impl Run {
         }
         // EXEC applies writes that earlier requests may have queued.
         let may_change = request.may_write() || request.commands.iter().any(|command| command.name == "exec");
+        if may_change {
+            self.note_writes_of_services(Scope::WrittenBy(&request.commands), inspector).await;
+        }
         let before = if may_change && !request.blocks() { self.watch(inspector).await } else { None };
         let mut recording = self.recording.borrow_mut();
         recording.requests.push(request.clone());
@@ -307,19 +323,16 @@ impl Run {
         // Requests that the operation has not waited for may be right behind its end.
         self.world().sleep(Nanos(END_TIME.0 / 2)).await;
         let mut inspector = self.shared.inspector.lock().await;
+        if self.is_open(id) {
+            self.note_writes_of_services(Scope::AllKeys, &mut inspector).await;
+        }
         let Some(position) = self.open_operations.borrow_mut().remove(id) else { return };
         self.after_operation(id, &mut inspector).await;
-        // Services write past the proxy. Their changes are the difference between what the proxy knows, and a fresh
-        // read of all keys.
-        let known = if self.shared.stage.has_services { self.watch(&mut inspector).await } else { None };
         let after = self.watch_bound(&mut inspector).await;
         drop(inspector);
         {
             let mut recording = self.recording.borrow_mut();
             let operation = &mut recording.operations[position];
-            if let (Some(known), Some(after)) = (&known, &after) {
-                operation.foreign_keys.extend(changes(known, after).into_iter().map(|change| change.key));
-            }
             operation.ended = Some(self.world().now());
             operation.after = after;
             operation.end = end;
