@@ -71,5 +71,11 @@ squall_guest_clock:
     pop rdi
     ret
 
+# getcpu(core, node, unused). It makes the real call, which the tracer answers.
+.balign 128
+    mov eax, 309
+    syscall
+    ret
+
 .balign 128
 .popsection

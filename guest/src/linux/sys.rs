@@ -16,7 +16,7 @@ std::arch::global_asm!(include_str!("clock_x86_64.s"));
 unsafe extern "C" {
     /// The functions of the guests' vDSO. Here they are only data.
     #[link_name = "squall_guest_clock"]
-    pub(super) safe static CLOCK_CODE: [u8; 384];
+    pub(super) safe static CLOCK_CODE: [u8; 512];
 }
 
 fn checked(result: c_long) -> io::Result<c_long> {

@@ -13,7 +13,9 @@ pub(super) const SCRATCH_AT: u64 = CLOCK_AT + 0x100;
 pub(super) const SYSCALL_AT: u64 = IMAGE_AT + 0x600;
 pub(super) const MAPPED_BYTES: u64 = 0x2000;
 
-const NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
+/// The functions, in the order of their code. Linux always has all four on x86-64, and programs rely on that: rustix
+/// panics at its first reading of a clock if `__vdso_getcpu` is missing.
+const NAMES: [&str; 4] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time", "__vdso_getcpu"];
 const FUNCTION_BYTES: u64 = 128;
 const DYNAMIC: u64 = 0x100;
 const HASH: u64 = 0x1a0;
@@ -23,7 +25,7 @@ const SYMBOLS: u64 = 0x200;
 const STRINGS: u64 = 0x280;
 const CODE: u64 = 0x400;
 
-/// The smallest shared object that glibc, musl and Go accept.
+/// The smallest shared object that glibc, musl, Go and rustix accept.
 pub(super) fn image() -> Vec<u8> {
     let mut image = Vec::new();
     let mut put = |at: u64, words: &[u64]| {
@@ -37,11 +39,11 @@ pub(super) fn image() -> Vec<u8> {
     // DT_HASH, DT_STRTAB, DT_SYMTAB, DT_STRSZ, DT_SYMENT, DT_SONAME; DT_VERDEF, DT_VERDEFNUM, DT_VERSYM, DT_NULL.
     put(DYNAMIC, &[4, HASH, 5, STRINGS, 6, SYMBOLS, 10, CODE - STRINGS, 11, 24, 14, 1]);
     put(DYNAMIC + 0x60, &[0x6fff_fffc, VERSION, 0x6fff_fffd, 1, 0x6fff_fff0, VERSIONS_OF_SYMBOLS, 0, 0]);
-    // In 32 bits each: one bucket, four symbols, and the chain 1, 2, 3.
-    put(HASH, &[1 | 4 << 32, 1, 2 | 3 << 32, 0]);
-    // Version number 2, with the hash and the position of its name. All three functions have it.
+    // In 32 bits each: one bucket, five symbols, and the chain 1, 2, 3, 4.
+    put(HASH, &[1 | 5 << 32, 1, 2 | 3 << 32, 4]);
+    // Version number 2, with the hash and the position of its name. All four functions have it.
     put(VERSION, &[1 | 2 << 32 | 1 << 48, 0x03ae_75f6 | 20 << 32, 17 << 32, 0]);
-    put(VERSIONS_OF_SYMBOLS, &[0x0002_0002_0002_0000]);
+    put(VERSIONS_OF_SYMBOLS, &[0x0002_0002_0002_0000, 2]);
     let mut strings = b"\0linux-vdso.so.1\0LINUX_2.6\0".to_vec();
     for (number, name) in (0..).zip(NAMES) {
         // A global function in section 1.
