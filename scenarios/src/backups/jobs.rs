@@ -31,6 +31,8 @@ const ROUNDS_TO_NOTICE_ARCHIVE: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Journal {
+    /// The node and the starting time of each job that backs up one server, whether or not it has succeeded.
+    pub(super) attempts: Vec<(String, Mono)>,
     pub(super) successes: Vec<Success>,
     /// The store at the end of each job that removes backups.
     pub(super) after_retention: Vec<FrozenStore>,
@@ -39,8 +41,8 @@ pub(super) struct Journal {
     pub(super) cluster_backup_ends: BTreeMap<usize, Mono>,
     /// The files of each BACKUP that was sealed.
     pub(super) sealed: Vec<(Moment, Files)>,
-    /// The files of each restore that no node has started with.
-    pub(super) rehearsals: Vec<Files>,
+    /// The backup's name and the files of each restore that no node has started with.
+    pub(super) rehearsals: Vec<(String, Files)>,
     /// What lists and verifications have called damaged, and the store at their end.
     pub(super) damage_reports: Vec<(String, BackupError, FrozenStore)>,
     /// The jobs that have failed or waited without a cause.
@@ -76,6 +78,7 @@ pub(super) struct Success {
 pub(super) struct CompletedRestore {
     pub(super) node: String,
     pub(super) at: Mono,
+    pub(super) backup: String,
     pub(super) timeline: u32,
     pub(super) second: Option<u64>,
     pub(super) files: Files,
@@ -158,6 +161,7 @@ impl Backups {
         let host = self.host_of(node);
         let repository = self.repository(&host, client);
         let began = self.world.now();
+        self.journal.borrow_mut().attempts.push((node.to_owned(), began));
         let source = Source { is_new_dataset, ..self.source_of(node) };
         let made = back_up(&repository, &source, &Pace::new(&host, None, &|_| ())).await;
         let made = made.inspect_err(|error| self.note_failure(client, node, error))?;
@@ -171,6 +175,7 @@ impl Backups {
 
     async fn follow(&self, node: &str, client: &StoreClient, keep: Option<Keep>) {
         let host = self.host_of(node);
+        self.journal.borrow_mut().attempts.push((node.to_owned(), self.world.now()));
         let is_failing = Cell::new(false);
         let rounds = RefCell::new(Vec::new());
         let report = |event: FollowEvent<'_>| match event {
@@ -266,6 +271,7 @@ impl Backups {
         self.journal.borrow_mut().restores.push(CompletedRestore {
             node: node.to_owned(),
             at: self.world.now(),
+            backup: restored.backup,
             timeline: restored.timeline,
             second: restored.second,
             files,
@@ -280,8 +286,9 @@ impl Backups {
             restore(&self.repository(host, &client), folder, &RestoreRequest::default(), &pace).await;
         self.judge_restore(&client, restored.as_ref().err());
         match restored {
-            Ok(_) => {
-                self.journal.borrow_mut().rehearsals.push(Files::read(&self.world, self.machine, folder))
+            Ok(restored) => {
+                let files = Files::read(&self.world, self.machine, folder);
+                self.journal.borrow_mut().rehearsals.push((restored.backup, files));
             }
             Err(error) => self.say(format_args!("cannot be restored: {error}")),
         }

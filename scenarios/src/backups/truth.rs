@@ -22,12 +22,6 @@ impl Recorded {
         self.ends_of_seconds.iter().any(|(seconds, held)| seconds.contains(&second) && *held == digest)
     }
 
-    /// Whether any node has held this data. The empty dataset always counts as held.
-    pub(super) fn was_ever_held(&self, digest: Digest) -> bool {
-        digest == EMPTY
-            || self.nodes.values().flat_map(|node| &node.states).any(|state| state.digest == digest)
-    }
-
     /// Whether a backup that was made within `moment` may have this data. With a log, it must be at least as new as
     /// what was logged when the backup began. A snapshot has the data of its last save, which may be any earlier
     /// state.

@@ -77,3 +77,25 @@ backup = [
     let verdict = verdict_of(&scenario, 1);
     assert!(verdict.successes == 3 && verdict.violations.is_empty(), "{verdict:?}");
 }
+
+/// The only key is missing from the log, so the backup is empty, as the node was at its start. The job is killed before
+/// it reports success.
+#[test]
+fn an_empty_restore_is_found_although_its_backup_was_never_reported() {
+    let text = r#"
+node = [{ name = "a" }]
+server = { appendonly = true }
+operator = [
+    { at = "1s", do = "send", node = "a", words = ["EVAL", "redis.set_repl(redis.REPL_NONE); redis.call('SET', 'k', 1)", "0"] },
+    { at = "4s", do = "send", node = "a", words = ["SET", "k", "2"] },
+]
+backup = [{ at = "2s", do = "back-up", node = "a", killed_at = "index" }, { at = "3s", do = "rehearse" }]
+"#;
+    let violations_of = |text: &str| {
+        let scenario = Scenario::read("test.toml", text, &AllMeasures).expect("it is valid");
+        verdict_of(&scenario, 1).violations.join("\n")
+    };
+    let violations = violations_of(text);
+    assert!(violations.contains("a kept backup restores other data"), "{violations}");
+    assert_eq!(violations_of(&text.replace("REPL_NONE", "REPL_ALL")), "");
+}

@@ -18,7 +18,7 @@ use squall_scenario_format::backups::BackupJob;
 use squall_sim::{MachineStatus, SimHost, Testbed};
 
 use super::Backups;
-use super::jobs::{Journal, Success};
+use super::jobs::{Journal, Moment, Success};
 use super::network::SimDialer;
 use super::spare_server::{Files, SpareServer};
 use super::store::FrozenStore;
@@ -145,7 +145,7 @@ impl Checker<'_> {
             // The backup of a cluster unites several shards, so no single node has held its data.
             let is_of_cluster = self.backups.scenario.cluster.is_some();
             let is_invented =
-                !is_of_cluster && !self.backups.history.0.borrow().was_ever_held(outcome.digest);
+                !is_of_cluster && !self.may_have_been_copied(journal, outcome.has_log, outcome.digest);
             if !is_same || is_invented {
                 self.violation(format!("a kept backup restores other data than it was made of: {what}"));
             }
@@ -267,19 +267,18 @@ impl Checker<'_> {
                 Err(why) => self.violation(format!("BACKUP has sealed a backup, but {why}")),
             }
         }
-        for files in &journal.rehearsals {
+        for (backup, files) in &journal.rehearsals {
             match self.load(files.clone()).await {
-                Ok(digest) if self.backups.history.0.borrow().was_ever_held(digest) => {}
-                Ok(_) => self.violation("a rehearsal has restored data that no node has held".to_owned()),
+                Ok(digest) if self.is_data_of(journal, backup, files.has_log(), digest) => {}
+                Ok(_) => self
+                    .violation(format!("a rehearsal has restored other data than its backup has: {backup}")),
                 Err(why) => self.violation(format!("a restore has reported success, but {why}")),
             }
         }
         for restore in &journal.restores {
-            let is_right = self.load(restore.files.clone()).await.map(|digest| {
-                let history = self.backups.history.0.borrow();
-                restore
-                    .second
-                    .map_or(history.was_ever_held(digest), |second| history.was_at_end_of(second, digest))
+            let is_right = self.load(restore.files.clone()).await.map(|digest| match restore.second {
+                Some(second) => self.backups.history.0.borrow().was_at_end_of(second, digest),
+                None => self.is_data_of(journal, &restore.backup, restore.files.has_log(), digest),
             });
             match is_right {
                 Ok(true) => {}
@@ -303,6 +302,26 @@ impl Checker<'_> {
                 }
             }
         }
+    }
+
+    /// Whether a restore of the whole backup may yield this data.
+    fn is_data_of(&self, journal: &Journal, backup: &str, has_log: bool, digest: Digest) -> bool {
+        match self.by_name.get(backup) {
+            Some(expected) => *expected == digest,
+            // The backup was removed or damaged before this check could restore it.
+            None => self.may_have_been_copied(journal, has_log, digest),
+        }
+    }
+
+    /// Whether some job may have found this data in its server's files. A job that is killed can leave a whole backup
+    /// without reporting it, and then only the job's beginning is known. That a node has once held the data would not
+    /// be enough: every node begins empty, so a backup that has lost all keys would pass.
+    fn may_have_been_copied(&self, journal: &Journal, has_log: bool, digest: Digest) -> bool {
+        let history = self.backups.history.0.borrow();
+        journal.attempts.iter().any(|(node, began)| {
+            let moment = Moment { node: Some(node.clone()), began: *began, ended: self.backups.world.now() };
+            history.was_within(self.backups, &moment, has_log, digest)
+        })
     }
 
     /// Retention has harmed no backup that it has kept, has kept enough of them, and has left other objects alone.
