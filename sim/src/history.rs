@@ -113,7 +113,7 @@ pub enum Outcome {
     Pending,
     /// The operation was applied between invocation and completion.
     Done(Answer),
-    /// The operation was not applied.
+    /// The operation was not applied. If it was sent several times, that is known only of its last attempt.
     Refused(String),
     /// The operation may have been applied, or may still be applied.
     Unknown(String),

@@ -76,7 +76,8 @@ fn count_increments(history: &[Operation], final_data: &FinalData, report: &mut 
         match operation.outcome {
             Outcome::Done(_) => (*surely, *perhaps) = (*surely + 1, *perhaps + sends - 1),
             Outcome::Unknown(_) | Outcome::Pending => *perhaps += sends,
-            Outcome::Refused(_) => {}
+            // A refusal says nothing about the unanswered attempts before it.
+            Outcome::Refused(_) => *perhaps += sends - 1,
         }
     }
     for (key, (surely, perhaps)) in increments_by_key {
@@ -122,6 +123,17 @@ mod tests {
         let report = lost_writes(&history, &ledger(&[1, 1, 2, 77]));
         assert_eq!(report.duplicated, [OpId(1)]);
         assert_eq!(report.resurrected, [OpId(2), OpId(77)]);
+    }
+
+    #[test]
+    fn the_attempts_before_a_refusal_may_have_been_applied() {
+        let mut history = history(&[(0, 10, Action::Increment, Outcome::Refused("no".to_owned()))]);
+        history[0].sends = 2;
+        let excess_at = |count| {
+            let counters = BTreeMap::from([("key".to_owned(), count)]);
+            lost_writes(&history, &FinalData { counters, ..Default::default() }).increments_excess
+        };
+        assert_eq!([0, 1, 2].map(excess_at), [0, 0, 1]);
     }
 
     #[test]

@@ -306,6 +306,8 @@ impl<H: TestbedHost> WorkloadClient<H> {
                     sent_before = true;
                     self.history.count_resend(id);
                 }
+                // A refusal in this place is the server's answer, such as a taken lock, or a finding. It has to
+                // stand after a resend, too. The checkers learn of the earlier attempts from `Operation::sends`.
                 AttemptResult::Completed(outcome) => break outcome,
                 AttemptResult::TryNextNode(_) if turns > 1 => turns -= 1,
                 AttemptResult::TryNextNode(reason) | AttemptResult::GiveUp(reason) => {
@@ -442,7 +444,8 @@ impl<H: TestbedHost> WorkloadClient<H> {
             Ok(Value::Error(message))
                 if kind == WorkKind::CrossSlotTransactions && cross_slot::rejects_keys(&message) =>
             {
-                AttemptResult::GiveUp(format!("{}: {message}", merging::BROKEN_PROMISE))
+                // After a resend, `GiveUp` would make the outcome unknown, and so hide the broken promise.
+                AttemptResult::Completed(Outcome::Refused(format!("{}: {message}", merging::BROKEN_PROMISE)))
             }
             Ok(Value::Error(message)) => {
                 client.switch_node();
