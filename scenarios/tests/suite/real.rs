@@ -351,3 +351,13 @@ fn faults_wait_for_a_slow_program_and_one_that_misses_them_fails() {
         text(&place.run(&["--server", own.to_str().expect("a path of letters"), "--exec", PINGS]).stdout);
     assert!(told.contains("ended before the first fault began"), "{told}");
 }
+
+#[test]
+fn a_run_that_tests_nothing_has_another_status_than_one_that_fails() {
+    let idle = "strict = true\nnode = [{ name = 'a' }]\nfaults.duration = '100ms'\n";
+    let server = server_binary().to_str().expect("the path is text");
+    for (more, status) in [("", 7), ("expect = [{ measure = 'restarts', at_least = 1 }]", 1)] {
+        let run = Place::with(&format!("{idle}{more}")).run(&["--server", server]);
+        assert_eq!(run.status.code(), Some(status), "{}{}", text(&run.stdout), text(&run.stderr));
+    }
+}

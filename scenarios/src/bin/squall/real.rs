@@ -18,8 +18,8 @@ use squall_scenarios::{Report, RunOptions, play};
 use crate::additions::zone_and_command;
 use crate::progress::{Progress, StatusLine};
 use crate::{
-    EXIT_FAILED, EXIT_INVALID, EXIT_PANICKED, exit_with_error, find_one, print_summary, print_text,
-    print_warnings,
+    EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, EXIT_PANICKED, exit_with_error, find_one, print_summary,
+    print_text, print_warnings,
 };
 
 /// Run a scenario with real servers on this computer's loopback interface.
@@ -143,7 +143,8 @@ const EXAMPLES: &str = "Examples:
   squall real primary-partition --compare
   squall real replica-lag --compare --runs 3 --server ./squall-server --server /usr/bin/redis-server
 
-Exit status: 0 passed, 1 the scenario failed, 2 it cannot run, 3 a server exited by itself, 130 interrupted.";
+Exit status: 0 passed, 1 the scenario failed, 2 it cannot run, 3 a server exited by itself,
+7 inconclusive (nothing was tested, or too little could be judged), 130 interrupted.";
 
 const EXIT_INTERRUPTED: u8 = 130;
 
@@ -162,14 +163,13 @@ fn run_with(arguments: RealArguments, serves: bool) -> ExitCode {
         }
     }
     match run_all(&arguments, serves, &stop) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(EXIT_FAILED),
+        Ok(status) => status,
         Err((status, reason)) => exit_with_error(status, &reason),
     }
 }
 
-/// Returns whether all runs passed.
-fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result<bool, ExitError> {
+/// Plays all runs, and returns the exit status for their verdicts.
+fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result<ExitCode, ExitError> {
     let cannot = |error: &dyn std::fmt::Display| (EXIT_INVALID, error.to_string());
     let source = find_one(&arguments.scenario).map_err(|error| cannot(&error))?;
     print_warnings(&source);
@@ -207,9 +207,8 @@ fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result
             columns.iter().flat_map(|column| &column.reports).map(finished).collect();
         write_junit(path, &runs).map_err(|error| (EXIT_INVALID, format!("{}: {error}", path.display())))?;
     }
-    let passed = columns.iter().flat_map(|column| &column.reports).all(Report::passed);
     if !arguments.compare {
-        return Ok(passed);
+        return Ok(status_of(&columns));
     }
     columns.insert(
         0,
@@ -220,7 +219,20 @@ fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result
         true => print_text(&format!("{:#}\n", comparison.to_json())),
         false => print_text(&format!("{comparison}\n")),
     }
-    Ok(comparison.passed())
+    Ok(status_of(&comparison.columns))
+}
+
+/// Each run is judged by itself, so a difference between the columns fails nothing. As in `squall run`, a failure of
+/// one run says more than another run that is inconclusive.
+fn status_of(columns: &[Column]) -> ExitCode {
+    let reports = || columns.iter().flat_map(|column| &column.reports);
+    if reports().all(Report::passed) {
+        ExitCode::SUCCESS
+    } else if reports().all(|report| report.passed() || report.is_inconclusive()) {
+        ExitCode::from(EXIT_INCONCLUSIVE)
+    } else {
+        ExitCode::from(EXIT_FAILED)
+    }
 }
 
 fn run_once(
