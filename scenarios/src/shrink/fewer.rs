@@ -84,6 +84,7 @@ fn mentions(order: &Order, is_gone: &impl Fn(&str) -> bool) -> bool {
         let inner = word.strip_prefix('{').and_then(|word| word.strip_suffix('}')?.split_once(' '));
         inner.is_some_and(|(_, name)| is_gone(name))
     };
+    // The operator replaces placeholders only in these two orders. In any other, such a word is plain data.
     let words = match order {
         Order::Send { words, .. } | Order::SendOnce { words, .. } => words.as_slice(),
         _ => &[],
