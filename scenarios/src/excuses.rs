@@ -31,6 +31,9 @@ pub enum Excuse {
     LateCopy,
     UnevenData,
     CancelledDrain,
+    DissolvingShard,
+    UnjudgedMove,
+    UncomparedKey,
     AbandonedWrite,
     StalledHandover,
     RepeatedDemotion,
@@ -98,6 +101,15 @@ impl Excuse {
             }
             Excuse::CancelledDrain => {
                 ("cancelled-drain", "slots moved beyond the limit because a cancelled drain was undone")
+            }
+            Excuse::DissolvingShard => {
+                ("dissolving-shard", "steps that left too few copies in the last 200 ms of a shard")
+            }
+            Excuse::UnjudgedMove => {
+                ("unjudged-move", "slots moved while a cluster was founded, or while no shard came or went")
+            }
+            Excuse::UncomparedKey => {
+                ("uncompared-key", "keys of replicas that could be compared with the primary's only in part")
             }
             Excuse::AbandonedWrite => {
                 ("abandoned-write", "writes that the operator gave up with a restore or a demotion")

@@ -70,6 +70,8 @@ struct Replay {
     least_slots: u64,
     /// The part of `moved_slots` that went there and back again, because a drain was cancelled.
     cancelled_slots: u64,
+    /// The slots that moved before the cluster first settled. They are no part of `moved_slots`.
+    founding_slots: u64,
     /// When the operator has cancelled drains.
     cancellations: Vec<Mono>,
     /// The moves since the set of serving shards last changed, as far as no later move has undone them.
@@ -99,7 +101,9 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
         let after = count(*shard, later, *at);
         let needed = before.min(wanted);
         // A shard that has given away its last slots needs no copies.
-        if replay.served_until.get(shard).is_some_and(|until| *until <= later) {
+        if let Some(until) = replay.served_until.get(shard).filter(|until| **until <= later) {
+            // If the new owner's claim is seen only after the step, the step passes thanks to the tolerance.
+            excuses.grant(Excuse::DissolvingShard, usize::from(until > at && after < needed));
             continue;
         }
         if after >= needed {
@@ -117,10 +121,13 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
     }
     let sizes = || record.memory.iter().map(|sample| sample.dataset);
     let has_even_data = sizes().max().unwrap_or(0) - sizes().min().unwrap_or(0) < SMALL_DATASET_BYTES;
-    let Replay { moved_slots, least_slots, cancelled_slots, .. } = replay;
+    let Replay { moved_slots, least_slots, cancelled_slots, founding_slots, .. } = replay;
+    excuses.grant(Excuse::UnjudgedMove, founding_slots as usize);
     // The limit applies only if a shard has come or gone. Otherwise no number of necessary moves is known.
     let slots_max = least_slots * 3 / 2;
-    if least_slots > 0 && moved_slots > slots_max {
+    if least_slots == 0 {
+        excuses.grant(Excuse::UnjudgedMove, moved_slots as usize);
+    } else if moved_slots > slots_max {
         if moved_slots - cancelled_slots <= slots_max {
             excuses.grant(Excuse::CancelledDrain, (moved_slots - slots_max) as usize);
         } else if has_even_data {
@@ -210,7 +217,9 @@ impl Replay {
                 replay.take_slots(part, &new_slots);
             }
             if settled.is_none_or(|settled| at <= settled) {
-                (replay.moved_slots, replay.least_slots) = (0, 0);
+                replay.founding_slots += replay.moved_slots;
+                replay.moved_slots = 0;
+                replay.least_slots = 0;
                 replay.cancelled_slots = 0;
                 replay.recent_moves.clear();
             }

@@ -3,7 +3,7 @@
 //! `DEBUG DIGEST` is not enough for that. In Redis and Valkey it leaves out consumer groups, times of expiry and functions,
 //! and different servers compute different digests. So this module reads both nodes with ordinary commands, and turns each
 //! key into named properties. A property that one of the servers cannot report, such as `entries-read` in Redis 6.2, is not
-//! compared.
+//! compared, and its key is counted as an excuse.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,6 +47,8 @@ struct Key {
     properties: BTreeMap<String, String>,
     /// The key does not expire before this time, in milliseconds.
     lives_until: Option<i64>,
+    /// The value is needed, but this module cannot read it in a form that is the same in all servers.
+    has_opaque_value: bool,
 }
 
 type Request = Vec<Vec<u8>>;
@@ -106,6 +108,14 @@ impl Contents {
         })
     }
 
+    /// Counts the keys in which `replica` may differ from this primary although [`Self::compare`] finds nothing.
+    pub(crate) fn count_uncompared(&self, replica: &Contents) -> usize {
+        let pairs = self.keys.iter().filter_map(|(name, key)| Some((key, replica.keys.get(name)?)));
+        pairs
+            .filter(|(key, copy)| key.has_opaque_value || key.properties.keys().ne(copy.properties.keys()))
+            .count()
+    }
+
     /// The keys that `other` lacks. A node hides a key that has expired by its own clock, even if it still holds it.
     fn keys_missing_at<'a>(&'a self, other: &'a Contents) -> impl Iterator<Item = String> + 'a {
         let is_alive = |key: &Key| key.lives_until.is_none_or(|time| time > other.read_at);
@@ -126,8 +136,11 @@ impl Key {
     /// Notes the reply to [`value_request`].
     fn set_value(&mut self, kind: &str, reply: Value) {
         let value = match (kind, reply) {
-            // Servers encode the same HyperLogLog differently, so its value is not compared.
-            (_, Value::Bulk(text)) if text.starts_with(b"HYLL") => return,
+            // Servers encode the same HyperLogLog differently, so it can only be told from other strings.
+            (_, Value::Bulk(text)) if text.starts_with(b"HYLL") => {
+                self.has_opaque_value = true;
+                Value::Simple("a HyperLogLog".to_owned())
+            }
             ("set", Value::Array(members)) => sorted(members),
             ("hash", Value::Array(words)) => {
                 sorted(words.chunks(2).map(|pair| Value::Array(pair.to_vec())).collect())
@@ -198,6 +211,8 @@ async fn read_keys<'a>(
         if let Some(request) = value_request(kind, name, with_values) {
             requests.push(request);
             asked.push((*name, *kind, key));
+        } else {
+            key.has_opaque_value = with_values;
         }
     }
     for ((name, kind, key), reply) in asked.into_iter().zip(ask(client, &requests).await?) {

@@ -68,11 +68,11 @@ impl FinalState {
         let offsets =
             datasets.iter().map(|sample| (sample.node.clone(), (sample.replid.clone(), sample.offset)));
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        let mut excuses = Excuses::default();
         let mut differences = Vec::new();
         if compares_keys && scenario.sites.is_empty() {
-            differences = compare_replicas(host, scenario, &states, &datasets).await?;
+            differences = compare_replicas(host, scenario, &states, &datasets, &mut excuses).await?;
         }
-        let mut excuses = Excuses::default();
         excuses.grant(Excuse::ResentOperation, late_settings);
         if allows_ping {
             excuses.grant(Excuse::PingInFlight, level_offsets(&mut datasets));
@@ -200,6 +200,7 @@ async fn compare_replicas(
     scenario: &Scenario,
     states: &[(String, NodeState)],
     datasets: &[DatasetSample],
+    excuses: &mut Excuses,
 ) -> Result<Vec<ReplicaDifference>, String> {
     let dataset_of = |node: &str| datasets.iter().find(|sample| sample.node == node);
     let mut differences = Vec::new();
@@ -214,7 +215,11 @@ async fn compare_replicas(
             contents.ok_or_else(|| format!("{node} does not return its keys"))
         };
         let of_replica = read(replica).await?;
-        let Some(difference) = read(&original.node).await?.compare(&of_replica) else { continue };
+        let of_primary = read(&original.node).await?;
+        let Some(difference) = of_primary.compare(&of_replica) else {
+            excuses.grant(Excuse::UncomparedKey, of_primary.count_uncompared(&of_replica));
+            continue;
+        };
         // A key or a field may have expired between the two reads. The primary has then written its deletion.
         let later = NodeClient::new(host, &original.node, false, READ_TIMEOUT).role().await;
         if !later.is_some_and(|later| [0, PING_BYTES].contains(&later.offset.wrapping_sub(original.offset))) {

@@ -242,6 +242,11 @@ fn untimed_machines(scenario: &Scenario) -> Option<String> {
 /// The parts of the set-up about which the run says nothing, each in a sentence.
 pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> Vec<String> {
     let mut parts = Vec::from_iter(untimed_machines(scenario));
+    if scenario.is_managed() && record.parts.is_empty() {
+        parts.push(
+            "the steps of the cluster: their copies and moves are seen only in simulated nodes".to_owned(),
+        );
+    }
     if record.programs.is_empty() {
         if scenario.clients.is_empty() && scenario.backups.is_empty() {
             parts.push("traffic: the scenario has no clients and no programs".to_owned());

@@ -93,6 +93,27 @@ fn increments_that_were_sent_again_are_counted() {
     assert!(report.measures.excuses.count(Excuse::ResentOperation) > 0, "{report}");
 }
 
+/// The proxy does not split transactions, so it rejects the only operation once the pause is over.
+#[test]
+fn a_resend_excuses_no_broken_promise() {
+    let text = r#"
+cluster = { primaries = 2 }
+server = { proxy-port = 6380 }
+clients = [{ work = { kind = "cross-slot-transactions", proxy = true, timeout = "200ms", retries = 20, from = "200ms", until = "500ms" } }]
+fault = [{ at = "0s", for = "1s", fault = "pause", node = "a*" }]
+faults.duration = "2s"
+recovery.within = "2s"
+"#;
+    let report = played(text);
+    assert_eq!(report.measures.get("broken-promises"), Amount::Count(1), "{report}");
+}
+
+#[test]
+fn slots_that_move_while_no_shard_comes_or_goes_are_counted() {
+    let report = played(include_str!("../../files/managed-huge-key.toml"));
+    assert!(report.measures.excuses.count(Excuse::UnjudgedMove) >= 5_000, "{report}");
+}
+
 #[test]
 fn jobs_that_unanswered_pops_have_taken_are_counted() {
     let report = played(&lost_replies("kind = 'queues', reads = 0.4"));

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
 
+use crate::determinism::server_binary;
 use crate::guests::{has, project, report};
 
 const REDIS: &str = "redis-server --version";
@@ -101,6 +102,30 @@ fn replicas_are_compared_in_what_a_digest_leaves_out() {
     ] {
         let failures = failures(servers, change);
         assert!(failures.contains(difference), "{failures}");
+    }
+}
+
+#[test]
+fn a_hyperloglog_is_counted_as_uncompared_and_differs_from_another_string() {
+    if !has(REDIS) {
+        return;
+    }
+    let after = |change: &str| {
+        let orders = [send(100, "a", "PFADD visitors ada"), send(500, "b", change)].concat();
+        run(&format!("{REPLICA}{orders}[faults]\nduration = '1s'"), &["redis-server", "squall"], "")
+    };
+    assert_eq!(after("PING")["excuses"]["uncompared-key"], 1);
+    let failures = after("SET visitors none")["failures"].to_string();
+    assert!(failures.contains("is a HyperLogLog at a, and none at b"), "{failures}");
+}
+
+/// The threads read their CPU time through rustix, which needs `__vdso_getcpu`.
+#[test]
+fn the_real_server_runs_with_threads() {
+    let server = server_binary().to_str().expect("the path is text");
+    if has("true") {
+        let report = run("[server]\nthreads = 4\n[[clients]]\n[faults]\nduration = '1s'", &[server], "");
+        assert_eq!(report["passed"], true, "{}", report["failures"]);
     }
 }
 
