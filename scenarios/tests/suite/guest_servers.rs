@@ -114,7 +114,8 @@ fn a_hyperloglog_is_counted_as_uncompared_and_differs_from_another_string() {
         let orders = [send(100, "a", "PFADD visitors ada"), send(500, "b", change)].concat();
         run(&format!("{REPLICA}{orders}[faults]\nduration = '1s'"), &["redis-server", "squall"], "")
     };
-    assert_eq!(after("PING")["excuses"]["uncompared-key"], 1);
+    // Equal digests would prove that the values are equal, so the replica gets another element.
+    assert_eq!(after("PFADD visitors bob")["excuses"]["uncompared-key"], 1);
     let failures = after("SET visitors none")["failures"].to_string();
     assert!(failures.contains("is a HyperLogLog at a, and none at b"), "{failures}");
 }
