@@ -23,7 +23,7 @@ use crate::state::shared::settings::{Content, Kind, Name, Settings};
 use crate::state::shared::{Direction, has_proxy_port};
 use crate::table::{Argument, Flag, Group};
 use crate::tasks::{self, Task};
-use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl};
+use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, Role};
 
 const COMPARISON_PERIOD: Nanos = Nanos::from_secs(1);
 /// How long the reply to a change waits for silent servers.
@@ -97,7 +97,20 @@ fn digest(context: &mut Context<'_>) -> CommandResult {
 
 fn fetch(context: &mut Context<'_>) -> CommandResult {
     check_sender(context)?;
-    if context.engine.may_have_lost_settings(context.node) {
+    // A plain replica that still waits for its first settings has none to vouch for. Otherwise:
+    //
+    // 1. A primary and its replica both lose their disks, and the sentinels demote the primary.
+    // 2. The replica asks it for the settings before it has fetched those of the new primary.
+    // 3. The replica takes the empty answer as current, reports that it is ready, and denies the shared users.
+    //
+    // The members of a new cluster or group ask each other, so they have to answer without settings.
+    let engine = &*context.engine;
+    let is_plain = engine.routing.is_none() && engine.node_status.group.is_none();
+    let awaits_settings = is_plain
+        && engine.data.role == Role::Replica
+        && engine.is_proxy_without_settings()
+        && engine.lacks_shared_settings(context.node);
+    if awaits_settings || engine.may_have_lost_settings(context.node) {
         return Err(CommandError::line(
             "LOADING This server has started empty, and may have lost its settings",
         ));
