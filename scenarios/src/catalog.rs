@@ -13,8 +13,9 @@ use crate::generate::{
     power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm,
     swarm,
 };
-use crate::measures::{AllMeasures, lack_of_program};
+use crate::measures::lack_of_program;
 use crate::report::recording::Recording;
+use crate::rules::SquallRules;
 use crate::run::rehearsal::Rehearsal;
 use crate::run::worker_pool::StopSignal;
 
@@ -427,15 +428,15 @@ impl LoadedScenario {
         if additions.invents_faults {
             invent_faults(&mut changed, rehearsal, seed);
         }
-        let text = changed.to_toml(&AllMeasures);
-        let read = Scenario::read(&self.name, &text, &AllMeasures)
+        let text = changed.to_toml(&SquallRules);
+        let read = Scenario::read(&self.name, &text, &SquallRules)
             .map_err(|error| ScenarioError { line: 0, ..error })?;
         let scenario = Scenario { options: additions.options(), ..read };
         Ok(LoadedScenario { name: self.name.clone(), text, scenario, recording: self.recording.clone() })
     }
 
     fn variant(&self, name: &str) -> Result<LoadedScenario, ScenarioError> {
-        let (text, scenario) = self.scenario.variant(&self.name, &self.text, name, &AllMeasures)?;
+        let (text, scenario) = self.scenario.variant(&self.name, &self.text, name, &SquallRules)?;
         Ok(LoadedScenario { name: format!("{}#{name}", self.name), text, scenario, recording: None })
     }
 }
@@ -575,7 +576,7 @@ impl Source {
                 add_shared_draws(seed, &mut scenario);
                 LoadedScenario {
                     name: generated.name.to_owned(),
-                    text: scenario.to_toml(&AllMeasures),
+                    text: scenario.to_toml(&SquallRules),
                     scenario,
                     recording: None,
                 }
@@ -599,7 +600,7 @@ pub fn load(name: &str) -> Result<LoadedScenario, ScenarioError> {
         }
         None => (name.to_owned(), read_file(name)?, None),
     };
-    let mut scenario = Scenario::read(&file, &text, &AllMeasures)?;
+    let mut scenario = Scenario::read(&file, &text, &SquallRules)?;
     if !scenario.programs.is_empty() && recording.as_ref().is_some_and(|it| it.has_shared_entropy) {
         text.insert_str(0, "shared_entropy = true\n");
         scenario.shared_entropy = Some(true);

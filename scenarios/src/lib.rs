@@ -1,6 +1,7 @@
 //! Scenarios for Squall's servers. This crate is internal; its interface is the `squall` command.
 //!
 //! - [`catalog`], [`generate`]: built-in scenarios, and scenarios generated from a seed;
+//! - `rules`: the measures and the checks of configurations with which a scenario is read;
 //! - [`import`]: a scenario from a compose file or a Procfile; `load`: HTTP requests for its programs;
 //! - [`run`]: runs a scenario in a simulated world; [`real`]: with real server processes; [`nodes`]: what both observe;
 //! - [`programs`]: what the user's programs find around them; `guests`: real programs in a simulated world;
@@ -27,6 +28,7 @@ pub mod planted;
 pub mod programs;
 pub mod real;
 pub mod report;
+mod rules;
 pub mod run;
 pub mod shrink;
 pub mod study;
@@ -34,9 +36,10 @@ pub mod suite_world;
 mod tls;
 
 pub use measures::harm::Harm;
-pub use measures::{AllMeasures, MEASURES, Measures};
+pub use measures::{MEASURES, Measures};
 pub use report::seed_figures::SeedFigures;
 pub use report::{Detail, Failure, NothingTested, Report, WallTime};
+pub use rules::SquallRules;
 pub use run::play::{RunOptions, play};
 pub use run::replay::{ReplayCheck, Replayed};
 pub use squall_guest::{Halt, HaltKind};

@@ -25,9 +25,9 @@ use squall_suite::session::Stage;
 
 use crate::guests::suite_machine::RedisRoute;
 use crate::guests::{GuestSetup, Guests, cannot_run};
-use crate::measures::AllMeasures;
 use crate::nodes::sampler::Samples;
 use crate::programs::{Services, environment};
+use crate::rules::SquallRules;
 use crate::run::operator::run_on_machine;
 use crate::run::program::{Guest, ProgramEnd};
 use crate::run::runner::Runner;
@@ -76,7 +76,7 @@ pub struct SuiteRequest {
 impl SuiteWorlds {
     /// The error says what the scenario has that `squall test` cannot work with.
     pub fn new(request: SuiteRequest) -> Result<SuiteWorlds, String> {
-        let plain = Scenario::read("the default scenario", ONE_NODE, &AllMeasures)
+        let plain = Scenario::read("the default scenario", ONE_NODE, &SquallRules)
             .map_err(|error| error.to_string())?;
         let mut scenario = request.scenario.unwrap_or_else(|| plain.clone());
         if scenario.nodes.is_empty() {

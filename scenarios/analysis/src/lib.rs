@@ -22,6 +22,7 @@
 
 pub mod anomalies;
 pub mod datasets;
+pub mod node_config;
 pub mod observed_run;
 pub mod outage;
 pub mod traffic;

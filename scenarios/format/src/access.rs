@@ -5,7 +5,6 @@
 
 use std::fmt::Write;
 
-use squall_driver::{CONFIG_READER, Config};
 use squall_resp::{Args, split_line};
 use squall_sim::WorkKind;
 use toml::Spanned;
@@ -93,15 +92,6 @@ impl Scenario {
         self.nodes.iter().map(Spanned::get_ref).filter(|node| !self.recovery.without.contains(&node.name))
     }
 
-    /// Returns the configuration of a simulated server. Nothing else runs on its machine, so it needs no Unix socket.
-    pub fn parsed_config(&self, node: &NodeSpec) -> Config {
-        // In a scenario, `replica_of` gives the role of every start, and existing files rely on that. The
-        // scenario's own `remember-role` comes later, and overrides this line.
-        let mut text = "remember-role no\n".to_owned() + &self.config_text(node);
-        text.extend(self.directive(&node.name, "unixsocket").map(|_| "unixsocket \"\"\n"));
-        CONFIG_READER.text(&node.name, text.as_bytes()).expect("the scenario has been checked")
-    }
-
     fn plain_port(&self, node: &str) -> u16 {
         self.directive(node, "port").and_then(|port| port.parse().ok()).unwrap_or(DEFAULT_PORT)
     }
@@ -156,15 +146,6 @@ impl Scenario {
     pub fn acl_file(&self, node: &NodeSpec) -> Option<Vec<u8>> {
         let users = std::fs::read(self.directive(&node.name, "aclfile")?).ok()?;
         Some([login_line().into_bytes(), users].concat())
-    }
-
-    /// Returns the password of the default user, if the scenario has it in clear.
-    pub fn password(&self, node: &NodeSpec) -> Option<String> {
-        let config = self.parsed_config(node);
-        let default = config.users.iter().find(|words| words.first().is_some_and(|name| name == b"default"));
-        let of_user = default.and_then(|rules| rules.iter().find_map(|rule| rule.strip_prefix(b">")));
-        let password = of_user.map_or(config.requirepass.as_str().into(), String::from_utf8_lossy);
-        (!password.is_empty()).then(|| password.into_owned())
     }
 
     /// Returns the last lines of a node's redis.conf.

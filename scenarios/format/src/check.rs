@@ -4,9 +4,6 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use squall_backup::Keep;
-use squall_driver::sentinel::parse_sentinel_file;
-use squall_driver::{CONFIG_READER, Probe};
 use squall_net::Address;
 use squall_sim::is_role;
 use squall_sim::{PROXY_PORT, WorkKind};
@@ -18,6 +15,7 @@ use crate::measure_table::MeasureTable;
 use crate::names::Intervals;
 use crate::programs::{ENDPOINT_NAMES, PROGRAM};
 use crate::roles::{GROUP, Role};
+use crate::rules::Rules;
 use crate::scenario_error::{ScenarioError, closest_name, line_number};
 
 /// The default configuration of every node: reachable from all machines, no automatic snapshots.
@@ -32,7 +30,7 @@ const FIRST_KEYS_MAX: u32 = 1_000_000;
 
 impl Scenario {
     /// Parses and validates `text`; `file` is the name for error messages.
-    pub fn read(file: &str, text: &str, measures: &dyn MeasureTable) -> Result<Scenario, ScenarioError> {
+    pub fn read(file: &str, text: &str, rules: &dyn Rules) -> Result<Scenario, ScenarioError> {
         let mut scenario: Scenario =
             toml::from_str(text).map_err(|error| ScenarioError::from_toml(file, text, &error))?;
         let intervals: Intervals = toml::from_str(text).unwrap_or_default();
@@ -43,7 +41,7 @@ impl Scenario {
         scenario.form_sites();
         scenario.name_clients();
         scenario.complete_loads();
-        Checker { file, text, scenario: &scenario, measures }.check_programs()?;
+        Checker { file, text, scenario: &scenario, rules }.check_programs()?;
         scenario.expand_names(&intervals);
         scenario.place_programs();
         // A cluster has a group for each shard instead of one of all nodes.
@@ -51,8 +49,8 @@ impl Scenario {
             scenario.form_group();
         }
         scenario.set_duration();
-        scenario.rename_measures(measures);
-        Checker { file, text, scenario: &scenario, measures }.check()?;
+        scenario.rename_measures(rules);
+        Checker { file, text, scenario: &scenario, rules }.check()?;
         Ok(scenario)
     }
 
@@ -128,7 +126,7 @@ struct Checker<'a> {
     file: &'a str,
     text: &'a str,
     scenario: &'a Scenario,
-    measures: &'a dyn MeasureTable,
+    rules: &'a dyn Rules,
 }
 
 impl Checker<'_> {
@@ -242,7 +240,7 @@ impl Checker<'_> {
             }
             // Only the settings are checked here, so any address and port will do.
             let primary = Address { host: "10.0.0.1".to_owned(), port: 1 };
-            if let Err(error) = parse_sentinel_file("", spec.file_text(1, &primary).as_bytes(), &[]) {
+            if let Err(error) = self.rules.check_sentinel_config(&spec.file_text(1, &primary)) {
                 let message = format!("the configuration of the sentinels is invalid: {error}");
                 return Err(self.error_at(group.span(), message, None));
             }
@@ -299,8 +297,8 @@ impl Checker<'_> {
     }
 
     fn check_config(&self, place: Range<usize>, spec: &NodeSpec) -> Result<(), ScenarioError> {
-        let config = CONFIG_READER.text(&spec.name, self.scenario.config_text(spec).as_bytes());
-        let Err(error) = config else { return Ok(()) };
+        let checked = self.rules.check_node_config(&spec.name, &self.scenario.config_text(spec));
+        let Err(error) = checked else { return Ok(()) };
         let directive = error.line.split(' ').next().unwrap_or_default();
         let named = self.locate_key(0..self.text.len(), directive);
         // If the directive is not found in the file, the error points at the table of the node or order.
@@ -452,7 +450,7 @@ impl Checker<'_> {
                 "a [cluster] is backed up with `back-up-cluster`, and nothing else is".to_owned()
             } else if at.0 > scenario.fault_phase.duration.0 {
                 format!("a job at {at} is after the end of [faults]")
-            } else if let Some(Err(complaint)) = job.keep().map(str::parse::<Keep>) {
+            } else if let Some(Err(complaint)) = job.keep().map(|keep| self.rules.check_retention(keep)) {
                 complaint
             } else {
                 continue;
@@ -463,11 +461,11 @@ impl Checker<'_> {
     }
 
     fn check_expectations(&self) -> Result<(), ScenarioError> {
-        let probes: Vec<String> = Probe::ALL.iter().map(|probe| probe.name().to_owned()).collect();
+        let probes = self.rules.probe_names();
         for probe in &self.scenario.covers {
             self.check_name(self.find_either("covers", "reaches"), probe, &probes, "probe")?;
         }
-        let known = self.measures.names();
+        let known = self.rules.measure_names();
         for expectation in &self.scenario.expectations {
             let expected = expectation.get_ref();
             self.check_name(expectation.span(), &expected.measure, &known, "measure")?;
@@ -475,7 +473,7 @@ impl Checker<'_> {
                 let message = "an expectation needs at_least or at_most".to_owned();
                 return Err(self.error_at(expectation.span(), message, None));
             }
-            let measure = self.measures.find(&expected.measure).expect("its name has been checked");
+            let measure = self.rules.find_measure(&expected.measure).expect("its name has been checked");
             for (field, bound) in [("at_least", &expected.at_least), ("at_most", &expected.at_most)] {
                 let Some(Err(problem)) = bound.as_ref().map(|bound| bound.number_in(measure.unit())) else {
                     continue;

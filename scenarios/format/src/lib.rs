@@ -25,7 +25,7 @@
 //!
 //! 1. [`file::Scenario::read`] parses the text into the types of [`mod@file`].
 //! 2. It writes out what the file only implies: the nodes of a cluster or a site, short forms, and the duration.
-//! 3. It checks the result (`check`), and asks the caller's [`measure_table::MeasureTable`] about the expectations.
+//! 3. It checks the result (`check`), and asks the caller's [`rules::Rules`] about configurations and expectations.
 //!    The first mistake becomes a [`scenario_error::ScenarioError`] with its line.
 //! 4. The caller asks the scenario for what a run needs, such as each node's redis.conf and the faults of a seed.
 //! 5. [`file::Scenario::to_toml`] turns a generated or shrunk scenario into a file again.
@@ -51,6 +51,7 @@ mod procedures;
 pub mod programs;
 mod replica_sets;
 pub mod roles;
+pub mod rules;
 pub mod scenario_error;
 pub mod sentinel_group;
 mod setting;

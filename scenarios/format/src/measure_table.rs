@@ -7,13 +7,13 @@ use crate::file::Scenario;
 /// The measures that an `[[expect]]` may name.
 pub trait MeasureTable {
     /// Returns the current names of all measures.
-    fn names(&self) -> Vec<String>;
+    fn measure_names(&self) -> Vec<String>;
 
     /// Returns the current name of a measure that is given by its old one. Any other name is returned as it is.
     fn current_name<'a>(&self, name: &'a str) -> &'a str;
 
     /// Looks a measure up by its current name.
-    fn find(&self, name: &str) -> Option<&dyn MeasureRules>;
+    fn find_measure(&self, name: &str) -> Option<&dyn MeasureRules>;
 }
 
 /// The rules for the expectations of one measure.

@@ -2,6 +2,7 @@
 
 use crate::file::Scenario;
 use crate::measure_table::MeasureTable;
+use crate::rules::Rules;
 
 impl Scenario {
     /// Returns the scenario as TOML. Expectations that nothing in it can break are left out, since a file may not have
@@ -11,17 +12,17 @@ impl Scenario {
         // Reading the file generates these nodes again from `[cluster]`, and they would exist twice.
         written.nodes.retain(|node| !node.get_ref().is_generated);
         written.expectations.retain(|expected| {
-            measures.find(&expected.get_ref().measure).is_none_or(|measure| measure.is_in(self))
+            measures.find_measure(&expected.get_ref().measure).is_none_or(|measure| measure.is_in(self))
         });
         toml::to_string(&written).expect("a scenario can be written down")
     }
 
     /// Returns the scenario as TOML without the lines that only repeat a default: those without which the file means
     /// the same.
-    pub fn to_short_toml(&self, measures: &dyn MeasureTable) -> String {
-        let whole = self.to_toml(measures);
+    pub fn to_short_toml(&self, rules: &dyn Rules) -> String {
+        let whole = self.to_toml(rules);
         let meaning = |lines: &[&str]| {
-            Scenario::read("", &lines.join("\n"), measures).ok().map(|read| read.to_toml(measures))
+            Scenario::read("", &lines.join("\n"), rules).ok().map(|read| read.to_toml(rules))
         };
         let mut lines: Vec<&str> = whole.lines().collect();
         // If the text cannot be read back, there is no way to tell which lines matter.

@@ -3,7 +3,7 @@
 use toml::{Table, Value};
 
 use crate::file::Scenario;
-use crate::measure_table::MeasureTable;
+use crate::rules::Rules;
 use crate::scenario_error::{ScenarioError, closest_name, line_number};
 
 /// The name of the file without any change, unless an empty variant gives it one.
@@ -36,7 +36,7 @@ impl Scenario {
         file: &str,
         text: &str,
         name: &str,
-        measures: &dyn MeasureTable,
+        rules: &dyn Rules,
     ) -> Result<(String, Scenario), ScenarioError> {
         let found = self.variants.get_key_value(name);
         let refuse = |message: String, suggestion| ScenarioError {
@@ -63,7 +63,7 @@ impl Scenario {
         }
         let text = table.to_string();
         let scenario =
-            Scenario::read(file, &text, measures).map_err(|error| refuse(error.message, error.suggestion))?;
+            Scenario::read(file, &text, rules).map_err(|error| refuse(error.message, error.suggestion))?;
         Ok((text, scenario))
     }
 }

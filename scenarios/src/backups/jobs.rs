@@ -6,6 +6,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
+use squall_analysis::node_config::parsed_config;
 use squall_backup::cluster::back_up_cluster;
 use squall_backup::{
     BackupError, FollowEvent, Keep, Made, Pace, Removed, RestorePoint, RestoreRequest, Source, back_up,
@@ -380,7 +381,7 @@ impl Backups {
     /// The files that the node's configuration names.
     fn source_of(&self, node: &str) -> Source {
         let spec = self.scenario.nodes.iter().map(toml::Spanned::get_ref).find(|spec| spec.name == node);
-        let config = self.scenario.parsed_config(spec.expect("the scenario has been checked"));
+        let config = parsed_config(&self.scenario, spec.expect("the scenario has been checked"));
         Source {
             server: node.to_owned(),
             directory: ".".to_owned(),

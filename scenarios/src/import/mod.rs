@@ -19,7 +19,7 @@ use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::ProgramSpec;
 use toml::Spanned;
 
-use crate::measures::AllMeasures;
+use crate::rules::SquallRules;
 pub use requests::LoadOptions;
 
 /// What `squall new` looks for, in this order.
@@ -109,11 +109,11 @@ pub fn import(files: &[PathBuf], load: &LoadOptions) -> Result<Imported, String>
     if scenario.programs.is_empty() && scenario.nodes.is_empty() && scenario.cluster.is_none() {
         return Err(format!("{source}: none of its services can run here{}", lines("\n  ")));
     }
-    Scenario::read(&source, &scenario.to_toml(&AllMeasures), &AllMeasures)
+    Scenario::read(&source, &scenario.to_toml(&SquallRules), &SquallRules)
         .map_err(|error| format!("{source}: {}{}", error.message, lines("\n  ")))?;
     let head = "# It has no faults, so `squall hunt` draws some. `squall help format` explains every field.";
     Ok(Imported {
-        text: format!("{head}{}\n\n{}", lines("\n# - "), scenario.to_short_toml(&AllMeasures)),
+        text: format!("{head}{}\n\n{}", lines("\n# - "), scenario.to_short_toml(&SquallRules)),
         notes,
     })
 }

@@ -1,27 +1,9 @@
-//! Connects the measures to the expectations of scenario files, whose format knows no measure by itself.
+//! Finds the expectations of a scenario that only a program could break.
 
 use squall_scenario_format::file::Scenario;
-use squall_scenario_format::measure_table::{MeasureRules, MeasureTable};
 use toml::Spanned;
 
-use super::{MEASURES, current_name, measure_by_name};
-
-/// [`MEASURES`], in the form that reading and writing a scenario needs.
-pub struct AllMeasures;
-
-impl MeasureTable for AllMeasures {
-    fn names(&self) -> Vec<String> {
-        MEASURES.iter().map(|measure| measure.name.to_owned()).collect()
-    }
-
-    fn current_name<'a>(&self, name: &'a str) -> &'a str {
-        current_name(name)
-    }
-
-    fn find(&self, name: &str) -> Option<&dyn MeasureRules> {
-        Some(measure_by_name(name)?)
-    }
-}
+use super::measure_by_name;
 
 /// The message for a run without `--exec`, if an expectation needs that.
 pub(crate) fn lack_of_program(scenario: &Scenario) -> Option<String> {

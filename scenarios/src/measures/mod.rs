@@ -33,7 +33,6 @@ use self::subject::Subject;
 use crate::excuses::Excuse;
 
 pub use definition::Measure;
-pub use expectations::AllMeasures;
 pub(crate) use expectations::lack_of_program;
 pub use values::Measures;
 

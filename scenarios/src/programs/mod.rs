@@ -6,6 +6,7 @@ pub(crate) mod sentinel;
 
 use std::collections::BTreeMap;
 
+use squall_analysis::node_config::parsed_config;
 use squall_net::Address;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::ProgramSpec;
@@ -50,9 +51,18 @@ pub(crate) fn url_login(password: &str) -> String {
     format!("default:{}@", password.bytes().map(escape).collect::<String>())
 }
 
+/// Returns the password of the first primary's default user, if the scenario has it in clear.
+fn password(scenario: &Scenario) -> Option<String> {
+    let config = parsed_config(scenario, scenario.first_primary());
+    let default = config.users.iter().find(|words| words.first().is_some_and(|name| name == b"default"));
+    let of_user = default.and_then(|rules| rules.iter().find_map(|rule| rule.strip_prefix(b">")));
+    let password = of_user.map_or(config.requirepass.as_str().into(), String::from_utf8_lossy);
+    (!password.is_empty()).then(|| password.into_owned())
+}
+
 /// The URL of the default user, with its password.
 pub(crate) fn url(scenario: &Scenario, address: &Address, is_tls: bool) -> String {
-    let login = scenario.password(scenario.first_primary()).as_deref().map(url_login);
+    let login = password(scenario).as_deref().map(url_login);
     format!("{}://{}{address}", if is_tls { "rediss" } else { "redis" }, login.unwrap_or_default())
 }
 
@@ -78,8 +88,7 @@ fn addresses_of_servers(
         ("REDIS_NODES", all.clone()),
     ];
     variables.extend(services.endpoint.as_ref().map(|[_, readers]| ("REDIS_READER_URL", url(readers))));
-    variables
-        .extend(scenario.password(scenario.first_primary()).map(|password| ("REDIS_PASSWORD", password)));
+    variables.extend(password(scenario).map(|password| ("REDIS_PASSWORD", password)));
     variables.extend(scenario.cluster.map(|_| ("REDIS_CLUSTER_NODES", all)));
     let groups = scenario.sentinels.iter().map(toml::Spanned::get_ref);
     let sentinels =

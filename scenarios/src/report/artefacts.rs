@@ -12,10 +12,10 @@ use squall_scenario_format::file::Scenario;
 use squall_sim::junit::{NamedCase, Status, render_named};
 
 use crate::catalog::LoadedScenario;
-use crate::measures::AllMeasures;
 use crate::report::Report;
 use crate::report::html_report::to_page;
 use crate::report::recording::VERSION;
+use crate::rules::SquallRules;
 use crate::run::play::{RunOptions, play};
 
 /// The result of one seed.
@@ -92,7 +92,7 @@ pub fn save_run(directory: &Path, found: &LoadedScenario, ended: &FinishedRun) -
 fn with_seed(found: &LoadedScenario, seed: u64) -> String {
     match found.scenario.seed.is_none() && found.scenario.variants.is_empty() {
         true => format!("seed = {seed}\n{}", found.text),
-        false => Scenario { seed: Some(seed), ..found.scenario.clone() }.to_short_toml(&AllMeasures),
+        false => Scenario { seed: Some(seed), ..found.scenario.clone() }.to_short_toml(&SquallRules),
     }
 }
 

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use squall_analysis::node_config::parsed_config;
 use squall_backup::{Folder, Pace, Repository, RestorePoint, RestoreRequest, Source, back_up, restore};
 use squall_clock::{Mono, Nanos};
 use squall_net::{Disk, Host};
@@ -53,7 +54,7 @@ impl MachineRoom {
     pub(crate) async fn back_up(&self, node: &str) -> Result<(), String> {
         let mut specs = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
         let spec = specs.find(|spec| spec.name == node).expect("the scenario has been checked");
-        let config = self.scenario.parsed_config(spec);
+        let config = parsed_config(&self.scenario, spec);
         // Without a log, a backup has only the last snapshot.
         if !config.appendonly && !send_until_accepted(&self.host, node, &[&["SAVE"]], self.deadline).await {
             return Err("the node does not save".to_owned());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use squall_analysis::anomalies;
+use squall_analysis::node_config::parsed_config;
 use squall_clock::Nanos;
 use squall_driver::tls_settings;
 use squall_guest::{Halt, HaltKind};
@@ -189,7 +190,7 @@ fn refusal(scenario: &Scenario) -> Option<String> {
     });
     scenario.lockout().or_else(|| scenario.impossible_upgrade()).or_else(|| {
         with_tls.find_map(|node| {
-            let error = server_config(tls_settings(&scenario.parsed_config(node))).err()?;
+            let error = server_config(tls_settings(&parsed_config(scenario, node))).err()?;
             Some(format!("TLS of `{}` cannot be set up: {error}", node.name))
         })
     })

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use send_wrapper::SendWrapper;
+use squall_analysis::node_config::parsed_config;
 use squall_clock::Nanos;
 use squall_driver::{
     Config, Launcher, LogLevel, LogLine, Node, Probes, ProcessInfo, RunningServer, ServerOptions,
@@ -193,7 +194,7 @@ pub(crate) fn server_program(
     reached: &ReachedProbes,
     tls: TlsPorts,
 ) -> Program {
-    let config = scenario.parsed_config(spec);
+    let config = parsed_config(scenario, spec);
     let on_disk = scenario.config_file.map(|_| ConfigOnDisk::new(scenario, spec));
     let read_only_file = (scenario.config_file == Some(ConfigFile::ReadOnly)).then_some(CONFIG_PATH);
     let has_procedures = scenario.has_procedures();

@@ -24,8 +24,8 @@ use squall_sim::{LinkSettings, RunFailure, Size, Span};
 use toml::Spanned;
 
 use self::fewer::{prune_zones, smaller_clusters, without_node};
-use crate::measures::AllMeasures;
 use crate::report::Report;
+use crate::rules::SquallRules;
 use crate::run::play::{RunOptions, play};
 use crate::run::replay::{ReplayCheck, Replayed};
 use crate::run::run_record::FaultKind;
@@ -185,7 +185,7 @@ impl Shrunk {
     pub fn to_toml(&self, name: &str, seed: u64) -> String {
         let failure = self.failure.replace('\n', " ");
         let scenario = Scenario { seed: Some(seed), ..self.scenario.clone() };
-        format!("# Shrunk from {name}, seed {seed}: {failure}\n{}", scenario.to_short_toml(&AllMeasures))
+        format!("# Shrunk from {name}, seed {seed}: {failure}\n{}", scenario.to_short_toml(&SquallRules))
     }
 }
 
@@ -204,7 +204,7 @@ impl ScenarioSize {
 impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
     /// Tries every reduction once; returns whether any succeeded.
     fn round(&mut self) -> bool {
-        let before = self.best.to_toml(&AllMeasures);
+        let before = self.best.to_toml(&SquallRules);
         self.cut(|scenario| &mut scenario.faults);
         self.cut(|scenario| &mut scenario.clients);
         self.cut(|scenario| &mut scenario.operator);
@@ -218,7 +218,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         self.slow_clients();
         self.shorten();
         self.narrow_moves();
-        self.best.to_toml(&AllMeasures) != before
+        self.best.to_toml(&SquallRules) != before
     }
 
     /// Removes entries of a list: first half of them at once, then fewer, down to one.
@@ -347,7 +347,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
 
     /// Tries a candidate, unless it equals the best scenario so far.
     fn try_change(&mut self, candidate: Scenario) -> bool {
-        candidate.to_toml(&AllMeasures) != self.best.to_toml(&AllMeasures) && self.accept(candidate)
+        candidate.to_toml(&SquallRules) != self.best.to_toml(&SquallRules) && self.accept(candidate)
     }
 
     /// Runs the candidate. If it is valid and fails like the original, it becomes the best so far.
@@ -356,7 +356,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             return false;
         }
         prune_zones(&mut candidate);
-        let Ok(candidate) = Scenario::read("candidate", &candidate.to_toml(&AllMeasures), &AllMeasures)
+        let Ok(candidate) = Scenario::read("candidate", &candidate.to_toml(&SquallRules), &SquallRules)
         else {
             return false;
         };

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use squall_scenario_format::file::Scenario;
 
-use crate::measures::AllMeasures;
+use crate::rules::SquallRules;
 use crate::study::{Experiment, Point, Sweep};
 
 /// The parameters of the base scenario.
@@ -80,7 +80,7 @@ impl ElectionParameters {
              timeout = \"300ms\" }}\n\
              [[fault]]\n{fault}[faults]\nduration = \"{lasting}ms\"\n[recovery]\nwithin = \"120s\"\n"
         );
-        Scenario::read("study", &text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"))
+        Scenario::read("study", &text, &SquallRules).unwrap_or_else(|error| panic!("{error}\n{text}"))
     }
 }
 

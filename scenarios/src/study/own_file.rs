@@ -15,7 +15,8 @@ use toml::{Table, Value};
 
 use super::{Experiment, Extraction, Point, StudyOutcome, StudyPlan, Sweep};
 use crate::catalog::{LoadedScenario, Source};
-use crate::measures::{AllMeasures, MEASURES, current_name, key_measures, measure_by_name};
+use crate::measures::{MEASURES, current_name, key_measures, measure_by_name};
+use crate::rules::SquallRules;
 
 /// A parameter and its values: `links.latency=1ms,10ms`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -139,7 +140,7 @@ fn read(
     value: &str,
 ) -> Result<LoadedScenario, String> {
     let text = toml::to_string(text).map_err(|error| error.to_string())?;
-    let scenario = Scenario::read(name, &text, &AllMeasures).map_err(|error| {
+    let scenario = Scenario::read(name, &text, &SquallRules).map_err(|error| {
         let others: String = series.iter().map(|label| format!(" and {label}")).collect();
         // The line is one of a text that the user has never seen.
         let suggestion = error.suggestion.map(|word| format!("; did you mean `{word}`?")).unwrap_or_default();

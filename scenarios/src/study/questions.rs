@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use squall_scenario_format::file::Scenario;
 
-use crate::measures::AllMeasures;
+use crate::rules::SquallRules;
 use crate::study::{
     Experiment, Outcome, Point, Study, StudyOutcome, Sweep, elections, gossip_cost, overload,
     price_of_safety, staleness,
@@ -224,7 +224,7 @@ impl FailoverParameters {
 }
 
 pub(super) fn read(text: &str) -> Scenario {
-    Scenario::read("study", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"))
+    Scenario::read("study", text, &SquallRules).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 pub(super) fn points<P: Copy>(

@@ -2,7 +2,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 
 use serde_json::{Value, json};
-use squall_scenarios::{AllMeasures, Scenario};
+use squall_scenarios::{Scenario, SquallRules};
 
 use crate::guests::{has, project, report, squall, text};
 
@@ -178,9 +178,9 @@ fn a_scenario_that_is_written_out_keeps_its_bounds_on_programs() {
     let text =
         format!("[[node]]\nname = 'a'\n[[program]]\nrun = 'true'\n{}", bound("lost-writes", "at_most = 0"));
     assert!(
-        Scenario::read("", &text, &AllMeasures)
+        Scenario::read("", &text, &SquallRules)
             .expect("it is valid")
-            .to_toml(&AllMeasures)
+            .to_toml(&SquallRules)
             .contains("lost-writes")
     );
 }

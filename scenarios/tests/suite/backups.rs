@@ -3,7 +3,7 @@
 use squall_scenarios::generate::backup_swarm;
 use squall_scenarios::run::play::record;
 use squall_scenarios::run::run_record::BackupVerdict;
-use squall_scenarios::{AllMeasures, RunOptions, Scenario};
+use squall_scenarios::{RunOptions, Scenario, SquallRules};
 
 fn verdict_of(scenario: &Scenario, seed: u64) -> BackupVerdict {
     record(scenario, RunOptions::verdict(seed)).expect("nothing panics").outcome.backups
@@ -24,7 +24,7 @@ operator = [
 backup = [{{ at = "2s", do = "back-up", node = "a" }}, {{ at = "12500ms", do = "back-up", node = "a" }}]
 "#
     );
-    Scenario::read("test.toml", &text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"))
+    Scenario::read("test.toml", &text, &SquallRules).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 #[test]
@@ -46,10 +46,10 @@ fn a_write_that_is_missing_from_the_log_is_found() {
 #[test]
 fn the_seeds_of_the_swarm_can_be_written_to_files_and_restore_many_seconds() {
     for seed in 1..=200 {
-        let text = backup_swarm::draw(seed).to_toml(&AllMeasures);
-        let again = Scenario::read("swarm.toml", &text, &AllMeasures)
+        let text = backup_swarm::draw(seed).to_toml(&SquallRules);
+        let again = Scenario::read("swarm.toml", &text, &SquallRules)
             .unwrap_or_else(|error| panic!("{error}\n{text}"));
-        assert_eq!(again.to_toml(&AllMeasures), text);
+        assert_eq!(again.to_toml(&SquallRules), text);
     }
     let seconds: usize = (1..=10).map(|seed| verdict_of(&backup_swarm::draw(seed), seed).seconds).sum();
     assert!(seconds >= 20, "{seconds} seconds were restored");
@@ -73,7 +73,7 @@ backup = [
     { at = "6s", do = "back-up", node = "a", keep = "1" },
 ]
 "#;
-    let scenario = Scenario::read("test.toml", text, &AllMeasures).expect("it is valid");
+    let scenario = Scenario::read("test.toml", text, &SquallRules).expect("it is valid");
     let verdict = verdict_of(&scenario, 1);
     assert!(verdict.successes == 3 && verdict.violations.is_empty(), "{verdict:?}");
 }
@@ -92,7 +92,7 @@ operator = [
 backup = [{ at = "2s", do = "back-up", node = "a", killed_at = "index" }, { at = "3s", do = "rehearse" }]
 "#;
     let violations_of = |text: &str| {
-        let scenario = Scenario::read("test.toml", text, &AllMeasures).expect("it is valid");
+        let scenario = Scenario::read("test.toml", text, &SquallRules).expect("it is valid");
         verdict_of(&scenario, 1).violations.join("\n")
     };
     let violations = violations_of(text);

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use squall_scenarios::excuses::Excuse;
-use squall_scenarios::{AllMeasures, Amount, Report, RunOptions, Scenario, play};
+use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 
 /// The site fra evicts the key `victim`. Then the operator tells its client that the keys in `prolonged` were made persistent.
 fn cache_that_lacks(prolonged: &str) -> String {
@@ -38,7 +38,7 @@ faults.duration = "3s"
 
 fn played(text: &str) -> Report {
     let scenario =
-        Scenario::read("test.toml", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        Scenario::read("test.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}\n{text}"));
     play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
 }
 

@@ -1,6 +1,6 @@
 //! The figures of a small run, worked out by hand from its trace.
 
-use squall_scenarios::{AllMeasures, Amount, RunOptions, Scenario, play};
+use squall_scenarios::{Amount, RunOptions, Scenario, SquallRules, play};
 use squall_sim::{Nanos, Span};
 
 /// One client sends a request every 100 ms, which takes 1 ms each way. For a second it cannot reach the node.
@@ -38,7 +38,7 @@ duration = "3s"
 #[test]
 fn every_figure_is_that_of_the_trace() {
     let scenario =
-        Scenario::read("small.toml", SMALL, &AllMeasures).unwrap_or_else(|error| panic!("{error}"));
+        Scenario::read("small.toml", SMALL, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
     let report = play("small", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("a report");
     assert!(report.passed(), "{report}");
     let millis = |millis| Amount::Time(Nanos::from_millis(millis));
@@ -72,7 +72,7 @@ fn every_figure_is_that_of_the_trace() {
 fn locks_that_are_held_are_no_outage() {
     let text = "[[node]]\nname = \"a\"\n[[clients]]\ncount = 4\n\
                 work = { kind = \"locks\", rate = 10, keys = 1, lease = \"12s\" }\n[faults]\nduration = \"20s\"\n";
-    let scenario = Scenario::read("locks.toml", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}"));
+    let scenario = Scenario::read("locks.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
     let report = play("locks", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("a report");
     assert_eq!(report.measures.get("refused-operations"), Amount::Count(0), "{report}");
     assert!(report.measures.get("longest-outage").number() < Some(Span::from_millis(10).0.0), "{report}");
@@ -82,7 +82,7 @@ fn locks_that_are_held_are_no_outage() {
 fn a_limit_in_another_unit_is_refused() {
     let refusal = |measure: &str, limit: &str| {
         let text = format!("{SMALL}[[expect]]\nmeasure = \"{measure}\"\nat_most = {limit}\n");
-        Scenario::read("small.toml", &text, &AllMeasures).err().map(|error| error.to_string())
+        Scenario::read("small.toml", &text, &SquallRules).err().map(|error| error.to_string())
     };
     assert!(refusal("lost-writes", "\"3s\"").is_some_and(|refusal| refusal.contains("a count, such as 3")));
     assert!(
@@ -103,7 +103,7 @@ fn independent_primaries_are_judged_alone() {
             clients = [{clients}]
             fault = [{{ at = "1s", for = "1s", fault = "crash", node = "a" }}]"#
         );
-        Scenario::read("two.toml", &text, &AllMeasures).map_err(|error| error.to_string())
+        Scenario::read("two.toml", &text, &SquallRules).map_err(|error| error.to_string())
     };
     let at = |kind: &str| {
         let group = |node| {

@@ -8,7 +8,7 @@ use std::process::Command;
 use clap::ValueEnum;
 use squall_scenario_format::starter::{Answers, Servers, Setup, Trouble, Work};
 use squall_scenarios::catalog::LoadedScenario;
-use squall_scenarios::{AllMeasures, Scenario};
+use squall_scenarios::{Scenario, SquallRules};
 use tempfile::TempDir;
 
 use crate::verdicts::split_brain;
@@ -43,7 +43,7 @@ fn failing() -> String {
 }
 
 fn variants_of(text: String) -> Result<Vec<LoadedScenario>, String> {
-    let scenario = Scenario::read("file", &text, &AllMeasures).map_err(|error| error.to_string())?;
+    let scenario = Scenario::read("file", &text, &SquallRules).map_err(|error| error.to_string())?;
     LoadedScenario { name: "file".to_owned(), text, scenario, recording: None }
         .variants()
         .map_err(|error| error.to_string())

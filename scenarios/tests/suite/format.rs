@@ -1,7 +1,7 @@
 //! The reference of scenario files: it is up to date, its examples are valid, and short forms mean what it says.
 
 use squall_scenario_format::format_reference;
-use squall_scenarios::{AllMeasures, Scenario};
+use squall_scenarios::{Scenario, SquallRules};
 
 const BASE: &str = "[cluster]\nprimaries = 3\nreplicas = 1\n[[clients]]\ncount = 3\n";
 
@@ -31,7 +31,7 @@ fn every_example_of_a_fault_and_an_order_is_valid() {
             if example.contains("cluster") { "cluster.primaries = 1" } else { "node = [{ name = 'a1' }]" };
         let text = format!("backup = [{}]\n{nodes}", example.replace("\"a\"", "\"a1\""));
         assert_eq!(
-            Scenario::read("example", &text, &AllMeasures).err().map(|error| error.to_string()),
+            Scenario::read("example", &text, &SquallRules).err().map(|error| error.to_string()),
             None,
             "{text}"
         );
@@ -50,15 +50,15 @@ fn every_example_of_a_fault_and_an_order_is_valid() {
             example.replace("\"a\"", "\"a1\"").replace("\"b\"", "\"a2\"").replace("\"c\"", "\"a3\"");
         let text = format!("{section} = [{{ {example}]\n{BASE}");
         assert!(
-            Scenario::read("example", &text, &AllMeasures).is_ok(),
+            Scenario::read("example", &text, &SquallRules).is_ok(),
             "{text}{:?}",
-            Scenario::read("example", &text, &AllMeasures).err()
+            Scenario::read("example", &text, &SquallRules).err()
         );
     }
 }
 
 fn read(text: &str) -> Scenario {
-    Scenario::read("short.toml", &format!("{BASE}{text}"), &AllMeasures)
+    Scenario::read("short.toml", &format!("{BASE}{text}"), &SquallRules)
         .unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
@@ -95,7 +95,7 @@ fn no_error_speaks_of_the_program() {
     ];
     for text in wrong {
         let error =
-            Scenario::read("wrong.toml", &format!("{BASE}{text}"), &AllMeasures).expect_err(text).to_string();
+            Scenario::read("wrong.toml", &format!("{BASE}{text}"), &SquallRules).expect_err(text).to_string();
         for word in
             ["struct", "enum", "variant", "untagged", "u32", "u64", "f64", "sequence", "map,", "invalid type"]
         {
@@ -103,14 +103,14 @@ fn no_error_speaks_of_the_program() {
         }
     }
     let misplaced =
-        Scenario::read("wrong.toml", &format!("{BASE}[[clients]]\nname = \"x\"\nrate = 20\n"), &AllMeasures);
+        Scenario::read("wrong.toml", &format!("{BASE}[[clients]]\nname = \"x\"\nrate = 20\n"), &SquallRules);
     assert!(misplaced.expect_err("it is refused").to_string().contains("belongs in `work`"));
 }
 
 #[test]
 fn many_keys_get_a_hint_unless_the_interval_of_digests_is_set() {
     let warnings = |text: &str| {
-        let scenario = Scenario::read("many.toml", text, &AllMeasures);
+        let scenario = Scenario::read("many.toml", text, &SquallRules);
         scenario.expect("it is valid").warnings(text)
     };
     let many = "node = [{ name = 'a', keys = 200000 }]";

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
-use squall_scenarios::AllMeasures;
+use squall_scenarios::SquallRules;
 
 const GUESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/guests");
 const BUGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/bugs");
@@ -174,7 +174,7 @@ fn the_upgrades_from_the_previous_release_are_valid() {
     for file in files {
         let text = std::fs::read_to_string(file.path()).expect("a scenario");
         let scenario =
-            squall_scenarios::Scenario::read(&file.file_name().to_string_lossy(), &text, &AllMeasures);
+            squall_scenarios::Scenario::read(&file.file_name().to_string_lossy(), &text, &SquallRules);
         assert!(scenario.expect("it is valid").expects("unfinished-orders"));
     }
 }

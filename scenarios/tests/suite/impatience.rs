@@ -1,6 +1,6 @@
 //! Impatient clients in every set-up, and the checker of liveness.
 
-use squall_scenarios::{AllMeasures, Report, RunOptions, Scenario, play};
+use squall_scenarios::{Report, RunOptions, Scenario, SquallRules, play};
 
 use crate::told::plays;
 
@@ -29,7 +29,7 @@ fn text_of(setup: &str, workloads: &[String]) -> String {
 fn report_of(setup: &str, workloads: &[String]) -> Report {
     let text = text_of(setup, workloads);
     let scenario =
-        Scenario::read("impatience", &text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        Scenario::read("impatience", &text, &SquallRules).unwrap_or_else(|error| panic!("{error}\n{text}"));
     let options = RunOptions { seed: 1, ..RunOptions::default() };
     play("impatience", &scenario, options).unwrap_or_else(|failure| panic!("{failure}"))
 }
@@ -145,7 +145,7 @@ fn settings_that_do_not_fit_together_are_refused() {
     ];
     for (work, complaint) in cases {
         let error =
-            Scenario::read("impatience", &text_of(SINGLE, &[work.to_owned()]), &AllMeasures).unwrap_err();
+            Scenario::read("impatience", &text_of(SINGLE, &[work.to_owned()]), &SquallRules).unwrap_err();
         assert!(error.message.contains(complaint), "{work}: {error}");
     }
 }

@@ -1,6 +1,6 @@
 //! Scenario files of earlier versions still work: each renamed word has its old form.
 
-use squall_scenarios::{AllMeasures, MEASURES, Scenario};
+use squall_scenarios::{MEASURES, Scenario, SquallRules};
 
 const SCENARIO: &str = r#"
 title = "every renamed word"
@@ -49,9 +49,9 @@ const FAULTS: &[(&str, &str, &str)] = &[
 const ORDERS: &[(&str, &str)] = &[("send", "command"), ("send-once", "try")];
 
 fn read(text: &str) -> String {
-    Scenario::read("scenario.toml", text, &AllMeasures)
+    Scenario::read("scenario.toml", text, &SquallRules)
         .unwrap_or_else(|error| panic!("{error}\n{text}"))
-        .to_toml(&AllMeasures)
+        .to_toml(&SquallRules)
 }
 
 #[test]

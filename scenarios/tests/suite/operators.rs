@@ -1,6 +1,6 @@
 //! Tests of operator orders that no built-in scenario covers.
 
-use squall_scenarios::{AllMeasures, Report, RunOptions, Scenario, play};
+use squall_scenarios::{Report, RunOptions, Scenario, SquallRules, play};
 
 /// Two primaries. One is told to migrate a slot, and nothing completes the migration.
 fn slot_left_open(then: &str) -> Report {
@@ -16,7 +16,7 @@ fn slot_left_open(then: &str) -> Report {
 }
 
 fn played(text: &str, seed: u64) -> Report {
-    let scenario = Scenario::read("operators.toml", text, &AllMeasures)
+    let scenario = Scenario::read("operators.toml", text, &SquallRules)
         .unwrap_or_else(|error| panic!("{error}\n{text}"));
     let options = RunOptions { seed, ..RunOptions::default() };
     play("operators", &scenario, options).unwrap_or_else(|failure| panic!("{failure}"))

@@ -1,7 +1,7 @@
 //! Configuration files on the simulated disk, and the verdict on writes that the operator has given up.
 
 use squall_scenarios::excuses::Excuse;
-use squall_scenarios::{AllMeasures, Amount, Report, RunOptions, Scenario, play};
+use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 
 /// Plays the orders one after the other. A client appends ten times a second at the primary `a`, whose replica is `b`.
 fn played(settings: &str, orders: &[&str]) -> Report {
@@ -15,7 +15,7 @@ fn played(settings: &str, orders: &[&str]) -> Report {
         operator = [{}]",
         orders.join(", ")
     );
-    let scenario = Scenario::read("test.toml", &text, &AllMeasures).unwrap_or_else(|error| panic!("{error}"));
+    let scenario = Scenario::read("test.toml", &text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
     play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
 }
 

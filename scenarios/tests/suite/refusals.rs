@@ -1,7 +1,7 @@
 //! Invalid scenarios are rejected with file, line and a suggestion. Scenarios whose subject never occurs fail.
 
 use squall_scenarios::catalog::load;
-use squall_scenarios::{AllMeasures, RunOptions, Scenario, play};
+use squall_scenarios::{RunOptions, Scenario, SquallRules, play};
 
 const SMALL: &str = r#"
 title = "two nodes"
@@ -51,14 +51,14 @@ const ROUTE: &str = "machines = [\"beta\"]\n[[route]]\nbetween = [\"paris\", \"o
 fn refusal(right: &str, wrong: &str) -> String {
     assert!(SMALL.contains(right), "{right} is not in the file");
     let text = SMALL.replacen(right, wrong, 1);
-    Scenario::read("small.toml", &text, &AllMeasures)
+    Scenario::read("small.toml", &text, &SquallRules)
         .err()
         .map_or("accepted".to_owned(), |error| error.to_string())
 }
 
 #[test]
 fn the_small_scenario_is_accepted() {
-    assert!(Scenario::read("small.toml", SMALL, &AllMeasures).is_ok());
+    assert!(Scenario::read("small.toml", SMALL, &SquallRules).is_ok());
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn impossible_values_are_refused() {
 #[test]
 fn a_scenario_fails_if_an_expected_event_never_happens() {
     let never = SMALL.replace("acknowledged-writes\"\nat_least = 1", "full-resyncs\"\nat_least = 5");
-    let scenario = Scenario::read("small.toml", &never, &AllMeasures).unwrap();
+    let scenario = Scenario::read("small.toml", &never, &SquallRules).unwrap();
     let report = play("small", &scenario, RunOptions { seed: 1, ..Default::default() }).unwrap();
     assert!(!report.passed());
     assert!(report.to_string().contains("at least 5 expected"), "{report}");
@@ -131,7 +131,7 @@ fn a_scenario_fails_if_a_required_probe_is_not_reached() {
     let about = |probe: &str| {
         let text =
             SMALL.replace("title = \"two nodes\"", &format!("title = \"two nodes\"\ncovers = [\"{probe}\"]"));
-        let scenario = Scenario::read("small.toml", &text, &AllMeasures).unwrap();
+        let scenario = Scenario::read("small.toml", &text, &SquallRules).unwrap();
         play("small", &scenario, RunOptions { seed: 1, ..Default::default() }).unwrap()
     };
     assert!(!about("promoted").to_string().contains("no node reached"));

@@ -2,7 +2,7 @@
 
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::shrink::{Shrunk, Unshrinkable, failure_of, shrink};
-use squall_scenarios::{AllMeasures, Scenario};
+use squall_scenarios::{Scenario, SquallRules};
 
 /// Two nodes and one client suffice to lose writes that a primary acknowledged while it was cut off. The third
 /// node, the readers, the slow links, the slow disk and the wrong clock are irrelevant.
@@ -84,10 +84,10 @@ at_least = 1
 
 /// The reduced scenario and its file, which fails like the original.
 fn shrunk(crowded: &str, failure: &str) -> (Shrunk, String) {
-    let scenario = Scenario::read("crowded.toml", crowded, &AllMeasures).unwrap();
+    let scenario = Scenario::read("crowded.toml", crowded, &SquallRules).unwrap();
     let shrunk = shrink(&scenario, 1, &StopSignal::default(), |_, _| {}).unwrap();
     let text = shrunk.to_toml("crowded.toml", 1);
-    let again = Scenario::read("shrunk.toml", &text, &AllMeasures).unwrap();
+    let again = Scenario::read("shrunk.toml", &text, &SquallRules).unwrap();
     let failed = failure_of(&again, 1).expect("what was written down fails, too");
     assert!(failed.texts[0].starts_with(failure), "{:?}\n{text}", failed.texts);
     (shrunk, text)
@@ -182,6 +182,6 @@ fn backups_and_restores_are_moved_earlier() {
 #[test]
 fn a_passing_scenario_is_not_reduced() {
     let passes = CROWDED.replace("at_most = 0", "at_least = 0");
-    let scenario = Scenario::read("crowded.toml", &passes, &AllMeasures).unwrap();
+    let scenario = Scenario::read("crowded.toml", &passes, &SquallRules).unwrap();
     assert_eq!(shrink(&scenario, 1, &StopSignal::default(), |_, _| {}).err(), Some(Unshrinkable::Passes));
 }

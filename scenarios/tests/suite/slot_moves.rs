@@ -1,9 +1,9 @@
 //! Moves of slots that cannot finish as they were meant to. The cluster has to come to rest all the same.
 
-use squall_scenarios::{AllMeasures, RunOptions, Scenario, play};
+use squall_scenarios::{RunOptions, Scenario, SquallRules, play};
 
 fn assert_passes(text: &str) {
-    let scenario = Scenario::read("moves.toml", text, &AllMeasures).expect("it is valid");
+    let scenario = Scenario::read("moves.toml", text, &SquallRules).expect("it is valid");
     let report = play("moves", &scenario, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
     assert!(report.passed(), "{report}");
 }

@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "guests are real processes with real files")]
 
 use serde_json::{Value, json};
-use squall_scenarios::{AllMeasures, Scenario};
+use squall_scenarios::{Scenario, SquallRules};
 use squall_sim::Fault;
 use tempfile::TempDir;
 
@@ -156,7 +156,7 @@ fn what_cannot_run_is_refused_with_its_reason() {
 #[test]
 fn random_faults_give_disk_faults_only_to_nodes() {
     let file = "node = [{ name = 'a' }]\nprogram = [{ run = 'x' }]\nrandom_faults = { nodes = ['a', 'program'], steps = 200 }";
-    let steps = Scenario::read("", file, &AllMeasures).expect("it is valid").fault_plan(1).steps;
+    let steps = Scenario::read("", file, &SquallRules).expect("it is valid").fault_plan(1).steps;
     let disks = |name| {
         steps.iter().filter(|step| matches!(&step.fault, Fault::Disk { node, .. } if node == name)).count()
     };
@@ -208,7 +208,7 @@ fn inspect_shows_data_and_files_at_a_moment_and_changes_nothing() {
 #[test]
 fn sentinels_use_tls_for_a_primary_that_need_not_recover() {
     let file = format!("{FAILOVER}\n[recovery]\nwithout = ['a']\n[server]\n{TLS}");
-    let scenario = Scenario::read("s.toml", &file, &AllMeasures).expect("a valid scenario");
+    let scenario = Scenario::read("s.toml", &file, &SquallRules).expect("a valid scenario");
     let config = scenario.sentinel_access_config(scenario.sentinels[0].get_ref());
     assert!(config.contains("tls-port 26379\ntls-replication yes\n"), "{config}");
 }

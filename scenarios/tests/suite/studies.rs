@@ -5,7 +5,7 @@ use std::path::Path;
 use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::study::own_file::{Axis, set};
 use squall_scenarios::study::{Experiment, STUDIES, Variation, conduct, find};
-use squall_scenarios::{AllMeasures, Scenario};
+use squall_scenarios::{Scenario, SquallRules};
 use toml::{Table, Value};
 
 fn text_of(directory: &Path, name: &str) -> String {
@@ -86,8 +86,8 @@ fn every_point_of_every_study_is_valid() {
         for sweep in (study.sweeps)() {
             for point in sweep.points {
                 let Experiment::Scenario(scenario) = point.experiment else { continue };
-                let text = scenario.to_toml(&AllMeasures);
-                let read = Scenario::read(study.name, &text, &AllMeasures);
+                let text = scenario.to_toml(&SquallRules);
+                let read = Scenario::read(study.name, &text, &SquallRules);
                 assert!(read.is_ok(), "{} {} at {}: {:?}", study.name, sweep.name, point.x, read.err());
             }
         }

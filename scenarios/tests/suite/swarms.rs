@@ -6,15 +6,15 @@ use squall_scenarios::generate::{
     cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, procedure_swarm, sentinel_swarm,
     site_swarm, swarm,
 };
-use squall_scenarios::{AllMeasures, RunOptions, Scenario, play};
+use squall_scenarios::{RunOptions, Scenario, SquallRules, play};
 
 /// Every generated scenario is valid, and survives being written to a file and read back.
 fn a_file_can_hold_each_of(seeds: u64, draw: fn(u64) -> Scenario) {
     for seed in (0..seeds).map(|n| with_variant(n, n % 3)) {
-        let text = draw(seed).to_toml(&AllMeasures);
-        let again = Scenario::read("swarm.toml", &text, &AllMeasures)
+        let text = draw(seed).to_toml(&SquallRules);
+        let again = Scenario::read("swarm.toml", &text, &SquallRules)
             .unwrap_or_else(|error| panic!("{error}\n{text}"));
-        assert_eq!(again.to_toml(&AllMeasures), text);
+        assert_eq!(again.to_toml(&SquallRules), text);
     }
 }
 
@@ -62,7 +62,7 @@ fn seeds_of_a_family_share_their_cluster() {
 fn assert_draws(swarm: &Source, wanted: &[&str]) {
     let texts: Vec<String> = (1..=60).map(|seed| swarm.scenario_for(seed).text).collect();
     for text in &texts {
-        Scenario::read("swarm.toml", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        Scenario::read("swarm.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}\n{text}"));
     }
     for word in wanted {
         assert!(texts.iter().any(|text| text.contains(word)), "{} never draws {word}", swarm.name());
@@ -116,7 +116,7 @@ fn a_parameter_that_has_not_reached_every_node_fails_the_run() {
              operator = [{{ at = '1s', do = '{order}', node = 'a', words = ['CONFIG', 'SET', 'slowlog-max-len', '7'] }}]
              recovery.parameters.slowlog-max-len = ['128', '7']"
         );
-        let scenario = Scenario::read("shared.toml", &text, &AllMeasures).expect("it is valid");
+        let scenario = Scenario::read("shared.toml", &text, &SquallRules).expect("it is valid");
         let report =
             play("shared", &scenario, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(report.passed(), is_shared, "{report}");
@@ -143,7 +143,7 @@ fn a_long_script_costs_the_primary_of_a_group_its_role_only_after_the_busy_timeo
              operator = [{{ at = '1s', do = 'send-once', node = 'a', words = ['EVAL', 'for i = 1, 1e7 do end', '0'] }}]
              expect = [{expected}, {{ measure = 'lost-writes', at_most = 0 }}]"
         );
-        let scenario = Scenario::read("script.toml", &text, &AllMeasures).expect("it is valid");
+        let scenario = Scenario::read("script.toml", &text, &SquallRules).expect("it is valid");
         let report =
             play("script", &scenario, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
         assert!(report.passed(), "{report}");

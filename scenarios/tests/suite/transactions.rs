@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_scenarios::catalog::load;
 use squall_scenarios::report::jepsen::clients_left_out;
-use squall_scenarios::{AllMeasures, Amount, Report, RunOptions, Scenario, play};
+use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 
 fn played(scenario: &Scenario) -> Report {
     let options = RunOptions { seed: 1, history: true, ..RunOptions::default() };
@@ -68,7 +68,7 @@ fn an_exported_history_follows_the_rules_of_jepsen() {
                     { at = "2800ms", do = "send", node = "a", words = ["CONFIG", "SET", "min-replicas-to-write", "0"] }]
         faults.duration = "3s"
     "#;
-    let scenario = Scenario::read("export", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}"));
+    let scenario = Scenario::read("export", text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(clients_left_out(&scenario), Ok(vec!["l (locks)".to_owned()]));
     let history = played(&scenario).history.expect("it was requested");
 

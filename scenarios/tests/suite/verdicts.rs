@@ -1,6 +1,6 @@
 //! No result looks better than the run was.
 
-use squall_scenarios::{AllMeasures, Amount, Report, RunOptions, Scenario, play};
+use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 
 const PAIR: &str = r#"
 node = [{ name = "a" }, { name = "b", replica_of = "a" }]
@@ -20,7 +20,7 @@ operator = [{{ at = "2s", do = "promote", node = "b" }}, {{ at = "6s", do = "rep
 
 fn played(text: &str) -> Report {
     let scenario =
-        Scenario::read("test.toml", text, &AllMeasures).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        Scenario::read("test.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}\n{text}"));
     play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
 }
 
@@ -33,7 +33,7 @@ fn lost_jobs_cannot_hide_behind_the_measure_of_other_writes() {
     let jobs = split_brain("kind = 'reliable-queues'");
     let expecting = format!("{jobs}expect = [{{ measure = 'lost-writes', at_most = 0 }}]");
     let refusal =
-        Scenario::read("jobs.toml", &expecting, &AllMeasures).expect_err("nothing can break it").to_string();
+        Scenario::read("jobs.toml", &expecting, &SquallRules).expect_err("nothing can break it").to_string();
     assert!(refusal.starts_with("jobs.toml:8: ") && refusal.contains("`missing-deliveries`"), "{refusal}");
     let report = played(&jobs);
     assert_eq!(report.verdict(), "passed, with 100 jobs lost");

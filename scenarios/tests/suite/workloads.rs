@@ -1,7 +1,7 @@
 //! Runs every workload against a small group of servers: operations succeed, the checkers evaluate them, and report
 //! no violation. Also checks the latency between zones.
 
-use squall_scenarios::{AllMeasures, Amount, Report, RunOptions, Scenario, play};
+use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 use squall_sim::WorkKind;
 
 /// Two nodes, and clients that run `work` for three seconds.
@@ -13,7 +13,7 @@ fn played(work: &str, more: &str) -> Report {
          [faults]\nduration = \"3s\"\n[recovery]\nwithin = \"20s\"\n\
          [server]\nrepl-diskless-sync-delay = 0\nmemcached-port = 11211\n"
     );
-    let scenario = Scenario::read("workloads.toml", &text, &AllMeasures)
+    let scenario = Scenario::read("workloads.toml", &text, &SquallRules)
         .unwrap_or_else(|error| panic!("{error}\n{text}"));
     let options = RunOptions { seed: 3, ..RunOptions::default() };
     play("workloads", &scenario, options).unwrap_or_else(|failure| panic!("{failure}"))

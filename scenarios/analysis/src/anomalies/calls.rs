@@ -13,6 +13,7 @@ use squall_sim::{Action, Fault, InjectedFault, OpId, Operation, Outcome};
 
 use super::findings::Step;
 use super::lineage::{Execution, Fate, Lineage, Term};
+use crate::node_config::parsed_config;
 use crate::observed_run::ObservedRun;
 use crate::traffic::{Access, Command, Connection, Script, Traffic};
 
@@ -289,7 +290,7 @@ impl<'a> Calls<'a> {
             self.record.memory.iter().filter(|it| it.dataset_max > 0 && it.dataset > it.dataset_max / 2);
         let full: BTreeSet<&str> = full.map(|sample| sample.node.as_str()).collect();
         let mut nodes = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
-        let evicts = |node| self.scenario.parsed_config(node).maxmemory_policy != EvictionPolicy::NoEviction;
+        let evicts = |node| parsed_config(self.scenario, node).maxmemory_policy != EvictionPolicy::NoEviction;
         nodes.find(|node| full.contains(node.name.as_str()) && evicts(*node)).map(|node| node.name.as_str())
     }
 

@@ -15,7 +15,7 @@ use std::ops::RangeInclusive;
 
 use squall_scenarios::run::play::record;
 use squall_scenarios::run::run_record::RunRecord;
-use squall_scenarios::{AllMeasures, MEASURES, Measures, RunOptions, Scenario};
+use squall_scenarios::{MEASURES, Measures, RunOptions, Scenario, SquallRules};
 use squall_testkit::in_parallel;
 
 /// A scenario, and the true values of some measures in it.
@@ -128,7 +128,7 @@ impl Calibration {
     /// The measures that report something else than the truth.
     fn errors(&self) -> Vec<String> {
         let text = self.text();
-        let scenario = Scenario::read("calibration", &text, &AllMeasures)
+        let scenario = Scenario::read("calibration", &text, &SquallRules)
             .unwrap_or_else(|error| panic!("{error}\n{text}"));
         let options = RunOptions { seed: 1, ..RunOptions::default() };
         let mut record =
