@@ -15,7 +15,7 @@ use squall_net::{Address, DetachedStream, Endpoint, Host};
 use crate::clock::ClockChanges;
 use crate::connection::Side;
 use crate::disk::SimDisk;
-use crate::machine::MachineId;
+use crate::machine::{MachineId, Process};
 use crate::stream::{SimListener, SimStream};
 use crate::world::World;
 
@@ -66,6 +66,15 @@ impl SimHost {
         address: &Address,
     ) -> impl Future<Output = io::Result<SimStream>> + use<> {
         self.dial(address, false)
+    }
+
+    /// Takes all tasks as one type, because the executor's code would otherwise be compiled for each kind of task.
+    fn spawn_boxed(&self, task: Process) {
+        madsim::task::spawn_local(task);
+        self.spawned.set(self.spawned.get() + 1);
+        if self.spawned.get().is_multiple_of(SPAWNS_BETWEEN_COUNTS) {
+            Handle::current().metrics().num_tasks();
+        }
     }
 
     fn dial(
@@ -122,11 +131,7 @@ impl Host for SimHost {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        madsim::task::spawn_local(task);
-        self.spawned.set(self.spawned.get() + 1);
-        if self.spawned.get().is_multiple_of(SPAWNS_BETWEEN_COUNTS) {
-            Handle::current().metrics().num_tasks();
-        }
+        self.spawn_boxed(Box::pin(task));
     }
 
     /// The worker is one more task of the machine.

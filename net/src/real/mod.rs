@@ -14,6 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::io;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
@@ -99,6 +100,11 @@ impl RealHost {
     }
 }
 
+/// Takes all tasks as one type, because tokio's code for a task would otherwise be compiled for each kind of task.
+fn spawn_boxed(task: Pin<Box<dyn Future<Output = ()>>>) {
+    tokio::task::spawn_local(task);
+}
+
 impl Host for RealHost {
     type Listener = RealListener;
     type Stream = RealStream;
@@ -174,7 +180,7 @@ impl Host for RealHost {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        tokio::task::spawn_local(task);
+        spawn_boxed(Box::pin(task));
     }
 
     /// Uses tokio's own yield, which also polls the network. A task that only wakes itself would delay that.

@@ -3,9 +3,9 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::pin::pin;
 use std::task::Poll;
 
+use futures_util::future::LocalBoxFuture;
 use squall_analysis::node_config::parsed_config;
 use squall_backup::cluster::back_up_cluster;
 use squall_backup::{
@@ -144,7 +144,8 @@ impl Backups {
         }
         let life = || (self.world.power_losses(machine).len(), self.world.disk_replacements(machine));
         let life_at_start = life();
-        let mut process = pin!(process);
+        // With its own type, the whole backup would be compiled once more as a part of `poll_fn`.
+        let mut process: LocalBoxFuture<'_, R> = Box::pin(process);
         poll_fn(|context| {
             let has_ended = life() != life_at_start || process.as_mut().poll(context).is_ready();
             if has_ended || client.is_killed.get() { Poll::Ready(()) } else { Poll::Pending }

@@ -244,7 +244,7 @@ pub(crate) fn server_program(
             };
             if let Some(core) = core {
                 // The turn that has decided on the exit takes its time too, and its output still leaves.
-                core.run(async {}).await;
+                core.run(Box::pin(async {})).await;
             }
             process.exit(status);
         }) as Process

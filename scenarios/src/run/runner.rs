@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
+use futures_util::future::LocalBoxFuture;
 use rand_chacha::rand_core::Rng;
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
@@ -265,9 +266,10 @@ impl<W: Testbed> Runner<W> {
     }
 
     async fn run_until_halted(&self, record: &mut RunRecord) -> Result<(), String> {
-        let Some(traced) = &self.traced else { return self.run_phases(record).await };
+        let Some(traced) = &self.traced else { return self.boxed_phases(record).await };
         let ended = {
-            let (mut phases, mut halted) = (pin!(self.run_phases(record)), pin!(traced.halted()));
+            let mut phases = self.boxed_phases(record);
+            let mut halted = pin!(traced.halted());
             poll_fn(|context| match halted.as_mut().poll(context) {
                 Poll::Ready(()) => Poll::Ready(None),
                 Poll::Pending => phases.as_mut().poll(context).map(Some),
@@ -278,6 +280,11 @@ impl<W: Testbed> Runner<W> {
             (record.phase_end, record.stopped) = (self.world.now(), self.world.now());
             Ok(())
         })
+    }
+
+    /// Hides the type of this large future. The compiler would otherwise copy its code to each module that polls it.
+    fn boxed_phases<'a>(&'a self, record: &'a mut RunRecord) -> LocalBoxFuture<'a, Result<(), String>> {
+        Box::pin(self.run_phases(record))
     }
 
     /// Runs all phases and records what each one returns. An error ends the run.

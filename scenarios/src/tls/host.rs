@@ -14,7 +14,7 @@ use rustls::{ServerConfig, ServerConnection};
 use send_wrapper::SendWrapper;
 use squall_clock::{Mono, Nanos, Now};
 use squall_net::{Address, DetachedStream, Endpoint, Host, Listener, TlsSettings};
-use squall_sim::{SimHost, SimListener};
+use squall_sim::{Process, SimHost, SimListener};
 
 use super::stream::ServerStream;
 use super::{TlsPorts, server_config};
@@ -207,6 +207,8 @@ impl Host for ServerHost {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        // With its own type, the task would be compiled for each of the two branches.
+        let task: Process = Box::pin(task);
         match self.core() {
             Some(core) => self.host.spawn(core.run(task)),
             None => self.host.spawn(task),

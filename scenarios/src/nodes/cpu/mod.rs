@@ -19,7 +19,7 @@ use squall_clock::{Mono, Nanos};
 use squall_driver::Node;
 use squall_driver::work::{self, Counts};
 use squall_net::Host;
-use squall_sim::{HeldOutput, SimHost};
+use squall_sim::{HeldOutput, Process, SimHost};
 
 use crate::nodes::busy_log::BusyLog;
 
@@ -101,8 +101,8 @@ impl Core {
     }
 
     /// Runs `task` on this core. The future must be polled until it completes or the process ends.
-    pub fn run<F: Future>(self: Rc<Core>, task: F) -> impl Future<Output = F::Output> {
-        let mut task = Some(Box::pin(task));
+    pub fn run(self: Rc<Core>, task: Process) -> impl Future<Output = ()> {
+        let mut task = Some(task);
         let place = Rc::new(Cell::new(Place::Idle));
         poll_fn(move |context| {
             if !self.take(&place, context) {
