@@ -10,6 +10,7 @@ use squall_net::{Disk, Host};
 use squall_sim::{MachineId, MachineStatus, Process, SimHost, World};
 
 use crate::nodes::state_history::Digest;
+use crate::tls::{ServerHost, TlsPorts};
 
 const POLL_INTERVAL: Nanos = Nanos::from_millis(5);
 /// With this configuration, the server refuses a log with a torn end, which no restore may leave.
@@ -51,7 +52,7 @@ impl Files {
 }
 
 /// A server that is ready.
-pub(super) struct SpareServer(RunningServer<SimHost>);
+pub(super) struct SpareServer(RunningServer<ServerHost>);
 
 impl SpareServer {
     /// Starts a server with these files, and waits until it is ready. If it exits instead, the error has its last
@@ -85,7 +86,8 @@ impl SpareServer {
             let files = Rc::clone(&files);
             Box::pin(async move {
                 files.create_folders(&host).await;
-                let running = start(host, options);
+                // The nodes run on this type of host, so the driver is compiled only once.
+                let running = start(ServerHost::new(&host, &TlsPorts::default()), options);
                 if let Some(server) = shared_server.upgrade() {
                     server.replace(Some(running.clone()));
                 }

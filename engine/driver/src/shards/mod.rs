@@ -139,6 +139,9 @@ async fn change_layout<H: Host>(
 
 impl Launcher {
     /// The node listens and loads its dataset as soon as the host polls its tasks.
+    // With this attribute, a crate that starts a node on `RealHost` calls the copy of the driver that the library
+    // `squall-server` has, and does not compile its own.
+    #[inline(never)]
     pub fn start<H: Host>(self, host: H, options: ServerOptions) -> RunningServer<H> {
         let mut seed = [0; 32];
         host.entropy(&mut seed);
