@@ -6,7 +6,7 @@ use squall_clock::{Nanos, Now};
 use squall_node::{Config, DiskDone, DiskError, Effect, LinkId, Node, NodeOptions, ProcessInfo};
 use squall_resp::{Value, decode};
 
-use crate::common::START;
+use crate::common::{START, gathered};
 
 /// A node with a primary, and the link that it has asked for.
 struct Follower {
@@ -72,7 +72,7 @@ impl Follower {
         self.node.client_data(client, &mut BytesMut::from(format!("{line}\r\n").as_bytes()), self.now);
         let mut slices = [std::io::IoSlice::new(&[]); 8];
         let filled = self.node.output_slices(client, &mut slices);
-        let reply: Vec<u8> = slices[..filled].iter().flat_map(|slice| slice.iter().copied()).collect();
+        let reply = gathered(&slices[..filled], usize::MAX);
         self.node.client_closed(client, self.now);
         decode(&reply).expect("well-formed").unwrap_or_else(|| panic!("no answer to {line}")).0
     }

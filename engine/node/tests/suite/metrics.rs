@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use squall_clock::Nanos;
 use squall_node::LinkId;
 
-use crate::common::World;
+use crate::common::{World, gathered};
 
 fn send(world: &mut World, id: LinkId, text: &str) -> String {
     world.node.link_data(id, &mut BytesMut::from(text.as_bytes()), world.now);
@@ -15,7 +15,7 @@ fn send(world: &mut World, id: LinkId, text: &str) -> String {
     loop {
         let mut slices = [IoSlice::new(&[]); 4];
         let filled = world.node.link_output_slices(id, &mut slices);
-        let part: Vec<u8> = slices[..filled].iter().flat_map(|slice| slice.to_vec()).collect();
+        let part = gathered(&slices[..filled], usize::MAX);
         if part.is_empty() {
             return answer;
         }

@@ -336,7 +336,7 @@ impl World {
         loop {
             let mut slices = [IoSlice::new(&[]); 8];
             let filled = self.node.output_slices(id, &mut slices);
-            let bytes: Vec<u8> = slices[..filled].iter().flat_map(|slice| slice.to_vec()).collect();
+            let bytes = gathered(&slices[..filled], usize::MAX);
             if bytes.is_empty() {
                 return;
             }
@@ -423,7 +423,20 @@ impl MemoryDisk {
     }
 }
 
+/// The first `count` bytes of the slices, or all if they have fewer.
+pub fn gathered(slices: &[IoSlice<'_>], count: usize) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for slice in slices {
+        bytes.extend_from_slice(&slice[..slice.len().min(count - bytes.len())]);
+    }
+    bytes
+}
+
 fn name_of(op: &DiskOp) -> String {
+    // Formatting this operation would escape every byte that a test writes to the disk.
+    if matches!(op, DiskOp::Append { .. }) {
+        return "Append".to_string();
+    }
     let text = format!("{op:?}");
     text.split([' ', '{']).next().unwrap_or_default().to_string()
 }

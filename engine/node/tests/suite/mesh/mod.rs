@@ -12,7 +12,7 @@ use squall_node::{
 };
 use squall_resp::{Value, decode, encode_command};
 
-use crate::common::{MemoryDisk, START, STOPWATCH, check_invariants};
+use crate::common::{MemoryDisk, START, STOPWATCH, check_invariants, gathered};
 
 pub struct Mesh {
     pub now: Now,
@@ -647,12 +647,4 @@ impl Server {
             self.node.output_written(self.client, bytes.len(), now);
         }
     }
-}
-
-fn gathered(slices: &[IoSlice<'_>], count: usize) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for slice in slices {
-        bytes.extend_from_slice(&slice[..slice.len().min(count - bytes.len())]);
-    }
-    bytes
 }

@@ -12,6 +12,7 @@ use squall_clock::Nanos;
 use squall_node::ClientId;
 use squall_resp::{Value, decode};
 
+use crate::common::gathered;
 use crate::mesh::Mesh;
 
 const PORT: [&str; 2] = ["--proxy-port", "6380"];
@@ -69,7 +70,7 @@ impl Plain {
         loop {
             let mut parts = [IoSlice::new(&[]); 8];
             let filled = node.output_slices(self.id, &mut parts);
-            let bytes: Vec<u8> = parts[..filled].iter().flat_map(|part| part.to_vec()).collect();
+            let bytes = gathered(&parts[..filled], usize::MAX);
             if bytes.is_empty() {
                 break;
             }
