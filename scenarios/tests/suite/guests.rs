@@ -3,9 +3,11 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![allow(clippy::disallowed_methods, reason = "guests are real processes with real files")]
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::sync::Mutex;
 
 use serde_json::Value;
 use squall_scenarios::SquallRules;
@@ -38,15 +40,25 @@ pub(crate) fn text(output: &Output) -> String {
 }
 
 /// Whether this computer can run guests, and the shell command succeeds.
+///
+/// A command that has succeeded is not run again, because many tests ask for the same slow imports. A failure is not
+/// remembered, so that each test which is skipped says why.
 pub(crate) fn has(needed: &str) -> bool {
+    static SUCCEEDED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let succeeded = || SUCCEEDED.lock().expect("nothing panics with this lock");
+    if succeeded().contains(needed) {
+        return true;
+    }
     let trial = squall(GUESTS, &["run", "one-node.toml", "--exec", "true", "--no-replay-check"]);
     let found =
         command("sh", GUESTS).args(["-c", needed]).output().is_ok_and(|output| output.status.success());
     let is_allowed = !text(&trial).contains("this system does not allow");
     if !(found && is_allowed) {
         squall_testkit::skip(&if found { text(&trial) } else { format!("`{needed}` fails") });
+        return false;
     }
-    found && is_allowed
+    succeeded().insert(needed.to_owned());
+    true
 }
 
 pub(crate) fn report(folder: impl AsRef<Path>, arguments: &[&str]) -> Value {
