@@ -107,6 +107,12 @@ fn the_nodes_of_a_new_cluster_are_ready_before_their_next_pings() {
     assert_proxy_swarm_passes(2576);
 }
 
+/// An emptied replica asks its emptied primary for the shared users just after that has been demoted.
+#[test]
+fn an_emptied_replica_gets_the_users_although_its_primary_is_demoted() {
+    assert_proxy_swarm_passes(2689);
+}
+
 #[test]
 fn a_parameter_that_has_not_reached_every_node_fails_the_run() {
     for (order, is_shared) in [("send-to-proxy", true), ("send", false)] {
