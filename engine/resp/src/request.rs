@@ -109,13 +109,6 @@ impl RequestParser {
         Args::from_ranges(if self.inline { &self.text } else { buf }, &self.ranges)
     }
 
-    /// One argument, borrowed from `buf` alone; `None` for an inline command, whose unquoted arguments are
-    /// not in `buf`.
-    #[inline]
-    pub fn arg_in<'a>(&self, buf: &'a [u8], index: usize) -> Option<&'a [u8]> {
-        if self.inline { None } else { self.ranges.get(index).map(|range| range.slice_of(buf)) }
-    }
-
     /// Drops an incomplete request; the next call begins a new one.
     #[inline]
     pub fn reset(&mut self) {

@@ -62,11 +62,6 @@ const LINES: &[Line] = &[
 ];
 
 impl Comparison {
-    /// Whether each run has passed by itself. A difference between the columns fails nothing.
-    pub fn passed(&self) -> bool {
-        self.columns.iter().flat_map(|column| &column.reports).all(Report::passed)
-    }
-
     pub fn to_json(&self) -> Value {
         let columns = self.columns.iter().map(|column| {
             let lines: serde_json::Map<String, Value> = LINES
@@ -77,7 +72,9 @@ impl Comparison {
             let failures: Vec<&str> = failures.map(|failure| failure.text.as_str()).collect();
             json!({ "world": column.title, "runs": column.reports.len(), "measures": lines, "failures": failures })
         });
-        json!({ "scenario": self.scenario, "passed": self.passed(), "worlds": columns.collect::<Value>() })
+        // Each run is judged by itself, so a difference between the columns fails nothing.
+        let passed = self.columns.iter().flat_map(|column| &column.reports).all(Report::passed);
+        json!({ "scenario": self.scenario, "passed": passed, "worlds": columns.collect::<Value>() })
     }
 }
 
