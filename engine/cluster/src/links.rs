@@ -52,6 +52,11 @@ impl Link {
     pub(crate) fn dialler(&self) -> Option<NodeId> {
         self.node.or(self.last_sender).filter(|_| self.direction == Direction::Inbound)
     }
+
+    /// The node at the other end, whichever side has opened the link. It need not be a member.
+    pub(crate) fn peer(&self) -> Option<NodeId> {
+        self.node.or(self.dialler())
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -121,9 +126,11 @@ impl Links {
 
     /// Whether the node that dialled this link has given it up, and has dialled another one.
     pub fn is_replaced(&self, id: BusLink) -> bool {
-        let dialled_by = |link: &Link| link.node.filter(|_| link.direction == Direction::Inbound);
-        let node = self.get(id).and_then(Link::dialler);
-        node.is_some() && self.by_id.range(id..).skip(1).any(|(_, newer)| dialled_by(newer) == node)
+        let Some(dialler) = self.get(id).and_then(Link::dialler) else { return false };
+        // A newer link counts only once the node has spoken on it as a member, which sets `node`. Until then it may
+        // be a mere probe of a seed, which must not silence the link that is in use.
+        let mut newer = self.by_id.range(id..).skip(1);
+        newer.any(|(_, link)| link.direction == Direction::Inbound && link.node == Some(dialler))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (BusLink, &Link)> {
@@ -221,8 +228,7 @@ impl Cluster {
         while let Some(link) = self.links.by_id.get_mut(&id) {
             link.used = now.mono;
             // Any program can connect to the port. It must not make this node buffer half a gigabyte.
-            let is_member =
-                link.node.or(link.dialler()).is_some_and(|node| self.members.joined(node).is_some());
+            let is_member = link.peer().is_some_and(|node| self.members.joined(node).is_some());
             let bytes_max = if is_member { MESSAGE_BYTES_MAX } else { UNKNOWN_SENDER_BYTES_MAX };
             let len = match message_bytes(input, bytes_max) {
                 Ok(Some(len)) if len <= input.len() => len,

@@ -39,7 +39,7 @@ impl Cluster {
                     .links
                     .get(link)
                     .filter(|_| !self.links.is_replaced(link))
-                    .and_then(|link| link.node.or(link.dialler()));
+                    .and_then(|link| link.peer());
                 let known = known.and_then(|node| self.members.get_mut(node));
                 if let Some(node) = known.filter(|node| node.has_joined()) {
                     node.data_received = Some(now);
