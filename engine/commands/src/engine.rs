@@ -352,6 +352,7 @@ impl Engine {
 
     pub fn is_held(&self, hold: Hold) -> bool {
         match hold {
+            Hold::Break => self.node_status.break_until.is_some(),
             Hold::Script => self.scripts.is_suspended(),
             Hold::KeysInTransit => !self.migrating_keys.is_empty(),
             Hold::Disk => self.node_status.aof_write_error.is_some(),

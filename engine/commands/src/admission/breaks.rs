@@ -5,7 +5,7 @@
 //! 3. The former primary acknowledges the pipeline's writes before it hears of the election, and they are lost.
 //!
 //! A group would lose no write, but its heartbeats, votes and commits would wait for the whole pipeline, even for one at
-//! a replica. In both set-ups, the requests wait under [`crate::Hold::Group`].
+//! a replica. In both set-ups, the requests wait under [`crate::Hold::Break`].
 
 use squall_clock::Nanos;
 

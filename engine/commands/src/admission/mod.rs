@@ -79,7 +79,7 @@ impl Engine {
             let uses_data = service.admit(request, session, self.routing.is_some())?;
             // An election takes several exchanges, each of which may have to wait for a break.
             if uses_data && self.takes_break(self.config.group_timeout_ms / 16) {
-                return Err(Admission::Wait(Hold::Group));
+                return Err(Admission::Wait(Hold::Break));
             }
             self.must_await_commit |= uses_data;
             if !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
@@ -130,7 +130,7 @@ impl Engine {
             && call.row.is_routed()
             && self.takes_break(self.config.cluster_node_timeout_ms / 4)
         {
-            return Err(Admission::Wait(Hold::Group));
+            return Err(Admission::Wait(Hold::Break));
         }
         // Messages take no room in a site's log, and a Sentinel's must not wait.
         if self.is_held(Hold::Backpressure)

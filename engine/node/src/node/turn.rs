@@ -317,8 +317,7 @@ impl Subsystems {
     /// Wakes the clients whose requests need not wait any more.
     #[cold]
     fn wake_released(&mut self, engine: &Engine) {
-        let awaits_break = |hold| hold == Hold::Group && engine.node_status.break_until.is_some();
-        let woken = self.waiters.wake(|hold| !engine.is_held(hold) && !awaits_break(hold));
+        let woken = self.waiters.wake(|hold| !engine.is_held(hold));
         self.effects.extend(woken.into_iter().map(Effect::WakeClient));
         let is_serving = engine.serves_as_primary() && self.shutdown.is_none();
         if std::mem::replace(&mut self.was_serving_proxies, is_serving) && !is_serving {
