@@ -124,6 +124,12 @@ pub fn count(kind: Work, units: usize) {
     }
 }
 
+/// Notes the comparisons that a sort of `len` elements is expected to make.
+#[inline]
+pub fn count_sort(len: usize) {
+    count(Work::Comparison, len * len.max(1).ilog2() as usize);
+}
+
 #[cold]
 #[inline(never)]
 fn add(kind: Work, units: usize) {

@@ -8,7 +8,7 @@ use squall_dataset::arguments::float::{parse_bound, parse_float};
 use squall_dataset::element_expiry::sets::LiveSet;
 use squall_dataset::string_of;
 use squall_resp::Args;
-use squall_store::work::{self, Work};
+use squall_store::work;
 use squall_store::{End, List, Set, Slot, ZSet, slot_of};
 
 use crate::config::EventClass;
@@ -207,7 +207,7 @@ fn sort_texts(
     options: &Options<'_>,
 ) -> Result<Vec<Vec<u8>>, CommandError> {
     let directed = |order: Ordering| if options.descending { order.reverse() } else { order };
-    work::count(Work::Comparison, texts.len() * texts.len().max(1).ilog2() as usize);
+    work::count_sort(texts.len());
     let weights: Vec<Option<Vec<u8>>> = match options.by {
         Some(pattern) => look_up_all(context, &texts, &[pattern])?,
         None => texts.iter().cloned().map(Some).collect(),

@@ -3,7 +3,7 @@
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::ZSet;
 use squall_store::budget::Budget;
-use squall_store::work::{self, Work};
+use squall_store::work;
 
 use super::area::Area;
 use super::coordinates::Coordinates;
@@ -54,7 +54,7 @@ fn search(context: &mut DataContext<'_>, source: usize, command: SearchCommand) 
         _ => Vec::new(),
     };
     if let Some(order) = query.order {
-        work::count(Work::Comparison, found.len() * found.len().max(1).ilog2() as usize);
+        work::count_sort(found.len());
         found.sort_by(|one, other| match order {
             Order::NearestFirst => one.distance_m.total_cmp(&other.distance_m),
             Order::FarthestFirst => other.distance_m.total_cmp(&one.distance_m),
