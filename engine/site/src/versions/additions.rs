@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 use super::by_writer::ByWriter;
 use super::generations::Event;
 use super::history::Logged;
-use super::key::Merge;
+use super::merge::Merge;
 use super::name::Name;
 use super::replay::BYTES_PER_STEP;
 use crate::edit::{Edit, Number, Operation, Patch, Stamp};

@@ -16,12 +16,13 @@
 
 use std::collections::BTreeMap;
 
+use super::Versions;
 use super::element::Element;
 use super::generations::{Generation, Generations, Life, latest_time_within};
 use super::key::KeyVersions;
 use super::name::Name;
+use super::row::Form;
 use super::times::Time;
-use super::{Form, Versions};
 use crate::edit::Stamp;
 use crate::effect::{Change, Kind, Merging};
 use crate::store::Key;

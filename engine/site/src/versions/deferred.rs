@@ -17,7 +17,7 @@
 //!    **resumes** when a later record brings another kind again.
 //! 4. In any other case deferring **ends**, and the key is rebuilt if it has several kinds.
 
-use super::key::Merge;
+use super::merge::Merge;
 use super::name::Name;
 use super::survivors::Survivors;
 use crate::effect::{Change, Kind};

@@ -11,7 +11,8 @@ use squall_base::allocation::{allocation_bytes, arc_bytes, box_bytes};
 
 use super::history::{Checkpoint, History};
 use super::key::KeyVersions;
-use super::{Author, Form, Versions};
+use super::row::{Form, unpack};
+use super::{Author, Versions};
 use crate::edit::Stamp;
 use crate::effect::Change;
 use crate::store::{Key, Saved};
@@ -145,7 +146,7 @@ impl Form {
     fn goes_with_an_expiry_by(&self, knew: &VersionVector) -> bool {
         match self {
             Form::Set(string) => knew.has(string.version),
-            Form::Packed { bytes, .. } => super::unpack(bytes).goes_with_an_expiry_by(knew),
+            Form::Packed { bytes, .. } => unpack(bytes).goes_with_an_expiry_by(knew),
             Form::General(versions) => versions.goes_with_an_expiry_by(knew),
             Form::Expired(expired) => {
                 expired.before.as_ref().is_none_or(|it| it.goes_with_an_expiry_by(knew))

@@ -28,7 +28,7 @@
 //!
 //! 1. A command of this site changes the store. [`Versions::note`] then gives the new value its version.
 //! 2. A batch of another site arrives. [`Versions::merge`] applies each effect to the versions and to the
-//!    store (`key`, `element`).
+//!    store (`merge`, `element`).
 //! 3. At the end of the record, [`Versions::put_in_order`] does the work that many effects can share.
 //! 4. When all batches of a period are stable, [`Versions::sweep`] drops its versions. Values that are not
 //!    shown go with them.
@@ -37,6 +37,8 @@
 //!
 //! | subject | modules |
 //! | --- | --- |
+//! | the versions of one key, and their forms in the table | `key`, `row` |
+//! | dropping stable versions | `sweep` |
 //! | a key with values of several types, and repeated deletes | `kinds`, `survivors`, `deferred` |
 //! | edits within a value | `edits`, `places`, `items`, `ranks`, `ordered`, `sum`, `patches`, `orphans` |
 //! | tentative expiries of keys | `times`, `tentative`, `expired_key`, `history`, `replay`, `additions` |
@@ -61,6 +63,7 @@ mod items;
 mod key;
 mod key_encoding;
 mod kinds;
+mod merge;
 mod name;
 mod one_field;
 mod ordered;
@@ -70,10 +73,12 @@ mod places;
 mod ranks;
 mod removals;
 mod replay;
+mod row;
 mod small_map;
 mod string_row;
 mod sum;
 mod survivors;
+mod sweep;
 mod tentative;
 mod times;
 
@@ -82,32 +87,24 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use squall_base::allocation::{allocation_bytes, arc_bytes};
 
 use self::contests::Contests;
 pub use self::contests::{Circumstances, Contest, ContestSearch, Resolution};
 pub use self::element::{Element, Value};
 use self::expired_key::{ExpiredKey, ExpiringBatch};
 use self::generations::Event;
-use self::history::History;
-use self::key::{KeyVersions, Merge};
+use self::key::KeyVersions;
+use self::merge::Merge;
 pub use self::name::Name;
 use self::orphans::KeysWithOrphans;
-use self::replay::Scope;
+use self::row::{Form, GENERAL_FORM, Row};
 use self::string_row::StringRow;
+use self::sweep::Sweep;
 use crate::codec::{Put, Reader, piece};
-use crate::effect::{Change, Effect, Kind, Merging, Step};
+use crate::effect::{Change, Effect, Kind, Step};
 use crate::store::{Key, Saved, Store};
 use crate::table::Table;
 use crate::version_vector::{Version, VersionVector};
-
-/// How many bytes of versions a sweep looks at in one step. That is a few milliseconds of work.
-const SWEPT_BYTES: usize = 2 << 20;
-/// The largest expired value that a sweep frees itself. Larger ones go to [`Versions::discarded`], so that
-/// freeing them does not stall clients.
-const FREED_VALUE_BYTES_MAX: usize = 64 << 10;
-/// The number that precedes a stored row in the general form. `string_row` has the other numbers.
-const GENERAL_FORM: u64 = 1;
 
 /// The author of the batch that is being merged.
 #[derive(Clone, Copy)]
@@ -156,201 +153,6 @@ pub struct Versions {
     /// How often a write has hidden a concurrent one or was hidden by it, since this process has had the
     /// dataset.
     pub conflicts: u64,
-}
-
-/// The progress of the pass that drops versions. A pass goes through the table from the last page to the
-/// first, in steps.
-#[derive(Clone, Copy, Debug, Default)]
-struct Sweep {
-    /// The periods whose versions may go.
-    until: Horizon,
-    /// The pages before this one are still to be visited. Zero between passes.
-    end: usize,
-    /// The value of `until` when the pass began. If the two differ at its end, another pass follows.
-    until_at_start: Horizon,
-    /// The number of pages after the last step, by which the next step notices that the table has grown.
-    pages_after_step: usize,
-}
-
-/// The last periods whose versions may go. The two differ only while batches are forced stable.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Horizon {
-    /// The last period whose batches are all stable, or forced stable.
-    stable: u64,
-    /// The last period with which no site will merge a concurrent batch any more. Keys with concurrent
-    /// values, edits or histories wait for this one. What this site writes after it has forgotten their
-    /// versions would merge differently at a site that has taken a write which this one lacks.
-    agreed: u64,
-}
-
-/// A key and its versions.
-#[derive(Clone, Debug)]
-struct Row {
-    db: usize,
-    name: Name,
-    form: Form,
-}
-
-/// How a row holds the versions of its key. The first three forms save memory in common cases, and each can
-/// be turned into the general one.
-#[derive(Clone, Debug)]
-enum Form {
-    /// A string and its expiry time, from one SET. Most keys need no more, and no allocation.
-    Set(StringRow),
-    /// A small key without conflicts, as [`KeyVersions::write`] writes it. That takes a fraction of the memory.
-    Packed { bytes: Box<[u8]>, oldest_period: u64 },
-    /// A tentative expiry, with no other effect on its key since.
-    Expired(Box<ExpiredKey>),
-    /// Any other key. A snapshot shares the versions until they change.
-    General(Arc<KeyVersions>),
-}
-
-impl Row {
-    #[inline]
-    fn key(&self) -> Key<'_> {
-        Key { db: self.db, name: &self.name }
-    }
-
-    #[inline]
-    fn memory_bytes(&self) -> usize {
-        let of_name = if let Name::Long(name) = &self.name { allocation_bytes(name.len()) } else { 0 };
-        Table::<Row>::ROW_BYTES + of_name + self.form.heap_bytes()
-    }
-
-    /// Encodes the row. The stored format knows only [`Form::Set`] and the general form.
-    fn write(&self, out: &mut Vec<u8>) {
-        out.number(self.db as u64);
-        out.string(&self.name);
-        out.number(if let Form::Set(string) = &self.form { string.stored_form() } else { GENERAL_FORM });
-        match &self.form {
-            Form::General(versions) => versions.write(out),
-            Form::Expired(expired) => expired.to_versions().write(out),
-            Form::Packed { bytes, .. } => out.extend_from_slice(bytes),
-            Form::Set(string) => string.write(out),
-        }
-    }
-}
-
-impl Form {
-    #[inline]
-    fn heap_bytes(&self) -> usize {
-        match self {
-            Form::Set(_) => 0,
-            Form::Packed { bytes, .. } => allocation_bytes(bytes.len()),
-            Form::Expired(expired) => expired.bytes,
-            Form::General(versions) => arc_bytes(size_of::<KeyVersions>()) + versions.heap_bytes(),
-        }
-    }
-
-    /// The row's share of [`Versions::edit_bytes`].
-    #[inline]
-    fn edit_bytes(&self) -> usize {
-        match self {
-            Form::Set(_) | Form::Packed { .. } => 0,
-            // The key is gone, so the dataset does not bound even its row.
-            Form::Expired(expired) => Table::<Row>::ROW_BYTES + expired.bytes,
-            // Without its history, the row would be packed or gone. If the limit did not cover it, the two
-            // datasets of a reconciliation could take more than twice the limit.
-            Form::General(versions) if versions.history.is_some() => {
-                Table::<Row>::ROW_BYTES + arc_bytes(size_of::<KeyVersions>()) + versions.unbounded_bytes()
-            }
-            Form::General(versions) => versions.unbounded_bytes(),
-        }
-    }
-
-    /// Whether the key or one of its fields has a tentative expiry, or a field has a time that may cancel
-    /// one.
-    #[inline]
-    fn follows_expiries(&self) -> bool {
-        match self {
-            Form::Set(_) | Form::Packed { .. } => false,
-            Form::Expired(_) => true,
-            Form::General(versions) => versions.follows_expiries(),
-        }
-    }
-
-    fn into_general(self) -> Arc<KeyVersions> {
-        match self {
-            Form::General(versions) => versions,
-            Form::Packed { bytes, .. } => Arc::new(unpack(&bytes)),
-            Form::Expired(expired) => Arc::new(expired.to_versions()),
-            Form::Set(string) => Arc::new(string.to_versions()),
-        }
-    }
-
-    /// Chooses the form for these versions. `packs` says that the table is so large that its memory matters
-    /// more than the time of a write.
-    fn of(versions: Arc<KeyVersions>, packs: bool) -> Form {
-        if !packs || !versions.is_plain() {
-            return Form::General(versions);
-        }
-        let mut bytes = Vec::with_capacity(128);
-        versions.write(&mut bytes);
-        Form::Packed { bytes: bytes[..].into(), oldest_period: versions.oldest_period() }
-    }
-
-    /// Drops the versions up to the horizon, and returns whether any is left. Large values that have expired
-    /// for good go to `discarded`.
-    fn drop_until(&mut self, horizon: Horizon, discarded: &mut Vec<Saved>) -> bool {
-        let last_stable = horizon.stable;
-        match self {
-            Form::Set(string) => string.period > last_stable,
-            Form::Packed { oldest_period, .. } if *oldest_period > last_stable => true,
-            Form::Packed { bytes, .. } => {
-                let mut versions = unpack(bytes);
-                versions.drop_until(last_stable);
-                let is_left = !versions.is_empty();
-                if is_left {
-                    *self = Form::of(Arc::new(versions), true);
-                }
-                is_left
-            }
-            Form::Expired(expired) => {
-                let is_left = expired.period() > horizon.agreed;
-                if !is_left && expired.value.memory_bytes() > FREED_VALUE_BYTES_MAX {
-                    discarded.push(Arc::clone(&expired.value));
-                }
-                is_left
-            }
-            Form::General(versions) => {
-                // See `Horizon::agreed` for why such a key keeps versions that are only forced stable.
-                let awaits_agreement = horizon.agreed < last_stable && !versions.has_single_values();
-                let versions = Arc::make_mut(versions);
-                // Histories and generations go first, because a key keeps all its versions while it has
-                // either.
-                versions.fields.drop_until(horizon.agreed);
-                let expired = History::drop_until(&mut versions.history, horizon.agreed, Scope::Key);
-                versions.generations.take_if(|generations| generations.period <= horizon.agreed);
-                discarded.extend(expired.filter(|value| value.memory_bytes() > FREED_VALUE_BYTES_MAX));
-                versions.drop_until(if awaits_agreement { horizon.agreed } else { last_stable });
-                if !awaits_agreement {
-                    versions.count_bytes();
-                }
-                !versions.is_empty()
-            }
-        }
-    }
-
-    /// Calls `look` with an element. Returns `None` if the element has no versions.
-    fn with_element<R>(&self, kind: Kind, name: &[u8], look: impl FnOnce(&Element) -> R) -> Option<R> {
-        let place = (kind, name.into());
-        match self {
-            Form::Set(StringRow { version, period, .. }) => {
-                if kind != Kind::String {
-                    return None;
-                }
-                Some(look(&Element::of(*version, Merging::Newest, *period)))
-            }
-            Form::Packed { bytes, .. } => unpack(bytes).elements.get(&place).map(look),
-            Form::Expired(_) => None,
-            Form::General(versions) => versions.elements.get(&place).map(look),
-        }
-    }
-}
-
-/// Decodes the bytes of a [`Form::Packed`].
-fn unpack(bytes: &[u8]) -> KeyVersions {
-    KeyVersions::read(&mut Reader(bytes), 0).expect("it was written here")
 }
 
 impl Versions {
@@ -650,61 +452,6 @@ impl Versions {
                 merge.show_time();
             });
         }
-    }
-
-    /// Begins the next period, and returns the one that has ended.
-    pub(crate) fn end_period(&mut self) -> u64 {
-        self.period += 1;
-        self.period - 1
-    }
-
-    /// Notes that the periods up to this one are stable. Their versions go in steps of [`Versions::sweep`].
-    pub(crate) fn sweep_until(&mut self, period: u64) {
-        self.sweep.until.stable = period;
-    }
-
-    /// Notes that no batch which is concurrent with the stable periods will be merged any more, neither here
-    /// nor with what this site writes.
-    pub(crate) fn agree(&mut self) {
-        self.sweep.until.agreed = self.sweep.until.stable;
-    }
-
-    /// The last agreed period and the last stable one, for a snapshot.
-    pub(crate) fn swept_periods(&self) -> [u64; 2] {
-        [self.sweep.until.agreed, self.sweep.until.stable]
-    }
-
-    /// Whether [`Versions::sweep`] has work to do.
-    pub fn is_sweeping(&self) -> bool {
-        self.sweep.end > 0 || self.sweep.until_at_start != self.sweep.until
-    }
-
-    /// Takes one step of the pass that drops stable versions, and begins a pass if one is due.
-    pub fn sweep(&mut self) {
-        if !self.is_sweeping() {
-            return;
-        }
-        let pages = self.keys.pages_len();
-        let Sweep { until, end, until_at_start, pages_after_step } = &mut self.sweep;
-        if *end == 0 {
-            *end = pages;
-            *until_at_start = *until;
-            *pages_after_step = pages;
-        }
-        // A pass may miss rows when the table grows under it, so another one has to follow.
-        if pages > *pages_after_step {
-            *until_at_start = Horizon::default();
-        }
-        *end = self.keys.retain_some(*end, SWEPT_BYTES, |row| {
-            self.edit_bytes -= row.form.edit_bytes();
-            let before = row.memory_bytes();
-            let is_left = row.form.drop_until(*until, &mut self.discarded);
-            self.edit_bytes += if is_left { row.form.edit_bytes() } else { 0 };
-            self.bytes = self.bytes - before + if is_left { row.memory_bytes() } else { 0 };
-            self.with_orphans.update(row.key(), is_left.then_some(&row.form));
-            (is_left, before)
-        });
-        *pages_after_step = self.keys.pages_len();
     }
 
     /// Forgets the versions of the keys that `keeps` rejects.

@@ -12,9 +12,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Versions;
 use super::element::Element;
 use super::name::Name;
-use super::{Form, Versions};
+use super::row::Form;
 use crate::edit::{Edit, Operation, Segment};
 use crate::effect::Kind;
 use crate::store::Key;

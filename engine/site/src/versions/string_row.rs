@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::births::{BatchId, Births, read_batch_id, write_batch_id};
 use super::key::KeyVersions;
-use super::{Form, unpack};
+use super::row::{Form, unpack};
 use crate::codec::{Put, Reader};
 use crate::effect::Change;
 use crate::version_vector::Version;
