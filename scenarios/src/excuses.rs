@@ -43,6 +43,7 @@ pub enum Excuse {
     ReplacedPrimary,
     UnconfirmedBackup,
     OvertakenBackup,
+    UncomparedBackup,
 }
 
 impl Excuse {
@@ -141,6 +142,9 @@ impl Excuse {
                 "overtaken-backup",
                 "backups that a later one's retention had removed when they reported success",
             ),
+            Excuse::UncomparedBackup => {
+                ("uncompared-backup", "backups of a cluster that restore, but whose data was not compared")
+            }
         }
     }
 }

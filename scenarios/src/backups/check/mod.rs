@@ -141,9 +141,13 @@ impl Checker<'_> {
             else {
                 continue;
             };
-            let is_same = *self.by_name.entry(backup.name).or_insert(outcome.digest) == outcome.digest;
-            // The backup of a cluster unites several shards, so no single node has held its data.
+            // The backup of a cluster unites several shards, so no single node has held its data. Only
+            // `check_success` compares it with theirs, and a job that is killed may leave a backup without a success.
             let is_of_cluster = self.backups.scenario.cluster.is_some();
+            if is_of_cluster && !self.by_name.contains_key(&backup.name) {
+                self.verdict.excuses.grant(Excuse::UncomparedBackup, 1);
+            }
+            let is_same = *self.by_name.entry(backup.name).or_insert(outcome.digest) == outcome.digest;
             let is_invented =
                 !is_of_cluster && !self.may_have_been_copied(journal, outcome.has_log, outcome.digest);
             if !is_same || is_invented {
