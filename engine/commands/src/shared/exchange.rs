@@ -97,20 +97,12 @@ fn digest(context: &mut Context<'_>) -> CommandResult {
 
 fn fetch(context: &mut Context<'_>) -> CommandResult {
     check_sender(context)?;
-    // A plain replica that still waits for its first settings has none to vouch for. Otherwise:
-    //
-    // 1. A primary and its replica both lose their disks, and the sentinels demote the primary.
-    // 2. The replica asks it for the settings before it has fetched those of the new primary.
-    // 3. The replica takes the empty answer as current, reports that it is ready, and denies the shared users.
-    //
-    // The members of a new cluster or group ask each other, so they have to answer without settings.
-    let engine = &*context.engine;
-    let is_plain = engine.routing.is_none() && engine.node_status.group.is_none();
-    let awaits_settings = is_plain
-        && engine.data.role == Role::Replica
-        && engine.is_proxy_without_settings()
-        && engine.lacks_shared_settings(context.node);
-    if awaits_settings || engine.may_have_lost_settings(context.node) {
+    if context.engine.awaits_settings_of_primary(context.node) {
+        return Err(CommandError::line(
+            "LOADING This replica has not fetched the settings of its primary yet",
+        ));
+    }
+    if context.engine.may_have_lost_settings(context.node) {
         return Err(CommandError::line(
             "LOADING This server has started empty, and may have lost its settings",
         ));
@@ -262,6 +254,22 @@ impl Engine {
         is_unapplied
             || self.shared.is_catching_up(&self.config)
                 && !self.sources_among(node.other_servers(self)).is_empty()
+    }
+
+    /// Whether this is a plain replica that has yet to ask its primary for the settings. Its own may be missing or
+    /// outdated, so it must not vouch for them. Otherwise:
+    ///
+    /// 1. A primary and its replica both miss a new user, or lose their disks, and the sentinels demote the primary.
+    /// 2. The replica asks it for the settings before it has fetched those of the new primary.
+    /// 3. The replica takes the answer as current, reports that it is ready, and denies the user.
+    ///
+    /// This adds no deadlock. A plain replica waits only for the server that it follows, as it does for its data, and
+    /// the primary at the end of that chain waits for no replica's answer. A ring of replicas needs a promotion in any
+    /// case, which ends the wait. The members of a cluster or a group do ask each other, so they have to answer.
+    fn awaits_settings_of_primary(&self, node: &dyn ConfigControl) -> bool {
+        self.data.role == Role::Replica
+            && self.shared.is_catching_up(&self.config)
+            && node.other_servers(self).iter().any(|(_, way)| *way == Direction::FromIt)
     }
 
     /// Settings never travel from a plain replica to its primary, so only a failover would bring them back.

@@ -535,7 +535,7 @@ impl Replication {
         let keeps_history = self.upstream.is_none() && engine.config.replica_read_only;
         self.prepare_to_follow(engine, effects);
         // In a cluster or a group, the configuration does not say which primary this node follows.
-        if !engine.config.cluster_enabled && engine.config.group_members.is_empty() {
+        if is_plain(engine) {
             engine.set_replicaof(Some((primary.host.clone(), primary.port)));
         }
         let position = self.primary.position();

@@ -229,6 +229,36 @@ fn a_primary_that_returns_empty_gets_the_settings_from_its_successor() {
     assert!(is_ready && ask(mesh, A, "ACL USERS").contains("app"));
 }
 
+/// B has restarted with the settings in its file, and cannot reach its primary A, which has got another user since.
+fn replica_with_outdated_settings() -> Mesh {
+    let mut mesh = pair(&["--proxy-port", "6380"]);
+    share(&mut mesh, A, "ACL SETUSER earlier on nopass");
+    mesh.run(seconds(3));
+    mesh.isolate(A);
+    share(&mut mesh, A, "ACL SETUSER later on nopass");
+    mesh.restart(B, &["--replicaof", "primary", &port(A)]);
+    mesh.run(seconds(3));
+    let known = ask(&mut mesh, B, "SHARED LIST");
+    assert!(known.contains("earlier") && !known.contains("later"), "{known}");
+    mesh
+}
+
+#[test]
+fn a_replica_vouches_for_its_settings_only_after_it_has_asked_its_primary() {
+    let mesh = &mut replica_with_outdated_settings();
+    assert!(ask(mesh, B, "SHARED FETCH 0").starts_with("LOADING"));
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(4));
+    assert!(ask(mesh, B, "SHARED FETCH 0").contains("later"));
+}
+
+#[test]
+fn a_promotion_ends_the_wait_for_the_settings_of_a_lost_primary() {
+    let mesh = &mut replica_with_outdated_settings();
+    assert_eq!(ask(mesh, B, "REPLICAOF NO ONE"), "OK");
+    assert!(ask(mesh, B, "SHARED FETCH 0").contains("earlier"));
+}
+
 #[test]
 fn the_ordinary_port_changes_one_server_unless_a_user_is_shared() {
     let mesh = &mut cluster();
