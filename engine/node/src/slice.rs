@@ -10,6 +10,6 @@ pub(crate) const BYTES: usize = STEPS;
 pub(crate) const SAVED_BYTES: usize = STEPS / 4;
 /// Entries that are checked for expiry, or freed.
 pub(crate) const ENTRIES: usize = STEPS / 3;
-/// Keys that are deleted, or read from the journal.
+/// Keys that are looked up, deleted, or read from the journal.
 pub(crate) const KEYS: usize = STEPS / 32;
 pub(crate) const EVICTED_KEYS: usize = STEPS / 64;

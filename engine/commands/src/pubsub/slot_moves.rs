@@ -43,10 +43,21 @@ impl Engine {
 
     /// Forgets the copies whose key is gone or has another expiry time, or whose slot no longer moves. The target's
     /// event does not stand for the expiry of such a key.
-    pub fn forget_outdated_copies(&mut self) {
-        let mut copies = std::mem::take(&mut self.unconfirmed_copies);
-        copies.retain(|(db, key), at| self.expiry_in_migrating_slot(*db, key) == Some(*at));
-        self.unconfirmed_copies = copies;
+    ///
+    /// One MIGRATE can leave any number of copies, so a call examines at most `count_max`, and the next goes on there.
+    pub fn forget_outdated_copies(&mut self, count_max: usize) {
+        let first = self.next_unconfirmed_copy.take().unwrap_or_default();
+        let mut copies = self.unconfirmed_copies.range(first..);
+        let mut outdated = Vec::new();
+        for ((db, key), at) in copies.by_ref().take(count_max) {
+            if self.expiry_in_migrating_slot(*db, key) != Some(*at) {
+                outdated.push((*db, key.clone()));
+            }
+        }
+        self.next_unconfirmed_copy = copies.next().map(|(name, _)| name.clone());
+        for name in &outdated {
+            self.unconfirmed_copies.remove(name);
+        }
     }
 
     fn expiry_in_migrating_slot(&self, db: usize, key: &[u8]) -> Option<UnixMs> {

@@ -4,6 +4,7 @@ use squall_clock::Mono;
 use squall_commands::cluster::{Routing, SlotOwner};
 use squall_commands::config::Config;
 use squall_commands::{ClientId, Dispatched, Hold};
+use squall_store::work::{self, Work};
 use squall_store::{SLOT_COUNT, Slot, slot_of};
 
 use crate::world::World;
@@ -348,4 +349,24 @@ fn a_request_that_a_pause_holds_back_keeps_its_asking() {
     world.advance_ms(1001);
     assert_eq!(world.ask(client, "SET k v"), "+OK\r\n");
     assert!(world.ask(client, "SET k v").starts_with("-MOVED"));
+}
+
+#[test]
+fn unconfirmed_copies_are_examined_in_slices() {
+    let (mut world, client) = serving(Config::default(), |_| true);
+    let keys = ["{k}1", "{k}2", "{k}3", "{k}4", "{k}5"];
+    for key in keys {
+        world.ask(client, &format!("SET {key} v EX 100"));
+    }
+    let routing = world.engine.routing.as_mut().expect("a cluster node");
+    let target = routing.add_endpoint(|_| "10.0.0.3:7003".into());
+    routing.migrating.push((slot_of(b"k"), target));
+    world.engine.note_unconfirmed_copies(0, &keys.map(|key| key.as_bytes().to_vec()));
+    world.ask(client, "PERSIST {k}2");
+    world.ask(client, "PERSIST {k}5");
+    // The first pass meets all five copies, and the second only the three whose keys have kept their time.
+    for expected in [2, 2, 1, 2, 1] {
+        let ((), counts) = work::measure(|| world.engine.forget_outdated_copies(2));
+        assert!(counts.iter().any(|count| count == (Work::KeyLookup, expected)), "{counts:?}");
+    }
 }
