@@ -17,8 +17,8 @@ from pathlib import Path
 from chart_release import CHART, REPOSITORY, Release, until
 from kubelet import Kubelet, Pod
 
-# 0.2.0
-PREVIOUS_RELEASE = "a8611ed0"
+# 0.3.0
+PREVIOUS_RELEASE = "2365894b"
 TESTS_AT_ONCE = 4
 TYPO: dict[str, object] = {"config.maxmemory-polcy": "allkeys-lru"}
 
