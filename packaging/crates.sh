@@ -30,7 +30,7 @@ done
     echo 'directory = "crates"'
     echo
     # A crate has neither the flags of the checkout nor its profile.
-    sed '/^rustc-wrapper/d; /^\[target/,$d' .cargo/config.toml
+    sed '/rustc-.*wrapper/d; /^\[target/,$d' .cargo/config.toml
     echo
     sed -n '/^\[profile.release/,$p' Cargo.toml
 } > "$work/$name/.cargo/config.toml"
