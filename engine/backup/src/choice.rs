@@ -108,7 +108,9 @@ pub(crate) async fn choose<H: Host, T: Target>(
                     return Ok(Chosen { name: name.clone(), backup, inventory, second, alternatives });
                 }
                 // It is no damage if `--keep` is removing the backup.
-                Err(_) if !watch.is_real_damage(repository, [name].into_iter()).await? => continue 'listing,
+                Err(_) if !watch.is_real_damage(repository, &catalog, [name].into_iter()).await? => {
+                    continue 'listing;
+                }
                 Err(lack) => damage = damage.or(Some(lack)),
             }
         }

@@ -75,7 +75,7 @@ pub(crate) async fn survey_with<H: Host, T: Target>(
         needed.examine(repository, &depth).await?;
         let lacking = needed.lacking_backups();
         // If a backup was removed on purpose, its successor has to be examined in its place.
-        if lacking.is_empty() || watch.is_real_damage(repository, lacking.keys()).await? {
+        if lacking.is_empty() || watch.is_real_damage(repository, &catalog, lacking.keys()).await? {
             return Ok((catalog, lacking));
         }
     }
@@ -94,22 +94,25 @@ impl RemovalWatch {
         Ok(RemovalWatch { records: repository.list(REMOVALS, is_session).await? })
     }
 
-    /// Whether all these backups, each of which lacks a piece, are really damaged.
+    /// Whether all these backups of the catalog, each of which lacks a piece, are really damaged.
     pub async fn is_real_damage<H: Host, T: Target>(
         &self,
         repository: &Repository<'_, H, T>,
+        catalog: &Catalog,
         mut lacking: impl Iterator<Item = &IndexName>,
     ) -> Result<bool> {
+        let has_same_records = repository.list(REMOVALS, is_session).await? == self.records;
+        let remaining = names_in(repository).await?;
         // If no collector has been at work, the damage is real, even if its backup has been replaced since. Without this
         // rule, a damaged continuous backup would be examined again and again.
         //
-        // A collector with `--exclusive` is not seen here, because its target may take no record. A backup that it
-        // removes meanwhile is reported as damaged. That backup is gone in any case, and the next survey omits it.
-        if repository.list(REMOVALS, is_session).await? == self.records {
+        // A collector with `--exclusive` may leave no record. But it runs only while no backup does, so a new index
+        // rules it out.
+        let has_new_index = remaining.iter().any(|name| !catalog.entries.contains_key(name));
+        if has_same_records && has_new_index {
             return Ok(true);
         }
         // Retention removes an index before its pieces, so the damage is also real if the index is still there.
-        let remaining = names_in(repository).await?;
         Ok(lacking.all(|name| remaining.contains(name)))
     }
 }

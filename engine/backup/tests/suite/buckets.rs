@@ -36,6 +36,8 @@ enum Rule {
     WritesNeverEnd,
     /// During each listing of pieces, a continuous backup replaces its index.
     SlowListings,
+    /// During a listing of pieces, all backups are removed without a record, as `--exclusive` removes them.
+    SilentRemovals,
 }
 
 impl Bucket<'_> {
@@ -127,6 +129,11 @@ impl Target for Bucket<'_> {
     async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
         if self.rule.get() == Rule::SlowListings && folder == "pieces" {
             self.replace_index();
+        }
+        if self.rule.get() == Rule::SilentRemovals && folder == "pieces" {
+            for path in [self.machine.files("target/backups"), self.machine.files("target/pieces")].concat() {
+                self.machine.remove(&path);
+            }
         }
         self.machine.target().list(folder, is_wanted).await
     }
@@ -237,6 +244,16 @@ fn a_backup_is_judged_although_its_index_is_replaced_during_each_listing() {
         machine.remove(&machine.files("target/pieces")[0]);
         assert_eq!(bucket.intact().await, [false]);
         assert!(matches!(bucket.restore().await, Err(BackupError::Damaged(_))));
+    });
+}
+
+#[test]
+fn a_backup_that_an_exclusive_prune_removes_is_not_called_damaged() {
+    on_machine(async |machine| {
+        base_and_log(&machine);
+        machine.back_up().await.unwrap();
+        let bucket = Bucket::on(&machine, Rule::SilentRemovals);
+        assert!(bucket.intact().await.is_empty());
     });
 }
 
