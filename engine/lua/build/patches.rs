@@ -25,9 +25,16 @@ const INTERPRETER: &[Patch] = &[
     ("continue;", "DISPATCH_NEXT"),
 ];
 
+/// These make allocations use `small_blocks.h`.
+const MEMORY: &[Patch] = &[
+    ("#include \"lstate.h\"", "#include \"lstate.h\"\n#include \"small_blocks.h\""),
+    ("(*g->frealloc)(g->ud,", "resize_block(g,"),
+];
+
 /// Returns the text of a source file with its changes, if it has any.
 pub(crate) fn apply(file: &str, text: String) -> Result<String, String> {
     match file {
+        "lmem.c" => replace(text, MEMORY),
         "lstring.c" => replace(text, STRINGS),
         "lvm.c" => label_instructions(&replace(text, INTERPRETER)?),
         _ => Ok(text),
