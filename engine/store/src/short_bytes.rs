@@ -1,5 +1,5 @@
-//! Fast comparison of short texts such as keys, members and fields: for them a call of the C library takes
-//! longer than the comparison itself.
+//! Fast comparison and copying of short texts such as keys, members and fields: for them a call of the C library
+//! takes longer than the work itself.
 
 /// Whether both texts are equal.
 #[inline]
@@ -21,4 +21,15 @@ pub fn bytes_equal(one: &[u8], other: &[u8]) -> bool {
 #[inline]
 fn ends<const N: usize>(text: &[u8]) -> Option<([u8; N], [u8; N])> {
     Some((*text.first_chunk()?, *text.last_chunk()?))
+}
+
+/// Copies the first `len` bytes of `source` to the start of `target`. Later bytes of `target` may be overwritten too,
+/// because a copy of constant length needs no call.
+#[inline(always)]
+pub(crate) fn copy_prefix(source: &[u8], target: &mut [u8], len: usize) {
+    const BLOCK_BYTES: usize = 32;
+    match (source.first_chunk::<BLOCK_BYTES>(), target.first_chunk_mut::<BLOCK_BYTES>()) {
+        (Some(block), Some(place)) if len <= BLOCK_BYTES => *place = *block,
+        _ => target[..len].copy_from_slice(&source[..len]),
+    }
 }

@@ -79,7 +79,7 @@ pub(crate) fn unframed_len(item: Item<'_>) -> usize {
 }
 
 /// Appends an element without its length for reading backwards.
-#[inline]
+#[inline(always)]
 pub(crate) fn write_unframed(out: &mut Vec<u8>, item: Item<'_>) {
     // The two most common forms have a head of one byte, which is appended without a call.
     match item {
@@ -88,10 +88,38 @@ pub(crate) fn write_unframed(out: &mut Vec<u8>, item: Item<'_>) {
             out.push(0x80 | text.len() as u8);
             out.extend_from_slice(text);
         }
+        _ => write_with_long_head(out, item),
+    }
+}
+
+fn write_with_long_head(out: &mut Vec<u8>, item: Item<'_>) {
+    let encoded = Encoded::of(item);
+    out.extend_from_slice(&encoded.head[..encoded.head_len]);
+    if !encoded.text.is_empty() {
+        out.extend_from_slice(encoded.text);
+    }
+}
+
+/// Writes a whole element at the beginning of `out`, and returns its length.
+#[inline]
+pub(super) fn write_framed(out: &mut [u8], item: Item<'_>) -> usize {
+    // In the two most common forms, the head and the backwards length have one byte each.
+    match item {
+        Item::Int(n @ 0..=127) => {
+            out[..2].copy_from_slice(&[n as u8, 1]);
+            2
+        }
+        Item::Bytes(text) if text.len() < 64 => {
+            let len = 1 + text.len();
+            out[0] = 0x80 | text.len() as u8;
+            out[1..len].copy_from_slice(text);
+            out[len] = len as u8;
+            len + 1
+        }
         _ => {
             let encoded = Encoded::of(item);
-            out.extend_from_slice(&encoded.head[..encoded.head_len]);
-            out.extend_from_slice(encoded.text);
+            encoded.copy_to(&mut out[..encoded.len()]);
+            encoded.len()
         }
     }
 }
@@ -116,23 +144,31 @@ pub(crate) fn split_item(bytes: &[u8]) -> (Item<'_>, &[u8]) {
             let (text, rest) = rest.split_at(usize::from(byte & 0x3f));
             (Item::Bytes(text), rest)
         }
-        _ => split_item_with_long_head(bytes),
+        // The 13 bits are put at the top of a wider number, so that the shift back extends their sign.
+        [high @ 0xc0..0xe0, low, ref rest @ ..] => {
+            (Item::Int((i16::from_be_bytes([high, low]) << 3 >> 3).into()), rest)
+        }
+        _ => {
+            // If the call wrote this function's result, the common forms would pass theirs through memory too.
+            let (item, len) = decode_rare_form(bytes);
+            (item, &bytes[len..])
+        }
     }
 }
 
-fn split_item_with_long_head(bytes: &[u8]) -> (Item<'_>, &[u8]) {
+/// The element of a form that [`split_item`] does not decode itself, and the length of its head and text.
+fn decode_rare_form(bytes: &[u8]) -> (Item<'_>, usize) {
     let (head, text) = head_and_text_len(bytes).expect("an element starts here");
-    let (element, rest) = bytes.split_at(head + text);
-    // Numbers of 13 and 24 bits are put at the top of a wider one, so that the shift back extends their sign.
+    let element = &bytes[..head + text];
+    // A number of 24 bits is put at the top of a wider one, so that the shift back extends its sign.
     let item = match *element {
-        [high @ 0xc0..0xe0, low] => Item::Int((i16::from_be_bytes([high, low]) << 3 >> 3).into()),
         [0xf1, a, b] => Item::Int(i16::from_le_bytes([a, b]).into()),
         [0xf2, a, b, c] => Item::Int((i32::from_le_bytes([0, a, b, c]) >> 8).into()),
         [0xf3, a, b, c, d] => Item::Int(i32::from_le_bytes([a, b, c, d]).into()),
         [0xf4, ref number @ ..] => Item::Int(i64::from_le_bytes(number.try_into().expect("eight bytes"))),
         _ => Item::Bytes(&element[head..]),
     };
-    (item, rest)
+    (item, element.len())
 }
 
 fn int_len(n: i64) -> usize {
@@ -187,6 +223,12 @@ impl<'a> Encoded<'a> {
     #[inline]
     pub fn write(&self, place: &mut [u8]) {
         work::count(Work::PackedElement, 1);
+        self.copy_to(place);
+    }
+
+    /// The same without counting it as simulated work.
+    #[inline]
+    fn copy_to(&self, place: &mut [u8]) {
         let (head, rest) = place.split_at_mut(self.head_len);
         let (text, back) = rest.split_at_mut(self.text.len());
         head.copy_from_slice(&self.head[..self.head_len]);

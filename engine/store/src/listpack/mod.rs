@@ -23,7 +23,7 @@ use squall_base::allocation::{Buffer, allocation_bytes};
 use crate::defrag::Defrag;
 use item::{
     Encoded, backlen_bytes, decode, encoded_len, head_and_text_len, read_backlen, unframed_len,
-    write_backlen, write_unframed,
+    write_backlen, write_framed, write_unframed,
 };
 
 /// Most elements whose number the header stores; with more, they are counted one by one. Only listpacks that
@@ -91,7 +91,15 @@ impl Listpack {
     pub(crate) fn of_items(items: &[Item<'_>]) -> Listpack {
         let len = EMPTY_BYTES + items.iter().map(|item| encoded_len(*item)).sum::<usize>();
         let mut listpack = Listpack::with_capacity(len);
-        listpack.extend(items.iter().copied());
+        // The elements overwrite all of the filling except the last byte.
+        listpack.bytes.resize(len, END);
+        let mut rest = &mut listpack.bytes[HEADER_BYTES..];
+        for &item in items {
+            let written = write_framed(rest, item);
+            rest = &mut rest[written..];
+        }
+        listpack.write_len();
+        listpack.write_count(items.len());
         listpack
     }
 

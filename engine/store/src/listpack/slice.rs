@@ -5,6 +5,7 @@ use super::{
     COMPARED_ITEMS_MAX, ELEMENT_OVERHEAD_BYTES, END, HEADER_BYTES, Item, LISTPACK_BYTES_MAX,
     LISTPACK_ELEMENTS_MAX, Position,
 };
+use crate::short_bytes::copy_prefix;
 use crate::work::{self, Work};
 
 /// The valid, canonical bytes of a listpack. A [`Listpack`](super::Listpack) owns them, as a `String` owns a `str`.
@@ -36,7 +37,7 @@ impl ListpackBytes {
         let (mut at, mut written) = (HEADER_BYTES, 0);
         while let Some((head, text)) = head_and_text_len(&self.0[at..]) {
             let len = head + text;
-            out[written..written + len].copy_from_slice(&self.0[at..at + len]);
+            copy_prefix(&self.0[at..], &mut out[written..], len);
             (at, written) = (at + len + backlen_bytes(len), written + len);
         }
         &out[..written]
@@ -56,15 +57,21 @@ impl ListpackBytes {
         if self.len() <= COMPARED_ITEMS_MAX * step {
             // Equal elements have equal bytes. Most differ in their last ones, which are compared as a number.
             let (mut ends, mut starts, mut len) = ([0; COMPARED_ITEMS_MAX], [0; COMPARED_ITEMS_MAX], 0);
+            // Each number sets one bit of this filter. An element whose bit is new needs no comparison.
+            let mut filter = 0_u64;
             let mut at = HEADER_BYTES;
             while self.0[at] != END {
                 let element = &self.0[at..at + self.element_len(at)];
                 let end = element
                     .last_chunk()
                     .map_or(u64::from(element[element.len() - 2]), |end| u64::from_le_bytes(*end));
-                if (0..len).any(|seen| ends[seen] == end && self.0[starts[seen]..].starts_with(element)) {
+                let bit = 1 << (end.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 58);
+                if filter & bit != 0
+                    && (0..len).any(|seen| ends[seen] == end && self.0[starts[seen]..].starts_with(element))
+                {
                     return true;
                 }
+                filter |= bit;
                 (ends[len], starts[len]) = (end, at);
                 len += 1;
                 at += element.len();
@@ -217,7 +224,7 @@ pub struct Iter<'a> {
 impl<'a> Iterator for Iter<'a> {
     type Item = Item<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Item<'a>> {
         if self.front == self.back {
             return None;

@@ -8,6 +8,7 @@
 
 use bytes::BytesMut;
 
+use crate::short_bytes::copy_prefix;
 use crate::work::{self, Work};
 
 const LITERALS_MAX: usize = 32;
@@ -23,6 +24,9 @@ pub(super) const EXPANSION_MAX: usize = COPY_BYTES_MAX / 3;
 const SHORT_INPUT_BYTES_MAX: usize = 64;
 const MEDIUM_INPUT_BYTES_MAX: usize = 1024;
 const LONG_INPUT_SLOTS: usize = 8192;
+
+/// Size of the buffer of a [`Writer`].
+const WRITER_BYTES: usize = 256;
 
 /// Appends the compressed `input` to `out` if that saves at least `gain` bytes. Otherwise returns false and
 /// leaves `out` unchanged.
@@ -53,35 +57,86 @@ fn compress_with<const SLOTS: usize>(input: &[u8], len_max: usize, out: &mut Byt
     work::count(Work::CompressedByte, input.len());
     // Maps three bytes to the position where they last occurred, plus one; zero marks a free slot.
     let mut seen = [0_u32; SLOTS];
-    let slot_of = |bytes: &[u8]| hash(bytes) >> (32 - SLOTS.ilog2());
-    let (mut at, mut literals_from) = (0, 0);
-    while at + COPY_BYTES_MIN <= input.len() {
-        let slot = &mut seen[slot_of(&input[at..])];
-        let candidate = std::mem::replace(slot, at as u32 + 1) as usize;
-        let matched = match candidate.checked_sub(1) {
-            Some(from) if at - from <= DISTANCE_MAX => matching(&input[from..], &input[at..]),
-            _ => 0,
-        };
-        if matched < COPY_BYTES_MIN {
+    let slot_of = |three: u32| hash(three) >> (32 - SLOTS.ilog2());
+    let mut writer = Writer { buffer: &mut [0; WRITER_BYTES], len: 0, out };
+    let mut at = 0;
+    let mut literals_from = 0;
+    while let Some(three) = three_bytes(input, at) {
+        let candidate = std::mem::replace(&mut seen[slot_of(three)], at as u32 + 1) as usize;
+        let is_match = |from: &usize| at - from <= DISTANCE_MAX && three_bytes(input, *from) == Some(three);
+        let Some(from) = candidate.checked_sub(1).filter(is_match) else {
             at += 1;
             continue;
-        }
-        put_literals(&input[literals_from..], at - literals_from, out);
-        put_copy(at + 1 - candidate, matched, out);
-        if out.len() > len_max {
+        };
+        let matched = matching(&input[from..], &input[at..]);
+        writer.put_literals(&input[literals_from..], at - literals_from);
+        writer.put_copy(at - from, matched);
+        if writer.out.len() > len_max {
             return false;
         }
         // Only the start and the last position of a copy enter the table. The last one is what a repeating
         // sequence usually needs.
         at += matched;
         literals_from = at;
-        if at + 1 < input.len() {
-            seen[slot_of(&input[at - 1..])] = at as u32;
+        if let Some(three) = three_bytes(input, at - 1) {
+            seen[slot_of(three)] = at as u32;
         }
     }
     // The last bytes are too few for a copy.
-    put_literals(&input[literals_from..], input.len() - literals_from, out);
-    out.len() <= len_max
+    writer.put_literals(&input[literals_from..], input.len() - literals_from);
+    writer.flush();
+    writer.out.len() <= len_max
+}
+
+/// Collects instructions on the stack, which is faster than appending each one's few bytes to `out`.
+struct Writer<'a> {
+    buffer: &'a mut [u8; WRITER_BYTES],
+    len: usize,
+    out: &'a mut BytesMut,
+}
+
+impl Writer<'_> {
+    /// Writes the first `count` bytes of `input` as they are.
+    #[inline(always)]
+    fn put_literals(&mut self, mut input: &[u8], mut count: usize) {
+        while count > 0 {
+            let run = count.min(LITERALS_MAX);
+            let room = self.room(1 + LITERALS_MAX);
+            room[0] = run as u8 - 1;
+            copy_prefix(input, &mut room[1..], run);
+            self.len += 1 + run;
+            input = &input[run..];
+            count -= run;
+        }
+    }
+
+    #[inline(always)]
+    fn put_copy(&mut self, distance: usize, bytes: usize) {
+        let [high, low] = (distance as u16 - 1).to_be_bytes();
+        let code = bytes - 2;
+        if code < 7 {
+            self.room(2).copy_from_slice(&[(code as u8) << 5 | high, low]);
+            self.len += 2;
+        } else {
+            self.room(3).copy_from_slice(&[7 << 5 | high, (code - 7) as u8, low]);
+            self.len += 3;
+        }
+    }
+
+    /// The next free bytes of the buffer. The caller adds those that it uses to `len`.
+    #[inline(always)]
+    fn room(&mut self, bytes: usize) -> &mut [u8] {
+        if self.len > WRITER_BYTES - bytes {
+            self.flush();
+        }
+        &mut self.buffer[self.len..][..bytes]
+    }
+
+    #[inline(always)]
+    fn flush(&mut self) {
+        self.out.extend_from_slice(&self.buffer[..self.len]);
+        self.len = 0;
+    }
 }
 
 /// Expands `input`. Returns `None` if the result does not have exactly `len` bytes.
@@ -153,37 +208,6 @@ fn copy_within(out: &mut Vec<u8>, from: usize, count: usize) {
     }
 }
 
-/// Appends the first `count` bytes of `input` as they are.
-#[inline(always)]
-fn put_literals(input: &[u8], count: usize, out: &mut BytesMut) {
-    const SHORT_RUN: usize = 16;
-    // Most runs between two copies are short, and copying a constant length needs no call.
-    if (1..=SHORT_RUN).contains(&count)
-        && out.capacity() - out.len() > SHORT_RUN
-        && let Some(run) = input.first_chunk::<SHORT_RUN>()
-    {
-        let end = out.len() + 1 + count;
-        out.extend_from_slice(&[count as u8 - 1]);
-        out.extend_from_slice(run);
-        return out.truncate(end);
-    }
-    for run in input[..count].chunks(LITERALS_MAX) {
-        out.extend_from_slice(&[run.len() as u8 - 1]);
-        out.extend_from_slice(run);
-    }
-}
-
-#[inline(always)]
-fn put_copy(distance: usize, bytes: usize, out: &mut BytesMut) {
-    let [high, low] = (distance as u16 - 1).to_be_bytes();
-    let code = bytes - 2;
-    if code < 7 {
-        out.extend_from_slice(&[(code as u8) << 5 | high, low]);
-    } else {
-        out.extend_from_slice(&[7 << 5 | high, (code - 7) as u8, low]);
-    }
-}
-
 /// Length of the common prefix, at most that of the longest copy.
 #[inline(always)]
 fn matching(earlier: &[u8], here: &[u8]) -> usize {
@@ -200,8 +224,14 @@ fn matching(earlier: &[u8], here: &[u8]) -> usize {
     matched + earlier[matched..].iter().zip(&here[matched..]).take_while(|(a, b)| a == b).count()
 }
 
-fn hash(bytes: &[u8]) -> usize {
-    let three = u32::from(bytes[0]) | u32::from(bytes[1]) << 8 | u32::from(bytes[2]) << 16;
+/// The bytes of the shortest copy from `at` on as a number, unless the input ends before.
+#[inline(always)]
+fn three_bytes(input: &[u8], at: usize) -> Option<u32> {
+    let [first, second, third] = *input.get(at..)?.first_chunk::<COPY_BYTES_MIN>()?;
+    Some(u32::from_le_bytes([first, second, third, 0]))
+}
+
+fn hash(three: u32) -> usize {
     // A multiplicative hash: the top bits of the product depend on all three bytes.
     three.wrapping_mul(0x9e37_79b1) as usize
 }

@@ -200,6 +200,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a string that is stored as plain text. Skips an integer or a compressed string and returns `None`.
+    #[inline]
     pub fn text(&mut self) -> Result<Option<&'a [u8]>, ReadError> {
         let mut ahead = self.clone();
         if let Length::Plain(length) = ahead.length_or_encoding()? {
@@ -260,6 +261,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline(always)]
     fn length_or_encoding(&mut self) -> Result<Length, ReadError> {
         let first = self.byte()?;
         Ok(match (first >> 6, first) {

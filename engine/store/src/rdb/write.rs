@@ -264,9 +264,10 @@ fn try_put_compressed(out: &mut BytesMut, bytes: &[u8]) -> bool {
 
 pub fn put_length(out: &mut BytesMut, length: u64) {
     if length < 1 << 6 {
-        out.put_u8(length as u8);
+        // Unlike `put_u8` and `put_u16`, this is inlined, and then needs no call to copy the bytes.
+        out.extend_from_slice(&[length as u8]);
     } else if length < 1 << 14 {
-        out.put_u16(0x4000 | length as u16);
+        out.extend_from_slice(&(0x4000 | length as u16).to_be_bytes());
     } else if let Ok(length) = u32::try_from(length) {
         out.put_u8(0x80);
         out.put_u32(length);

@@ -125,19 +125,25 @@ impl Block {
     ) {
         let (ms, seq) = (id.ms.wrapping_sub(self.first.ms), id.seq.wrapping_sub(self.first.seq));
         let own_count = (flags & SAME_FIELDS == 0).then_some(count as u64);
-        let numbers = [Some(ms), Some(if ms == 0 { seq } else { id.seq }), own_count].into_iter().flatten();
-        let mut len: usize = numbers.clone().map(varint_len).sum();
+        let stored_seq = if ms == 0 { seq } else { id.seq };
+        let mut len = varint_len(ms) + varint_len(stored_seq) + own_count.map_or(0, varint_len);
         for item in items.clone() {
             len += listpack::item::unframed_len(item);
             self.listpack_bytes += encoded_len(item);
         }
-        let frame = [flags.into(), ms as i64, seq as i64, listpack_elements(flags, count)];
-        self.listpack_bytes +=
-            frame.into_iter().chain(own_count.map(|count| count as i64)).map(number_len).sum::<usize>();
+        self.listpack_bytes += number_len(flags.into())
+            + number_len(ms as i64)
+            + number_len(seq as i64)
+            + own_count.map_or(0, |count| number_len(count as i64))
+            + number_len(listpack_elements(flags, count));
         let head = (len as u64) << FLAG_BITS | u64::from(flags);
         reserve_to_class(&mut self.bytes, varint_len(head) + len);
         put_varint(&mut self.bytes, head);
-        numbers.for_each(|number| put_varint(&mut self.bytes, number));
+        put_varint(&mut self.bytes, ms);
+        put_varint(&mut self.bytes, stored_seq);
+        if let Some(count) = own_count {
+            put_varint(&mut self.bytes, count);
+        }
         items.for_each(|item| write_unframed(&mut self.bytes, item));
         *if flags & DELETED == 0 { &mut self.live } else { &mut self.deleted } += 1;
     }
@@ -232,7 +238,7 @@ pub(super) fn listpack_elements(flags: u8, fields: usize) -> i64 {
     if flags & SAME_FIELDS != 0 { fields as i64 + 3 } else { 2 * fields as i64 + 4 }
 }
 
-#[inline]
+#[inline(always)]
 fn next_item<'a>(bytes: &mut &'a [u8]) -> Item<'a> {
     let (item, rest) = split_item(bytes);
     *bytes = rest;
@@ -260,8 +266,16 @@ fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-#[inline]
+#[inline(always)]
 fn split_varint(bytes: &[u8]) -> (u64, &[u8]) {
+    match *bytes {
+        [low @ 0..0x80, ref rest @ ..] => (u64::from(low), rest),
+        [low, high @ 0..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+        _ => split_long_varint(bytes),
+    }
+}
+
+fn split_long_varint(bytes: &[u8]) -> (u64, &[u8]) {
     let mut number = 0;
     for (index, byte) in bytes.iter().take(VARINT_BYTES_MAX).enumerate() {
         number |= u64::from(byte & 0x7f) << (7 * index);

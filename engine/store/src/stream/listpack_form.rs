@@ -13,13 +13,15 @@ use crate::listpack::{Item, Iter, Listpack, ListpackBytes, Malformed};
 
 impl Block {
     pub fn to_listpack(&self) -> Listpack {
-        let mut listpack = Listpack::with_capacity(self.byte_len());
         let counts = [self.live_len(), self.total_len() - self.live_len(), self.names().len() as u64];
         let counts = counts.map(|count| Item::Int(count as i64));
-        listpack.extend(counts.into_iter().chain(self.names()).chain([Item::Int(0)]));
-        // Most entries have the block's fields, and four numbers around their values. An element takes at least two bytes.
-        let expected_items = self.total_len() as usize * (self.names().len() + 4);
+        // Most entries have the block's fields, and four numbers around their values. So has the header around the
+        // fields. An element takes at least two bytes.
+        let expected_items = (self.total_len() as usize + 1) * (self.names().len() + 4);
         let mut items = Vec::with_capacity(expected_items.min(self.byte_len() / 2));
+        items.extend(counts);
+        items.extend(self.names());
+        items.push(Item::Int(0));
         for entry in self.slots() {
             let (ms, seq) =
                 (entry.id.ms.wrapping_sub(self.first().ms), entry.id.seq.wrapping_sub(self.first().seq));
@@ -32,8 +34,7 @@ impl Block {
             }
             items.push(Item::Int(listpack_elements(entry.flags, entry.len())));
         }
-        listpack.extend(items.into_iter());
-        listpack
+        Listpack::of_items(&items)
     }
 
     /// Checks a block from a file. Returns `None` if all its entries are deleted; Redis keeps such blocks.
@@ -89,6 +90,7 @@ fn read(first: StreamId, listpack: &ListpackBytes) -> Option<Block> {
     (counts.map(|count| count as i64) == [live, deleted]).then_some(block)
 }
 
+#[inline(always)]
 fn number(items: &mut Iter<'_>) -> Option<i64> {
     match items.next()? {
         Item::Int(number) => Some(number),
@@ -97,11 +99,14 @@ fn number(items: &mut Iter<'_>) -> Option<i64> {
 }
 
 /// Replaces `texts` by the next `count` elements, in their canonical form.
+#[inline(always)]
 fn take<'a>(items: &mut Iter<'a>, count: usize, texts: &mut Vec<Item<'a>>) -> Option<()> {
     texts.clear();
-    texts.extend(items.take(count).map(|item| match item {
-        Item::Bytes(text) => Item::of(text),
-        number => number,
-    }));
-    (texts.len() == count).then_some(())
+    for _ in 0..count {
+        texts.push(match items.next()? {
+            Item::Bytes(text) => Item::of(text),
+            number => number,
+        });
+    }
+    Some(())
 }

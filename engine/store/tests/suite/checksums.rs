@@ -8,6 +8,19 @@ fn has_the_published_check_value() {
     assert_eq!(crc64(0, b"123456789"), 0xe9c6_d914_c4b8_d9ca);
 }
 
+/// Single bytes go through the tables, and blocks of 16 through the processor's multiplication if it has one.
+#[test]
+fn blocks_have_the_checksum_of_their_single_bytes() {
+    let bytes: Vec<u8> = (0..600_u32).map(|n| (n.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
+    for start in [0, 0x0123_4567_89ab_cdef, u64::MAX] {
+        let mut expected = start;
+        for (last, &byte) in bytes.iter().enumerate() {
+            expected = crc64(expected, &[byte]);
+            assert_eq!(crc64(start, &bytes[..=last]), expected, "up to byte {last}");
+        }
+    }
+}
+
 /// The polynomial of Jones with its bits reversed.
 const POLYNOMIAL: u64 = 0x95ac_9329_ac4b_c9b5;
 

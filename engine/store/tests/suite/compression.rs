@@ -26,6 +26,18 @@ fn repetitions_are_compressed_and_short_inputs_are_not() {
     assert_eq!(round_trip(b""), None);
 }
 
+/// The compressor collects its output in a small buffer, which may be full at any instruction.
+#[test]
+fn literals_of_any_length_survive_around_copies() {
+    let literals: Vec<u8> = (1..=300_u16).flat_map(u16::to_be_bytes).collect();
+    for cut in 0..=literals.len() {
+        let input = [&literals[..cut], &[b'x'; 300], b"abcd-abcd", &literals[cut..]].concat();
+        let gain = input.len() - round_trip(&input).expect("the repetition is compressed");
+        assert!(compress(&input, gain, &mut BytesMut::new()));
+        assert!(!compress(&input, gain + 1, &mut BytesMut::new()));
+    }
+}
+
 proptest! {
     #[test]
     fn repetitive_input_survives_a_round_trip(

@@ -175,6 +175,24 @@ fn a_valid_listpack_is_made_canonical() {
 }
 
 #[test]
+fn a_duplicate_is_found_at_any_position() {
+    // Elements with a long common suffix all pass the filter that spares comparisons.
+    for suffix in ["", "x", " with a common suffix"] {
+        let texts: Vec<String> = (0..15).map(|n| format!("{}{suffix}", n * 500)).collect();
+        let mut distinct = Listpack::empty();
+        distinct.extend(texts.iter().map(|text| Item::of(text.as_bytes())));
+        assert!(!distinct.has_duplicates(1));
+        for text in &texts {
+            for at in distinct.positions() {
+                let mut listpack = distinct.clone();
+                listpack.insert_after(at, Item::of(text.as_bytes()));
+                assert!(listpack.has_duplicates(1), "{text} after {at:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn allocations_match_the_size_classes() {
     for (len, bytes) in
         [(7, 8), (16, 16), (17, 32), (128, 128), (129, 160), (161, 192), (257, 320), (8192, 8192)]
