@@ -32,20 +32,16 @@ pub(super) struct DbStats {
 #[derive(Clone, Copy, Default, Debug)]
 #[non_exhaustive]
 pub struct HeldKinds {
-    /// A member of a set with an expiry time.
-    pub expiring_members: bool,
     /// A JSON document, a time series, a probabilistic type, an array or a vector set.
     pub module_types: bool,
 }
 
 impl HeldKinds {
-    /// Notes the value of an entry. `field_expiry` is the earliest expiry time among its fields or members.
+    /// Notes the value of an entry.
     #[inline]
-    fn note_value(&mut self, entry: &Entry, field_expiry: Option<UnixMs>) {
-        match entry.object() {
-            Some(Value::Module(_) | Value::Array(_)) => self.module_types = true,
-            Some(Value::Set(_)) if field_expiry.is_some() => self.expiring_members = true,
-            _ => {}
+    fn note_value(&mut self, entry: &Entry) {
+        if matches!(entry.object(), Some(Value::Module(_) | Value::Array(_))) {
+            self.module_types = true;
         }
     }
 }
@@ -77,7 +73,7 @@ impl DbStats {
         self.add_expiry(entry.expire_at());
         let field_expiry = entry.next_field_expiry();
         self.expiring_fields.insert(field_expiry, entry.key());
-        self.held_kinds.note_value(entry, field_expiry);
+        self.held_kinds.note_value(entry);
         self.count_version(entry.rdb_version());
         if let Some(labels) = entry.series_labels() {
             self.series.replace(None, Some(labels), entry.key());
@@ -117,7 +113,7 @@ impl DbStats {
     #[inline]
     pub fn update(&mut self, before: &EntryStats, after: &EntryStats, entry: &Entry) {
         self.totals.bytes = self.totals.bytes + after.bytes - before.bytes;
-        self.held_kinds.note_value(entry, after.field_expiry);
+        self.held_kinds.note_value(entry);
         if after.field_expiry != before.field_expiry {
             self.update_field_expiry(before, after, entry.key());
         }
