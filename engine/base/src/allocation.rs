@@ -53,8 +53,24 @@ pub const fn btree_pair_bytes<K, V>() -> usize {
 pub fn reserve_to_class<T>(buffer: &mut Vec<T>, more: usize) {
     let wanted = buffer.len() + more;
     if wanted > buffer.capacity() {
-        buffer.reserve_exact(allocation_bytes(wanted * size_of::<T>()) / size_of::<T>() - buffer.len());
+        grow_to(buffer, allocation_bytes(wanted * size_of::<T>()) / size_of::<T>());
     }
+}
+
+/// Gives a buffer exactly this capacity, unless it has as much already.
+#[inline(never)]
+pub fn grow_to<T>(buffer: &mut Vec<T>, capacity: usize) {
+    if capacity <= buffer.capacity() {
+        return;
+    }
+    if capacity * size_of::<T>() > SLAB_ALLOCATION_BYTES_MAX {
+        return buffer.reserve_exact(capacity - buffer.len());
+    }
+    // An allocation in a slab cannot grow beyond its class in place. `realloc` would move it too, but only after looking
+    // up its size in the allocator's tables, which misses the cache in a large dataset.
+    let mut grown = Vec::with_capacity(capacity);
+    grown.append(buffer);
+    *buffer = grown;
 }
 
 /// Gives back the capacity of a buffer that is less than half full.
