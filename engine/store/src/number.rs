@@ -5,8 +5,17 @@ const I64_DIGITS_MAX: usize = 20;
 
 /// Parses an integer in its canonical form: no plus, no leading zeros, no blanks. So `parse_i64(t) ==
 /// Some(n)` exactly if `n` is printed as `t`, and a string can be stored as its integer.
+#[inline]
 pub fn parse_i64(text: &[u8]) -> Option<i64> {
-    if text.is_empty() || text.len() > I64_DIGITS_MAX {
+    // Every stored text comes here, and most can be told from a number by their first byte, without a call.
+    match text {
+        [b'-' | b'0'..=b'9', ..] => parse_sign_and_digits(text),
+        _ => None,
+    }
+}
+
+fn parse_sign_and_digits(text: &[u8]) -> Option<i64> {
+    if text.len() > I64_DIGITS_MAX {
         return None;
     }
     if text == b"0" {

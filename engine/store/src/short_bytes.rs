@@ -9,6 +9,7 @@ pub fn bytes_equal(one: &[u8], other: &[u8]) -> bool {
     }
     match (ends::<8>(one), ends::<8>(other)) {
         (Some(ends), Some(others)) if one.len() <= 16 => ends == others,
+        (Some(_), Some(_)) if one.len() <= 32 => ends::<16>(one) == ends::<16>(other),
         (Some(_), Some(_)) => one == other,
         _ => match (ends::<4>(one), ends::<4>(other)) {
             (Some(ends), Some(others)) => ends == others,

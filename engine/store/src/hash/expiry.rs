@@ -35,7 +35,10 @@ impl Hash {
     }
 
     /// When the first field expires, if any does.
+    #[inline]
     pub fn next_expiry(&self) -> Option<UnixMs> {
+        // Each change of a hash asks this several times, and few hashes have expiry times.
+        self.expiries()?;
         self.view().next_expiry()
     }
 }

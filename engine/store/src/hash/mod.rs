@@ -79,10 +79,12 @@ impl Hash {
         }
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
         self.view().len()
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -101,6 +103,7 @@ impl Hash {
     }
 
     /// A small hash from the bytes of its listpack, which are copied into `buffer`.
+    #[inline]
     pub(crate) fn of_small(listpack: &ListpackBytes, buffer: Vec<u8>) -> Hash {
         Hash::of_fields(Fields::Listpack(Listpack::copied_into(buffer, listpack)))
     }
@@ -124,6 +127,7 @@ impl Hash {
     }
 
     /// Sets a field and removes its expiry time; returns true if the field is new.
+    #[inline]
     pub fn set(&mut self, field: &[u8], value: &[u8], limits: &EncodingLimits) -> bool {
         if let Some(expiries) = self.expiries_mut() {
             expiries.remove(field);
@@ -178,6 +182,7 @@ impl Hash {
         self.view().encoding()
     }
 
+    #[inline]
     pub(crate) fn heap_bytes(&self) -> usize {
         let expiry_bytes =
             self.expiries().map_or(0, |expiries| box_bytes::<FieldsWithExpiry>() + expiries.heap_bytes());
@@ -252,6 +257,7 @@ impl Hash {
 }
 
 impl Collection for Hash {
+    #[inline]
     fn downcast_mut(value: &mut Value) -> Option<&mut Hash> {
         match value {
             Value::Hash(hash) => Some(hash),
@@ -263,6 +269,7 @@ impl Collection for Hash {
         Value::Hash(self)
     }
 
+    #[inline]
     fn is_empty(&self) -> bool {
         Hash::is_empty(self)
     }

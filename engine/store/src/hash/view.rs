@@ -31,6 +31,7 @@ impl<'a> HashView<'a> {
         HashView { fields: FieldsView::Listpack(listpack), expiries: None }
     }
 
+    #[inline]
     pub fn len(self) -> usize {
         match self.fields {
             FieldsView::Listpack(listpack) => listpack.len() / 2,
@@ -146,6 +147,7 @@ impl<'a> HashView<'a> {
 }
 
 /// The position of a field's value.
+#[inline]
 pub(super) fn value_of(listpack: &ListpackBytes, field: Position) -> Position {
     listpack.next(field).expect("a field has a value")
 }

@@ -167,8 +167,25 @@ pub struct Encoded<'a> {
 }
 
 impl<'a> Encoded<'a> {
-    #[inline]
+    #[inline(always)]
     pub fn of(item: Item<'a>) -> Encoded<'a> {
+        match item {
+            Item::Int(n @ 0..=127) => Encoded::with_short_head(n as u8, b""),
+            Item::Bytes(text) if text.len() < 64 => Encoded::with_short_head(0x80 | text.len() as u8, text),
+            _ => Encoded::with_long_head(item),
+        }
+    }
+
+    /// One of the two most common forms, in which the head and the backwards length have one byte each.
+    #[inline(always)]
+    fn with_short_head(first: u8, text: &'a [u8]) -> Encoded<'a> {
+        let mut head = [0; HEAD_BYTES_MAX];
+        head[0] = first;
+        let (back, back_len) = backlen(1 + text.len());
+        Encoded { head, head_len: 1, text, back, back_len }
+    }
+
+    fn with_long_head(item: Item<'a>) -> Encoded<'a> {
         let mut head = [0; HEAD_BYTES_MAX];
         let (head_len, text) = match item {
             Item::Int(n) => (put_int(&mut head, n), &b""[..]),
@@ -189,17 +206,27 @@ impl<'a> Encoded<'a> {
         work::count(Work::PackedElement, 1);
         let (head, rest) = place.split_at_mut(self.head_len);
         let (text, back) = rest.split_at_mut(self.text.len());
-        head.copy_from_slice(&self.head[..self.head_len]);
         text.copy_from_slice(self.text);
+        // Single bytes are written without a call of `memcpy`.
+        if let ([head], [back]) = (&mut *head, &mut *back) {
+            *head = self.head[0];
+            *back = self.back[0];
+            return;
+        }
+        head.copy_from_slice(&self.head[..self.head_len]);
         back.copy_from_slice(&self.back[..self.back_len]);
     }
 
     /// Whether `bytes` begins with this element.
     #[inline]
     pub fn begins(&self, bytes: &[u8]) -> bool {
+        if bytes.first() != Some(&self.head[0]) {
+            return false;
+        }
         let Some((head, rest)) = bytes.split_at_checked(self.head_len) else { return false };
         let Some(text) = rest.get(..self.text.len()) else { return false };
-        bytes_equal(head, &self.head[..self.head_len]) && bytes_equal(text, self.text)
+        let has_same_head = self.head_len == 1 || bytes_equal(head, &self.head[..self.head_len]);
+        has_same_head && bytes_equal(text, self.text)
     }
 }
 
@@ -235,6 +262,9 @@ fn put_text_head(head: &mut [u8; HEAD_BYTES_MAX], len: usize) -> usize {
 /// The backwards length of an element whose head and text have `len` bytes.
 #[inline]
 fn backlen(len: usize) -> ([u8; BACK_BYTES_MAX], usize) {
+    if len < 0x80 {
+        return ([len as u8, 0, 0, 0, 0], 1);
+    }
     let mut back = [0; BACK_BYTES_MAX];
     let count = backlen_bytes(len);
     for (index, byte) in back[..count].iter_mut().enumerate() {

@@ -96,6 +96,7 @@ impl Listpack {
     }
 
     /// A copy of a listpack in a buffer, whose memory it takes over.
+    #[inline]
     pub(crate) fn copied_into(mut buffer: Vec<u8>, listpack: &ListpackBytes) -> Listpack {
         buffer.clear();
         buffer.reserve_exact(allocation_bytes(listpack.byte_len()));
@@ -171,7 +172,10 @@ impl Listpack {
 
     pub fn replace(&mut self, at: Position, item: Item<'_>) {
         let encoded = Encoded::of(item);
-        self.resize_range(at.0, self.element_len(at.0), encoded.len());
+        let old_len = self.element_len(at.0);
+        if old_len != encoded.len() {
+            self.resize_range(at.0, old_len, encoded.len());
+        }
         encoded.write(&mut self.bytes[at.0..at.0 + encoded.len()]);
     }
 

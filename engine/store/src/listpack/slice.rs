@@ -90,6 +90,7 @@ impl ListpackBytes {
     }
 
     /// Whether `elements` more elements fit, which have `text_bytes` bytes of text in total.
+    #[inline]
     pub fn has_room_for(&self, elements: usize, text_bytes: usize) -> bool {
         let frames = elements.saturating_mul(ELEMENT_OVERHEAD_BYTES);
         self.len().saturating_add(elements) <= LISTPACK_ELEMENTS_MAX
@@ -182,6 +183,12 @@ impl ListpackBytes {
 
     #[inline]
     pub(super) fn element_len(&self, offset: usize) -> usize {
+        // In the two most common forms, the head and the backwards length have one byte each.
+        match self.0[offset] {
+            0..0x80 => return 2,
+            head @ 0x80..0xc0 => return 2 + usize::from(head & 0x3f),
+            _ => {}
+        }
         let (head, text) = head_and_text_len(&self.0[offset..]).expect("an element starts here");
         head + text + backlen_bytes(head + text)
     }

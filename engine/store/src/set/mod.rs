@@ -58,6 +58,7 @@ impl Set {
     }
 
     /// Converts the set to a table if `more` new members would not fit into its small encoding.
+    #[inline]
     pub fn reserve(&mut self, more: usize, limits: &EncodingLimits) {
         let needs_table = match &mut self.form {
             SetForm::Intset(_) => more > limits.set_intset_entries_max,
@@ -78,6 +79,7 @@ impl Set {
         }
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
         match &self.form {
             SetForm::Intset(integers) => integers.len(),
@@ -87,6 +89,7 @@ impl Set {
         }
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -302,6 +305,7 @@ impl Set {
 readable_when_packed!(Set);
 
 impl Collection for Set {
+    #[inline]
     fn downcast_mut(value: &mut Value) -> Option<&mut Set> {
         match value {
             Value::Set(set) => Some(set),
