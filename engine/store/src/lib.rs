@@ -21,8 +21,8 @@
 //! [`Collection`] comes with the trait. Commands use it through `read`, `edit` and `edit_or_create` of their engine,
 //! which delete empty collections. They are a family of their own, with a row in the registry of `commands`.
 //!
-//! `unsafe` code is in `entry/block.rs`, `defrag.rs` and `cpu_cache.rs`, in `hnsw/products.rs` for wide instructions, and one line
-//! of it in `listpack/slice.rs`.
+//! `unsafe` code is in `entry/block.rs`, `defrag.rs` and `cpu_cache.rs`, in `hnsw/products.rs` and `tag_masks.rs` for wide
+//! instructions, and one line of it in `listpack/slice.rs`.
 #![deny(unsafe_code)]
 #![allow(clippy::len_without_is_empty, reason = "hidden modules are public for the tests alone")]
 
@@ -62,6 +62,8 @@ pub mod short_bytes;
 mod snapshot;
 pub mod stream;
 pub mod table;
+#[doc(hidden)]
+pub mod tag_masks;
 mod types;
 #[doc(hidden)]
 pub mod zset;

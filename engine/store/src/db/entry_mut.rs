@@ -143,14 +143,27 @@ impl<'a> EntryMut<'a> {
         *self.earliest_expiry = (*self.earliest_expiry).min(after.unwrap_or(NEVER));
     }
 
-    #[inline]
+    #[inline(always)]
     fn set_content(&mut self, content: Content<'_>) -> Option<Value> {
         self.set_item(content, None)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn set_item(&mut self, content: Content<'_>, item: Option<ItemMetadata>) -> Option<Value> {
-        // Mostly only the value's bytes change, which the statistics do not depend on.
+        // Counters, and many other values, keep their length. That case is short enough to be inlined into each caller.
+        let content = match item {
+            Some(_) => content,
+            None => match self.entry.overwrite_same_shape(content) {
+                Ok(()) => return None,
+                Err(content) => content,
+            },
+        };
+        self.set_reshaped_item(content, item)
+    }
+
+    /// Replaces the value and the item metadata by ones of any form and length.
+    fn set_reshaped_item(&mut self, content: Content<'_>, item: Option<ItemMetadata>) -> Option<Value> {
+        // Mostly the block keeps its size, and then the statistics stay the same.
         match self.entry.overwrite(content, item) {
             Ok(()) => None,
             Err(content) => self.entry_mut().set_item(content, item),

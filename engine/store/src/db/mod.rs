@@ -140,6 +140,7 @@ impl Db {
     }
 
     /// Stores a string. If the old string has about the same length, no memory is allocated.
+    #[inline]
     pub fn set_string(&mut self, key: &[u8], bytes: &[u8], expire_at: Option<UnixMs>) -> Inserted {
         self.set_item(key, bytes, expire_at, None)
     }

@@ -1,13 +1,12 @@
 //! Prefetching. In a large database a lookup mostly waits for memory: for the directory, the segment, the
 //! entry's pointer and the entry. [`Prefetch`] gets the keys of requests that arrived together, and the
-//! members that they need of large collections. It reads what their lookups will read, step by step for all
-//! of them at once, so that independent loads overlap. The lookups then find everything in the processor's
-//! cache. It changes nothing.
-
-use std::hint::black_box;
+//! members that they need of large collections. It asks for what their lookups will read, step by step for all
+//! of them at once, so that the cache misses overlap. A step reads only what the step before it has asked for.
+//! The lookups then find everything in the processor's cache. Prefetching changes nothing.
 
 use super::Db;
-use crate::dict::Segment;
+use crate::cpu_cache::prefetch;
+use crate::dict::{Dict, Segment};
 use crate::entry::{Entry, StringRef};
 use crate::hash_position::KeyLocation;
 use crate::table::RecordPrefetch;
@@ -21,9 +20,13 @@ const DB_BYTES_MIN: usize = 1024 * 1024;
 /// Keys that will be looked up soon.
 pub struct Prefetch<'a> {
     db: &'a Db,
+    /// The locations of the keys. Consecutive requests for one key share a location.
     locations: [KeyLocation; PREFETCHED_KEYS_MAX],
-    /// The member that is needed of the collection under each key.
-    members: [Option<&'a [u8]>; PREFETCHED_KEYS_MAX],
+    locations_len: usize,
+    /// The members that are needed of collections, each with the index of its key in `locations`.
+    members: [(usize, &'a [u8]); PREFETCHED_KEYS_MAX],
+    members_len: usize,
+    /// How many keys were added, including repeated ones.
     count: usize,
 }
 
@@ -38,66 +41,97 @@ impl Db {
         Some(Prefetch {
             db: self,
             locations: [nowhere; PREFETCHED_KEYS_MAX],
-            members: [None; PREFETCHED_KEYS_MAX],
+            locations_len: 0,
+            members: [(0, &[]); PREFETCHED_KEYS_MAX],
+            members_len: 0,
             count: 0,
         })
     }
 }
 
 impl<'a> Prefetch<'a> {
+    /// Adds a key, and the member that is needed if it holds a collection. A full prefetch ignores them.
+    #[inline]
     pub fn add(&mut self, key: &[u8], member: Option<&'a [u8]>) {
-        if !self.is_full() {
-            self.locations[self.count] = self.db.locator.locate(key);
-            self.members[self.count] = member;
-            self.count += 1;
+        if self.is_full() {
+            return;
+        }
+        self.count += 1;
+        let location = self.db.locator.locate(key);
+        if self.locations[..self.locations_len].last() != Some(&location) {
+            self.locations[self.locations_len] = location;
+            self.locations_len += 1;
+            if let Some(dict) = self.db.partitions.get(location.partition) {
+                prefetch(dict);
+            }
+        }
+        if let Some(member) = member {
+            self.members[self.members_len] = (self.locations_len - 1, member);
+            self.members_len += 1;
         }
     }
 
+    #[inline]
     pub fn is_full(&self) -> bool {
         self.count == PREFETCHED_KEYS_MAX
     }
 
-    /// Loads everything; each loop is one step for all keys. Returns false if there was only one location to
-    /// load, so that nothing could overlap.
+    /// Loads everything. Returns false if there was only one location to load, so that nothing could overlap.
     pub fn load(self) -> bool {
-        let locations = &self.locations[..self.count];
-        let mut segments: [Option<&Segment>; PREFETCHED_KEYS_MAX] = [None; PREFETCHED_KEYS_MAX];
-        for (segment, location) in segments.iter_mut().zip(locations) {
-            *segment =
-                self.db.partitions.get(location.partition).and_then(|dict| dict.segment_of(location.hash));
-        }
-        let mut seen = 0;
-        for segment in segments.iter().flatten() {
-            seen ^= segment.prefetch();
-        }
-        let mut entries: [Option<&Entry>; PREFETCHED_KEYS_MAX] = [None; PREFETCHED_KEYS_MAX];
-        for ((entry, segment), location) in entries.iter_mut().zip(segments).zip(locations) {
-            *entry = segment.and_then(|segment| segment.first_with_tag(location.tag()));
-        }
-        for entry in entries.iter().flatten() {
-            seen ^= entry.key().len() as u64;
-        }
-        for entry in entries.iter().flatten() {
-            if let Some(StringRef::Bytes(bytes)) = entry.string() {
-                seen ^= u64::from(bytes.last().copied().unwrap_or(0));
+        let entries = self.load_entries();
+        let records = self.load_members(&entries);
+        records > 1 || self.locations_len > 1
+    }
+
+    /// Loads the entry that each location probably has, and returns these entries. Each loop is one step for all keys.
+    fn load_entries(&self) -> [Option<&'a Entry>; PREFETCHED_KEYS_MAX] {
+        let locations = &self.locations[..self.locations_len];
+        let mut dicts: [Option<&Dict>; PREFETCHED_KEYS_MAX] = [None; PREFETCHED_KEYS_MAX];
+        for (dict, location) in dicts.iter_mut().zip(locations) {
+            *dict = self.db.partitions.get(location.partition);
+            if let Some(dict) = dict {
+                dict.prefetch_directory(location.hash);
             }
         }
-        let (members, seen_of_members) = prefetch_members(&entries[..self.count], &self.members);
-        black_box(seen ^ seen_of_members);
-        members > 1 || locations.iter().any(|location| location.hash != locations[0].hash)
+        let mut pointers = [None; PREFETCHED_KEYS_MAX];
+        for ((pointer, dict), location) in pointers.iter_mut().zip(&dicts).zip(locations) {
+            *pointer = dict.and_then(|dict| dict.prefetch_pointer(location.hash));
+        }
+        for segment in pointers.iter().flatten() {
+            prefetch::<Segment>(segment);
+        }
+        let mut entries = [None; PREFETCHED_KEYS_MAX];
+        for ((entry, segment), location) in entries.iter_mut().zip(&pointers).zip(locations) {
+            *entry = segment.and_then(|segment| segment.prefetch_pointer(location.tag()));
+        }
+        for entry in entries.iter().flatten() {
+            entry.prefetch_header();
+        }
+        for entry in entries.iter().flatten() {
+            if let Some(StringRef::Bytes([.., last])) = entry.string() {
+                prefetch(last);
+            }
+        }
+        entries
     }
-}
 
-/// The same for members of collections whose entries are loaded; returns their number, and a value that keeps
-/// the loads.
-fn prefetch_members(entries: &[Option<&Entry>], members: &[Option<&[u8]>]) -> (usize, u64) {
-    let mut records: [Option<RecordPrefetch<'_>>; PREFETCHED_KEYS_MAX] = [None; PREFETCHED_KEYS_MAX];
-    for ((record, entry), member) in records.iter_mut().zip(entries).zip(members) {
-        *record =
-            entry.and_then(Entry::table).zip(*member).and_then(|(table, member)| table.prefetch(member));
+    /// Loads the members of those `entries` that are large collections, and returns the number of these members.
+    fn load_members(&self, entries: &[Option<&Entry>]) -> usize {
+        let members = &self.members[..self.members_len];
+        let mut records: [Option<RecordPrefetch<'_>>; PREFETCHED_KEYS_MAX] = [None; PREFETCHED_KEYS_MAX];
+        let mut count = 0;
+        for (key_index, member) in members {
+            let table = entries[*key_index].and_then(Entry::table);
+            if let Some(record) = table.and_then(|table| table.prefetch(member)) {
+                records[count] = Some(record);
+                count += 1;
+            }
+        }
+        let records = || records[..count].iter().flatten();
+        records().for_each(RecordPrefetch::load_pointer);
+        records().for_each(RecordPrefetch::load_chunk);
+        records().for_each(RecordPrefetch::load_heads);
+        records().for_each(RecordPrefetch::load_record);
+        count
     }
-    let records = || records.iter().flatten();
-    let seen = records().fold(0, |seen, record| seen ^ record.load_chunk());
-    let seen = records().fold(seen, |seen, record| seen ^ record.load_heads());
-    (records().count(), records().fold(seen, |seen, record| seen ^ record.load_record()))
 }

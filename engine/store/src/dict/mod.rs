@@ -13,6 +13,7 @@ pub use segment::{SEGMENT_ENTRIES_MAX, Segment, SegmentExpiry};
 use squall_clock::UnixMs;
 
 use crate::allocation::{Buffer, box_bytes, shrink_if_sparse};
+use crate::cpu_cache::prefetch;
 use crate::defrag::Defrag;
 
 /// Largest depth of the directory: 2^24 segments have room for more than a billion entries. Beyond that, and
@@ -47,6 +48,7 @@ impl Dict {
     }
 
     /// The number of the segment for `hash`; meaningless in a dictionary without segments.
+    #[inline]
     pub fn segment_number(&self, hash: u64) -> usize {
         match self.depth {
             0 => 0,
@@ -54,8 +56,25 @@ impl Dict {
         }
     }
 
+    #[inline]
     pub fn segment_of(&self, hash: u64) -> Option<&Segment> {
         self.segments.get(self.segment_number(hash)).map(|segment| &**segment)
+    }
+
+    /// Begins to load the part of the directory that has the number of the segment for `hash`.
+    #[inline]
+    pub(crate) fn prefetch_directory(&self, hash: u64) {
+        if self.depth > 0 {
+            prefetch(&self.directory[(hash >> (64 - self.depth)) as usize]);
+        }
+    }
+
+    /// Begins to load the pointer to the segment for `hash`, and returns its place without reading it.
+    #[inline]
+    pub(crate) fn prefetch_pointer(&self, hash: u64) -> Option<&BoxedSegment> {
+        let pointer = self.segments.get(self.segment_number(hash))?;
+        prefetch(pointer);
+        Some(pointer)
     }
 
     pub fn segment_mut(&mut self, number: usize) -> &mut Segment {

@@ -13,11 +13,12 @@ use std::hint::black_box;
 use squall_clock::UnixMs;
 
 use super::captured::Captured;
-use crate::allocation::Buffer;
-use crate::cpu_cache::{CACHE_LINE_BYTES, prefetch};
+use crate::allocation::{Buffer, grow_to};
+use crate::cpu_cache::{prefetch, prefetch_line};
 use crate::defrag::Defrag;
 use crate::entry::Entry;
 use crate::short_bytes::bytes_equal;
+use crate::tag_masks::{LANES, equal_tags};
 use crate::work::{self, Work};
 
 /// A segment with this many entries is split before the next one is added.
@@ -29,8 +30,8 @@ const CAPACITIES: [usize; 13] = [4, 8, 12, 16, 20, 24, 28, 32, 40, 48, 56, 64, S
 /// The expiry time of entries that never expire.
 pub(crate) const NEVER: UnixMs = UnixMs(u64::MAX);
 
-/// How many tags are compared at once.
-const LANES: usize = 16;
+// The tags are compared in whole groups, and one mask has a bit for each of them.
+const _: () = assert!(SEGMENT_ENTRIES_MAX.is_multiple_of(LANES) && SEGMENT_ENTRIES_MAX < u128::BITS as usize);
 
 pub struct Segment {
     entries: Vec<Entry>,
@@ -146,33 +147,37 @@ impl Segment {
     #[inline]
     pub fn find(&self, tag: u16, key: &[u8]) -> Option<usize> {
         work::count(Work::KeyLookup, 1);
-        let count = self.entries.len();
-        for (lanes, base) in self.tags.as_chunks::<LANES>().0.iter().zip((0..count).step_by(LANES)) {
-            // Nearly all tags differ. Written without an early exit, so that it compiles to vector instructions.
-            if !lanes.iter().fold(false, |any, &t| any | (t == tag)) {
-                continue;
-            }
-            let mut from = 0;
-            while let Some(offset) = lanes[from..].iter().position(|&t| t == tag) {
-                let index = base + from + offset;
-                if self.entries.get(index).is_some_and(|entry| bytes_equal(entry.key(), key)) {
-                    return Some(index);
-                }
-                from += offset + 1;
-            }
+        // Nearly always, the first entry with the tag has the key, or no entry has the tag.
+        let first = self.first_with_tag(tag);
+        if bytes_equal(self.entries.get(first)?.key(), key) {
+            return Some(first);
         }
-        if count <= SEGMENT_ENTRIES_MAX {
-            return None;
-        }
-        (SEGMENT_ENTRIES_MAX..count).find(|&index| self.entries[index].key() == key)
+        self.find_from(first + 1, tag, key)
     }
 
-    /// Reads from each of the segment's cache lines.
-    pub fn prefetch(&self) -> u64 {
-        let lanes = self.tags.iter().step_by(CACHE_LINE_BYTES / size_of::<u16>());
-        // The place of the next entry.
-        let end = self.entries.last().map_or(0, Entry::address);
-        lanes.fold(self.start ^ end as u64, |seen, &tag| seen ^ u64::from(tag))
+    /// Continues a search after an entry that has turned out to have another key.
+    #[cold]
+    fn find_from(&self, from: usize, tag: u16, key: &[u8]) -> Option<usize> {
+        (from..self.entries.len()).find(|&index| {
+            let may_match = self.tags.get(index).is_none_or(|stored| *stored == tag);
+            may_match && self.entries[index].key() == key
+        })
+    }
+
+    /// The index of the first entry that has this tag, or that has no tag at all. If there is none, the result is at least the
+    /// number of entries: removed entries leave their tags behind, but only after those of all present ones.
+    #[inline(always)]
+    fn first_with_tag(&self, tag: u16) -> usize {
+        let groups = self.tags.as_chunks::<LANES>().0;
+        if self.entries.len() <= LANES {
+            return equal_tags(&groups[0], tag).trailing_zeros() as usize;
+        }
+        // This bit stands for the first entry without a tag.
+        let mut mask: u128 = 1 << SEGMENT_ENTRIES_MAX;
+        for (number, group) in groups.iter().enumerate() {
+            mask |= u128::from(equal_tags(group, tag)) << (number * LANES);
+        }
+        mask.trailing_zeros() as usize
     }
 
     /// Begins to load its length and depth.
@@ -187,9 +192,12 @@ impl Segment {
         black_box(self.entries.iter().fold(0, |seen, entry| seen ^ entry.access()));
     }
 
-    /// The first entry with this tag, which is nearly always the one that `find` returns.
-    pub fn first_with_tag(&self, tag: u16) -> Option<&Entry> {
-        let index = self.tags.iter().position(|&t| t == tag)?;
+    /// Begins to load the pointer to the first entry with this tag, which is nearly always the one that `find` returns,
+    /// and returns that entry without reading it. If there is none, it begins to load the place for a new pointer.
+    #[inline]
+    pub(crate) fn prefetch_pointer(&self, tag: u16) -> Option<&Entry> {
+        let index = self.first_with_tag(tag).min(self.entries.len());
+        prefetch_line(self.entries.as_ptr().wrapping_add(index));
         self.entries.get(index)
     }
 
@@ -280,7 +288,7 @@ impl Segment {
     fn reserve(&mut self, count: usize) {
         let step = CAPACITIES.into_iter().find(|&step| step >= count);
         let capacity = step.unwrap_or(count.next_multiple_of(SEGMENT_ENTRIES_MAX));
-        self.entries.reserve_exact(capacity.saturating_sub(self.entries.len()));
+        grow_to(&mut self.entries, capacity);
     }
 }
 

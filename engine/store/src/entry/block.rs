@@ -30,6 +30,7 @@ use super::item::{self, ItemMetadata};
 use super::packed::Packed;
 use super::shape::{BLOCK_ALIGN, EXPIRY_BYTES, HEADER_BYTES, LONG_KEY, Shape, ValueForm};
 use super::{DataType, Value};
+use crate::cpu_cache::prefetch_line;
 use crate::defrag::Defrag;
 use crate::listpack::ListpackBytes;
 use crate::work::{self, Work};
@@ -220,9 +221,10 @@ impl Entry {
         self.header().access.set(access);
     }
 
-    /// The address of the block, used to prefetch the pointer.
-    pub(crate) fn address(&self) -> usize {
-        self.start.addr().get()
+    /// Begins to load the first cache line of the block.
+    #[inline]
+    pub(crate) fn prefetch_header(&self) {
+        prefetch_line(self.start.as_ptr());
     }
 
     #[inline]
@@ -257,6 +259,23 @@ impl Entry {
     pub(crate) fn object_mut(&mut self) -> Option<&mut Value> {
         // SAFETY: invariant 3; the borrow of the value is as exclusive as that of `self`.
         self.object_at().map(|mut at| unsafe { at.as_mut() })
+    }
+
+    /// Replaces the value if that leaves the header as it is: the new value has the form and the length of the old one,
+    /// neither is an object, and there is no item metadata to remove. Otherwise it changes nothing and returns the content.
+    #[inline(always)]
+    pub(crate) fn overwrite_same_shape<'c>(&mut self, content: Content<'c>) -> Result<(), Content<'c>> {
+        let (form, value_len) = content.form_and_len();
+        let header = self.header();
+        let form_and_item = header.bits & (ValueForm::BITS | SHORT_ITEM | LONG_ITEM);
+        if form == ValueForm::Object || form_and_item != form.bits() || header.value_len != value_len {
+            return Err(content);
+        }
+        // The form is the same, but this one is often known at compile time.
+        let shape = Shape { form, ..self.shape() };
+        // SAFETY: the header describes the content already, and the old value owned nothing.
+        unsafe { self.write_content(shape, content) };
+        Ok(())
     }
 
     /// Replaces value and item metadata in place if neither the old nor the new one is an object and both fit into the same block.
@@ -469,7 +488,7 @@ impl Entry {
 
     /// # Safety
     /// `shape` must be that of the block and describe `content`, and nothing that is owned may be in the value area.
-    #[inline]
+    #[inline(always)]
     unsafe fn write_content(&mut self, shape: Shape, content: Content<'_>) {
         // SAFETY: the area has the length that `Content::form_and_len` gave to the shape, by the caller's
         // promise. `content` cannot overlap the block: it was borrowed before `self` was, mutably.
@@ -501,7 +520,7 @@ impl Drop for Entry {
 }
 
 impl Content<'_> {
-    #[inline]
+    #[inline(always)]
     fn form_and_len(&self) -> (ValueForm, u16) {
         let (form, len) = match self {
             Content::Int(n) => (ValueForm::Int, if i32::try_from(*n).is_ok() { 4 } else { 8 }),

@@ -29,6 +29,7 @@ use crate::time_series::Labels;
 
 impl Entry {
     /// Whether the entry has expired at `now`. The caller decides what follows.
+    #[inline]
     pub fn is_expired(&self, now: UnixMs) -> bool {
         self.expire_at().is_some_and(|at| at <= now)
     }
@@ -65,11 +66,12 @@ impl Entry {
     }
 
     /// The hash table of a large collection.
+    #[inline]
     pub(crate) fn table(&self) -> Option<&Table> {
-        match self.stored_value() {
-            StoredValue::Object(Value::Set(set)) => set.table(),
-            StoredValue::Object(Value::Hash(hash)) => hash.table(),
-            StoredValue::Object(Value::ZSet(zset)) => zset.table(),
+        match self.object()? {
+            Value::Set(set) => set.table(),
+            Value::Hash(hash) => hash.table(),
+            Value::ZSet(zset) => zset.table(),
             _ => None,
         }
     }

@@ -244,6 +244,7 @@ impl StringValue {
         }
     }
 
+    #[inline]
     pub fn as_ref(&self) -> StringRef<'_> {
         match self {
             StringValue::Int(n) => StringRef::Int(*n),
@@ -328,6 +329,7 @@ impl<'a> StringRef<'a> {
 }
 
 /// How a string is stored.
+#[inline]
 pub(crate) fn string_content(bytes: &[u8]) -> Content<'_> {
     if bytes.len() <= INLINE_BYTES_MAX {
         match parse_i64(bytes) {

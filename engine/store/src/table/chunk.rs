@@ -9,9 +9,11 @@
 
 use std::sync::Arc;
 
-use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
-use crate::cpu_cache::CACHE_LINE_BYTES;
+use crate::allocation::{Buffer, allocation_bytes, reserve_to_class, shrink_if_sparse};
+use crate::cpu_cache::{prefetch, prefetch_line};
 use crate::defrag::Defrag;
+use crate::short_bytes::bytes_equal;
+use crate::tag_masks::{LANES, equal_top_bytes};
 use crate::work::{self, Work};
 
 /// Longer records have their own allocation, so that a chunk stays small and cheap to copy.
@@ -21,6 +23,8 @@ const OFFSET_MAX: usize = (1 << OFFSET_BITS) - 1;
 const LONG: u8 = 0xff;
 const LARGE: u8 = 0xfe;
 const LARGE_RECORD_BYTES: usize = 5;
+/// How much of a record is prefetched. Its real length is not known before it has been loaded.
+const PREFETCHED_RECORD_BYTES: usize = 32;
 
 /// A key with its value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,6 +48,24 @@ struct LargeRecord {
     value: Arc<[u8]>,
 }
 
+/// All that decides how much memory a chunk takes. Comparing it is cheaper than computing the size classes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Capacities {
+    heads: usize,
+    records: usize,
+    large_records: usize,
+    large_record_bytes: usize,
+}
+
+impl Capacities {
+    pub fn heap_bytes(self) -> usize {
+        allocation_bytes(self.heads * size_of::<u32>())
+            + allocation_bytes(self.records)
+            + allocation_bytes(self.large_records * size_of::<Option<LargeRecord>>())
+            + self.large_record_bytes
+    }
+}
+
 impl Chunk {
     pub fn len(&self) -> usize {
         self.heads.len()
@@ -51,8 +73,17 @@ impl Chunk {
 
     #[inline]
     pub fn heap_bytes(&self) -> usize {
-        let large = self.large_records.buffer_bytes() + self.large_record_bytes;
-        self.heads.buffer_bytes() + self.records.buffer_bytes() + large
+        self.capacities().heap_bytes()
+    }
+
+    #[inline]
+    pub fn capacities(&self) -> Capacities {
+        Capacities {
+            heads: self.heads.capacity(),
+            records: self.records.capacity(),
+            large_records: self.large_records.capacity(),
+            large_record_bytes: self.large_record_bytes,
+        }
     }
 
     /// An empty chunk with room for a little less than half of this one's records.
@@ -77,11 +108,9 @@ impl Chunk {
     #[inline]
     pub fn find(&self, hash: u64, key: &[u8]) -> Option<usize> {
         work::count(Work::MemberLookup, 1);
-        let tag = tag(hash);
         let mut from = 0;
-        while let Some(found) = self.heads[from..].iter().position(|head| head >> OFFSET_BITS == tag) {
-            let index = from + found;
-            if self.record(index).key == key {
+        while let Some(index) = self.next_with_tag(hash, from) {
+            if bytes_equal(self.record(index).key, key) {
                 return Some(index);
             }
             from = index + 1;
@@ -89,17 +118,40 @@ impl Chunk {
         None
     }
 
-    /// The first record whose hash has the same tag, which is nearly always the one that `find` returns.
-    pub fn first_with_tag(&self, hash: u64) -> Option<Record<'_>> {
+    /// The index of the first record, at `from` or later, whose hash has the same tag.
+    #[inline(always)]
+    pub fn next_with_tag(&self, hash: u64, mut from: usize) -> Option<usize> {
         let tag = tag(hash);
-        let index = self.heads.iter().position(|head| head >> OFFSET_BITS == tag)?;
-        Some(self.record(index))
+        let Some(last_start) = self.heads.len().checked_sub(LANES) else {
+            return (from..self.heads.len()).find(|&index| self.heads[index] >> OFFSET_BITS == tag);
+        };
+        while from < self.heads.len() {
+            // The last group ends with the heads, so it may begin before `from`. The shift drops those matches.
+            let start = from.min(last_start);
+            let group = self.heads[start..].first_chunk()?;
+            let mask = equal_top_bytes(group, tag as u8) >> (from - start);
+            if mask != 0 {
+                return Some(from + mask.trailing_zeros() as usize);
+            }
+            from += LANES;
+        }
+        None
     }
 
-    /// Reads from each cache line of the heads, and from the end of the records.
-    pub fn prefetch_heads(&self) -> u64 {
-        let lines = self.heads.iter().step_by(CACHE_LINE_BYTES / size_of::<u32>());
-        lines.fold(u64::from(self.records.last().copied().unwrap_or(0)), |seen, &head| seen ^ u64::from(head))
+    /// Begins to load the heads.
+    #[inline]
+    pub fn prefetch_heads(&self) {
+        prefetch(self.heads.as_slice());
+    }
+
+    /// Begins to load the first record with the tag of `hash`, which is nearly always the one that `find` returns. If there
+    /// is none, it begins to load the place for a new record.
+    #[inline]
+    pub fn prefetch_record(&self, hash: u64) {
+        let at = self.next_with_tag(hash, 0).map_or(self.records.len(), |index| offset(self.heads[index]));
+        let start = self.records.as_ptr().wrapping_add(at);
+        prefetch_line(start);
+        prefetch_line(start.wrapping_add(PREFETCHED_RECORD_BYTES - 1));
     }
 
     #[inline]
@@ -185,8 +237,19 @@ impl Chunk {
         self.records.extend_from_slice(value);
     }
 
-    #[inline]
+    #[inline(always)]
     fn record_at(&self, at: usize) -> Record<'_> {
+        match self.records[at..] {
+            [key_len @ 0..LARGE, value_len @ 0..LARGE, ref rest @ ..] => {
+                let (key, rest) = rest.split_at(usize::from(key_len));
+                Record { key, value: &rest[..usize::from(value_len)] }
+            }
+            _ => self.long_record_at(at),
+        }
+    }
+
+    /// A record that has its own allocation, or a length of more than one byte.
+    fn long_record_at(&self, at: usize) -> Record<'_> {
         if self.records[at] == LARGE {
             let record = self.large_records[self.large_record_index(at)]
                 .as_ref()
@@ -228,10 +291,12 @@ impl LargeRecord {
     }
 }
 
+#[inline]
 fn tag(hash: u64) -> u32 {
     (hash >> 56) as u32
 }
 
+#[inline]
 fn offset(head: u32) -> usize {
     head as usize & OFFSET_MAX
 }

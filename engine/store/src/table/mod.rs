@@ -71,6 +71,7 @@ impl Table {
         }
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
         self.len
     }
@@ -80,10 +81,12 @@ impl Table {
     }
 
     /// Memory on the heap; shared memory counts for each owner.
+    #[inline]
     pub fn heap_bytes(&self) -> usize {
         self.heap_bytes + self.page_bytes()
     }
 
+    #[inline]
     fn page_bytes(&self) -> usize {
         self.pages.buffer_bytes() + self.pages.len() * arc_bytes(size_of::<Page>())
     }
@@ -266,11 +269,13 @@ impl Table {
     fn change<R>(&mut self, number: usize, change: impl FnOnce(&mut Chunk) -> R) -> R {
         let page = Arc::make_mut(&mut self.pages[number / PAGE_CHUNKS]);
         let chunk = &mut page.chunks[number % PAGE_CHUNKS];
-        // Computed before the chunk is copied, since the copy may have less spare capacity.
-        let before = chunk.heap_bytes();
+        // Read before the chunk is copied, since the copy may have less spare capacity.
+        let before = chunk.capacities();
         let chunk = Arc::make_mut(chunk);
         let result = change(chunk);
-        self.heap_bytes = self.heap_bytes + chunk.heap_bytes() - before;
+        if chunk.capacities() != before {
+            self.heap_bytes = self.heap_bytes + chunk.heap_bytes() - before.heap_bytes();
+        }
         result
     }
 

@@ -95,3 +95,21 @@ fn keys_with_equal_hashes_share_a_longer_segment() {
         assert!(dict.segments[number].find(tag, &gone.to_le_bytes()).is_none());
     }
 }
+
+/// Some keys share a tag, the last ones have none, and removed ones leave theirs behind.
+#[test]
+fn a_segment_of_any_length_finds_exactly_its_keys() {
+    let tag_of = |key: &[u8]| u16::from(if key[0].is_multiple_of(7) { 0 } else { key[0] });
+    let count = SEGMENT_ENTRIES_MAX as u8 + 5;
+    let mut segment = Segment::covering_all();
+    for number in 0..count {
+        segment.push(tag_of(&[number]), Entry::create(&[number], Content::Int(0), None));
+    }
+    for len in (1..=usize::from(count)).rev() {
+        segment.swap_remove(1_000 % len, tag_of);
+        for key in (0..count).map(|number| [number]) {
+            let expected = segment.entries().iter().position(|entry| entry.key() == key);
+            assert_eq!(segment.find(tag_of(&key), &key), expected);
+        }
+    }
+}

@@ -155,7 +155,8 @@ fn prefetching_finds_the_record() {
     let likely = |number: u32| {
         let key = key(number);
         let prefetch = table.prefetch(key.as_bytes()).expect("it is large");
-        prefetch.load_record() == key.len() as u64
+        prefetch.load_record();
+        prefetch.likely_key() == Some(key.as_bytes())
     };
     let found = (0..20_000).filter(|&number| likely(number)).count();
     assert!(found > 19_000, "{found} of 20000");
