@@ -149,7 +149,6 @@ pub(crate) fn split_item(bytes: &[u8]) -> (Item<'_>, &[u8]) {
             (Item::Int((i16::from_be_bytes([high, low]) << 3 >> 3).into()), rest)
         }
         _ => {
-            // If the call wrote this function's result, the common forms would pass theirs through memory too.
             let (item, len) = decode_rare_form(bytes);
             (item, &bytes[len..])
         }
