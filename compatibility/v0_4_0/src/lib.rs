@@ -1,0 +1,18 @@
+//! A program that uses what release 0.4.0 adds to the Rust API. `compatibility/freeze.py` wrote it.
+//! Do not edit it: if it fails to compile, the programs of users do, too.
+#![forbid(unsafe_code)]
+#![allow(warnings, clippy::all, reason = "it is frozen, so it follows neither deprecations nor lints")]
+
+mod config;
+mod driver;
+mod exports;
+mod net;
+mod node;
+mod resp;
+mod sim;
+mod traits_complete;
+
+/// Stands for a value of exactly this type. Nothing here is ever run.
+fn any<T>() -> T {
+    loop {}
+}
