@@ -59,6 +59,7 @@ impl Dataset {
 
 impl<'a> DataContext<'a> {
     /// The argument at `index`. The arity check guarantees that the required ones exist.
+    #[inline]
     pub fn arg(&self, index: usize) -> &'a [u8] {
         self.args.at(index)
     }

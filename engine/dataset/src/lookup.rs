@@ -144,6 +144,7 @@ impl Dataset {
 }
 
 /// The string value of an entry. Fails if it has another type.
+#[inline]
 pub fn string_of(entry: &Entry) -> Result<StringRef<'_>, CommandError> {
     entry.string().ok_or(CommandError::WrongType)
 }

@@ -32,6 +32,7 @@ impl Timer {
     }
 
     /// Makes sure that the node is called by `deadline`.
+    #[inline]
     pub fn wake_by(&self, deadline: Mono) {
         self.is_current.set(true);
         if self.armed.get().is_none_or(|armed| deadline < armed) {

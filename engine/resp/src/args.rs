@@ -13,6 +13,7 @@ pub struct ArgRange {
 }
 
 impl ArgRange {
+    #[inline]
     pub(crate) fn slice_of(self, buffer: &[u8]) -> &[u8] {
         let start = self.start as usize;
         &buffer[start..start + self.len as usize]
@@ -58,6 +59,7 @@ impl<'a> Args<'a> {
     }
 
     /// The first `count` arguments, or all if there are fewer.
+    #[inline]
     pub fn first(self, count: usize) -> Args<'a> {
         Args { buffer: self.buffer, ranges: &self.ranges[..count.min(self.ranges.len())] }
     }

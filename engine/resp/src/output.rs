@@ -62,6 +62,7 @@ impl Output {
     }
 
     /// The bytes in memory: those that wait, and those before them in the same block. A block is freed as a whole.
+    #[inline]
     pub fn held_bytes(&self) -> usize {
         self.len() + self.front_sent + self.tail_sent
     }

@@ -53,6 +53,7 @@ impl<'a> Reply<'a> {
         self.output
     }
 
+    #[inline]
     pub fn ok(&mut self) {
         self.output.extend(b"+OK\r\n");
     }
@@ -222,6 +223,7 @@ impl<'a> Reply<'a> {
     }
 
     /// Appends a reply that is encoded already in this client's protocol.
+    #[inline]
     pub fn raw(&mut self, encoded: &[u8]) {
         self.output.extend(encoded);
     }

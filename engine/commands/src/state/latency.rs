@@ -91,7 +91,7 @@ impl LatencyMonitor {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn histogram_mut(&mut self, id: CommandId) -> &mut Histogram {
         let index = usize::from(id.0);
         if index >= self.histograms.len() {

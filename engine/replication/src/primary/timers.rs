@@ -158,7 +158,7 @@ impl Primary {
 
     /// When the unused backlog is dropped. A replica never drops it: it needs its position to continue, and
     /// if it is promoted, the other replicas continue from its backlog.
-    #[inline]
+    #[inline(always)]
     fn backlog_expires(&self) -> Option<Mono> {
         let unused = self.backlog.is_some()
             && !self.following
