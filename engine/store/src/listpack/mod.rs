@@ -11,6 +11,7 @@
 
 #[doc(hidden)]
 pub mod item;
+mod padding;
 mod slice;
 
 pub use item::Item;
@@ -74,8 +75,14 @@ impl Listpack {
     }
 
     /// The same, in the memory of `bytes`.
-    pub fn from_vec(bytes: Vec<u8>) -> Result<Listpack, Malformed> {
-        let (count, canonical) = validate(&bytes)?;
+    pub fn from_vec(mut bytes: Vec<u8>) -> Result<Listpack, Malformed> {
+        let (count, canonical) = match validate(&bytes) {
+            Ok(facts) => facts,
+            Err(Malformed) => {
+                bytes = padding::pad_lengths(&bytes).ok_or(Malformed)?;
+                validate(&bytes)?
+            }
+        };
         let mut listpack = Listpack { bytes };
         if !canonical {
             let mut rebuilt = Listpack::empty();

@@ -6,6 +6,8 @@ use proptest::prelude::*;
 use squall_store::allocation::allocation_bytes;
 use squall_store::listpack::item::{Encoded, encoded_len};
 use squall_store::listpack::{END, Item, Listpack, Malformed};
+use squall_store::stream::StreamId;
+use squall_store::stream::entries::Entries;
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -174,6 +176,31 @@ fn a_valid_listpack_is_made_canonical() {
     assert_eq!(listpack, expected);
 }
 
+/// The bytes of a listpack with a long text, which ends with this backwards length, and the number 7.
+fn with_backwards_length(text: &[u8], length: &[u8]) -> Vec<u8> {
+    let elements = [&[0xf0][..], &(text.len() as u32).to_le_bytes(), text, length, &[7, 1]].concat();
+    [&(elements.len() as u32 + 7).to_le_bytes()[..], &[2, 0], &elements, &[END]].concat()
+}
+
+#[test]
+fn a_length_that_just_fits_is_read_with_and_without_padding() {
+    let cases: [(usize, &[u8], &[u8]); 2] =
+        [(16_378, &[0x7f, 0xff], &[0, 0xff, 0xff]), (2_097_146, &[0x7f, 0xff, 0xff], &[0, 0xff, 0xff, 0xff])];
+    for (len, unpadded, padded) in cases {
+        let text = vec![b'x'; len];
+        for length in [unpadded, padded] {
+            let mut bytes = with_backwards_length(&text, length);
+            let listpack = Listpack::from_listpack(&bytes).expect("both forms are valid");
+            assert!(listpack.as_listpack() == with_backwards_length(&text, padded));
+            assert!(listpack.iter().rev().eq([Item::Int(7), Item::Bytes(&text)]));
+
+            assert!(Listpack::from_listpack(&with_backwards_length(&text[1..], length)).is_err());
+            bytes[0] ^= 1;
+            assert!(Listpack::from_listpack(&bytes).is_err());
+        }
+    }
+}
+
 #[test]
 fn a_duplicate_is_found_at_any_position() {
     // Elements with a long common suffix all pass the filter that spares comparisons.
@@ -199,4 +226,25 @@ fn allocations_match_the_size_classes() {
     {
         assert_eq!(allocation_bytes(len), bytes);
     }
+}
+
+#[test]
+fn a_block_of_a_stream_is_read_without_padding() {
+    let value = vec![b'x'; 16_378];
+    // One live entry, no deleted one, and one field.
+    let header = [Item::Int(1), Item::Int(0), Item::Int(1), Item::Bytes(b"field"), Item::Int(0)];
+    // The entry has the block's fields and the block's id. It ends with the number of its elements.
+    let entry = [Item::Int(2), Item::Int(0), Item::Int(0), Item::Bytes(&value), Item::Int(4)];
+    let mut padded = Listpack::empty();
+    padded.extend(header.into_iter().chain(entry));
+
+    let front = padded.as_listpack().strip_suffix(&[0, 0xff, 0xff, 4, 1, END]).expect("the length is padded");
+    let mut unpadded = [front, &[0x7f, 0xff, 4, 1, END]].concat();
+    let total = unpadded.len() as u32;
+    unpadded[..4].copy_from_slice(&total.to_le_bytes());
+
+    let id = StreamId { ms: 1, seq: 1 };
+    let mut entries = Entries::default();
+    assert_eq!(entries.push_block(id, &unpadded), Ok(()));
+    assert!(entries.run(0).eq([(id, padded)]));
 }
