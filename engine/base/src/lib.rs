@@ -1,6 +1,6 @@
 //! The small types that the protocols, the node and its host all need: addresses, log levels, hash slots, glob
-//! patterns, formatted numbers, size classes, budgets, counts of work, digests, invariants, and errors without
-//! passwords.
+//! patterns, formatted numbers, size classes, budgets, counts of work, digests, invariants, hashes of
+//! passwords, and errors without passwords.
 #![forbid(unsafe_code)]
 
 mod address;
@@ -17,7 +17,7 @@ pub mod work;
 
 pub use address::{Address, host_of, is_local};
 pub use glob::glob_match;
-pub use secrets::without_secrets;
+pub use secrets::{password_hash, without_secrets};
 pub use slot::{SLOT_COUNT, Slot, slot_of, slot_of_database};
 
 /// The log levels of Redis, shown as `.`, `-`, `*` and `#`.

@@ -1,6 +1,13 @@
-//! Keeps passwords out of the errors that quote a line of a configuration file.
+//! Keeps passwords secret: servers store only their hashes, and errors that quote a line of a configuration file hide them.
+
+use sha2::{Digest, Sha256};
 
 const STARS: &str = "***";
+
+/// The SHA-256 of a password in hexadecimal digits, as ACL LIST shows it after a `#`.
+pub fn password_hash(password: &[u8]) -> String {
+    Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
+}
 
 /// The line, and a message that may quote parts of it, with stars for passwords. The line is invalid, so its name may be
 /// misspelt and its quotes unbalanced: all that follows a name like that of a password counts as one.

@@ -4,7 +4,7 @@
 //!
 //! `Config` can get no further field, so the paths are kept in `Config::stored`, under names that no parameter has.
 
-use sha2::{Digest, Sha256};
+use squall_base::password_hash;
 
 use crate::Config;
 use crate::rewrite::quoted_rule;
@@ -133,6 +133,5 @@ pub(crate) fn directive_of(parameter: &str) -> Option<&'static str> {
 
 /// `#` and the password's SHA-256, as ACL LIST shows it.
 fn hash_rule(password: &[u8]) -> Vec<u8> {
-    let digits: String = Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("#{digits}").into_bytes()
+    format!("#{}", password_hash(password)).into_bytes()
 }

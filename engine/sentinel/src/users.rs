@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sha2::{Digest, Sha256};
+use squall_base::password_hash;
 
 /// Commands by category, for rules such as `+@connection`.
 const CATEGORIES: &[(&str, &[&str])] = &[
@@ -63,7 +63,7 @@ impl User {
             )
             | ("skip-sanitize-payload", _)
             | (_, "~" | "%" | "&") => {}
-            (_, ">") => self.add_password(hash(&bytes[1..])),
+            (_, ">") => self.add_password(password_hash(&bytes[1..])),
             (_, "#") if rest.len() == 64 => self.add_password(rest.to_ascii_lowercase()),
             (_, "+" | "-") => self.set_commands(rest, mark == "+")?,
             _ => return Err(format!("'{rule}' is no rule that a sentinel knows")),
@@ -101,7 +101,7 @@ impl Users {
     pub fn new(password: &str, lines: &[Vec<Vec<u8>>]) -> Result<Users, String> {
         let mut default = User::unrestricted();
         if !password.is_empty() {
-            default.add_password(hash(password.as_bytes()));
+            default.add_password(password_hash(password.as_bytes()));
         }
         let mut users = BTreeMap::from([(b"default".to_vec(), default)]);
         for line in lines {
@@ -125,16 +125,12 @@ impl Users {
 
     pub fn credentials_match(&self, name: &[u8], password: &[u8]) -> bool {
         let Some(user) = self.0.get(name).filter(|user| user.is_enabled) else { return false };
-        let given = hash(password);
+        let given = password_hash(password);
         // All hashes are compared in full, so that the duration reveals nothing about them.
         let differs = |known: &String| known.bytes().zip(given.bytes()).fold(0, |sum, (a, b)| sum | (a ^ b));
         let matches = user.passwords.iter().filter(|known| differs(known) == 0).count();
         user.needs_no_password || matches > 0
     }
-}
-
-fn hash(password: &[u8]) -> String {
-    Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ pub(crate) mod user;
 use std::collections::BTreeMap;
 
 use squall_base::allocation::{allocation_bytes, btree_bytes};
+use squall_base::password_hash;
 use squall_resp::{Args, OwnedArgs};
 
 use self::log::AclLog;
@@ -132,7 +133,7 @@ impl Acl {
         user.passwords.clear();
         user.nopass = password.is_empty();
         if !password.is_empty() {
-            user.passwords.push(Acl::hash(password.as_bytes()));
+            user.passwords.push(password_hash(password.as_bytes()));
         }
         self.update_restrictions();
     }
@@ -159,7 +160,7 @@ impl Acl {
     /// Whether the user exists, is enabled, and has this password.
     pub(crate) fn credentials_match(&self, name: &[u8], password: &[u8]) -> bool {
         let Some(user) = self.users.get(name).filter(|user| user.enabled) else { return false };
-        let hash = Acl::hash(password);
+        let hash = password_hash(password);
         // All hashes are compared in full, so that the duration reveals nothing about them.
         let matches = user.passwords.iter().filter(|known| equal_in_constant_time(known, &hash)).count();
         user.nopass || matches > 0
@@ -210,11 +211,6 @@ impl Acl {
         }
         self.update_restrictions();
         Ok(())
-    }
-
-    fn hash(password: &[u8]) -> String {
-        use sha2::Digest;
-        sha2::Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
     fn update_restrictions(&mut self) {

@@ -3,8 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use squall_base::password_hash;
+
+use super::absent;
 use super::user::{KeyPattern, Selector, User, database_of};
-use super::{Acl, absent};
 use crate::table::{Category, CommandTable};
 
 /// Why a rule is invalid.
@@ -46,8 +48,8 @@ impl User {
 
     fn apply_password_or_selector(&mut self, table: &CommandTable, rule: &[u8]) -> Result<(), RuleError> {
         match rule {
-            [b'>', password @ ..] => self.add_password(Acl::hash(password)),
-            [b'<', password @ ..] => return self.remove_password(&Acl::hash(password)),
+            [b'>', password @ ..] => self.add_password(password_hash(password)),
+            [b'<', password @ ..] => return self.remove_password(&password_hash(password)),
             [b'#', hash @ ..] => self.add_password(parse_hash(hash)?),
             [b'!', hash @ ..] => return self.remove_password(&parse_hash(hash)?),
             [b'(', inner @ .., b')'] => {
