@@ -294,7 +294,11 @@ impl Cluster {
                 // alone, so a new one is tried before the node is suspected. That also goes for a connection
                 // that is not established yet, since the system retries ever less often and would miss a node
                 // that has returned.
-                Some(pinged) if now.since(pinged) > half => stuck.extend(
+                //
+                // The time of this node's own long command does not count, because the answer may be waiting
+                // in the socket. If the link were closed and another long command followed at once, the
+                // watchdog would have no link on which to speak for this node.
+                Some(pinged) if self.listened_until().since(pinged) > half => stuck.extend(
                     node.outbound_link
                         .filter(|link| is_old(link) || self.has_lost_its_syn(node, *link, pinged)),
                 ),

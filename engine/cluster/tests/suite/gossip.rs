@@ -284,3 +284,32 @@ fn a_replica_that_becomes_an_empty_primary_is_known_by_its_own_epoch() {
         world.run_until("the epochs agree", 10_000, |world| known_epoch(world) == own_epoch(world));
     }
 }
+
+/// A busy node cannot open or accept links, so its watchdog depends on those that were open before each long command.
+#[test]
+fn a_long_command_costs_no_link_whose_answer_is_still_unread() {
+    const BUSY: usize = 0;
+    const SLOW: usize = 1;
+    let mut world = World::with_formed_cluster(26, 3, 0);
+    let timeout_ms = world.options.node_timeout.as_millis();
+    // Only links that are older than the timeout are ever replaced.
+    world.run_ms(2 * timeout_ms);
+    let slow = world.node_id(SLOW);
+    let as_seen = |world: &World| world.cluster(BUSY).member(slow).expect("it is known").clone();
+    while as_seen(&world).ping_sent.is_none() {
+        world.pause(SLOW, 20);
+        world.run_ms(10);
+    }
+    // The command begins some ticks after the ping, and the answer arrives during the command.
+    world.pause(SLOW, 500);
+    world.run_ms(250);
+    let link = as_seen(&world).outbound_link;
+    let began = world.time().mono;
+    world.pause(BUSY, timeout_ms * 3 / 5 + 1);
+    world.run_ms(timeout_ms * 3 / 5);
+    world.run_command(BUSY, |cluster, now| cluster.was_busy(began..now.mono));
+
+    world.run_ms(50);
+    assert_eq!(as_seen(&world).outbound_link, link);
+    assert_eq!(as_seen(&world).ping_sent, None, "the answer has been read");
+}
