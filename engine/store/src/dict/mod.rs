@@ -50,10 +50,13 @@ impl Dict {
     /// The number of the segment for `hash`; meaningless in a dictionary without segments.
     #[inline]
     pub fn segment_number(&self, hash: u64) -> usize {
-        match self.depth {
-            0 => 0,
-            depth => self.directory[(hash >> (64 - depth)) as usize] as usize,
-        }
+        self.directory_slot(hash).map_or(0, |&number| number as usize)
+    }
+
+    /// The place in the directory that has the number of the segment for `hash`. A single segment needs no directory.
+    #[inline]
+    fn directory_slot(&self, hash: u64) -> Option<&u32> {
+        (self.depth > 0).then(|| &self.directory[(hash >> (64 - self.depth)) as usize])
     }
 
     #[inline]
@@ -64,8 +67,8 @@ impl Dict {
     /// Begins to load the part of the directory that has the number of the segment for `hash`.
     #[inline]
     pub(crate) fn prefetch_directory(&self, hash: u64) {
-        if self.depth > 0 {
-            prefetch(&self.directory[(hash >> (64 - self.depth)) as usize]);
+        if let Some(slot) = self.directory_slot(hash) {
+            prefetch(slot);
         }
     }
 
