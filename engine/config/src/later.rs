@@ -47,6 +47,8 @@ later_parameters! {
     group_busy_timeout_ms: u64 = 10_000, "group-busy-timeout", Integer::within(0, 3_600_000), Immutable;
     /// Keep the role from REPLICAOF and FAILOVER through restarts, until `replicaof` is edited. Squall only.
     remember_role: bool = true, "remember-role", YesNo, Immutable;
+    /// Write three rare lengths in snapshots and DUMP payloads as Redis 7.0 and Squall 0.3.0 need them. Set `no` before moving data to Redis 8.10 or Valkey 9.1. Squall only.
+    rdb_listpack_padding: bool = true, "rdb-listpack-padding", YesNo;
 }
 
 /// The value that was set, if any. A program can put any text into the public map, and an invalid one counts as not set.

@@ -12,7 +12,7 @@ pub(crate) fn options(engine: &Engine) -> SnapshotOptions {
         compress: engine.config.rdbcompression,
         checksum: engine.config.rdbchecksum,
         access_clock: access_clock::snapshot_recency(&engine.config, engine.data.now),
-        series: VersionSeries::Redis,
+        dialect: engine.data.rdb_dialect(VersionSeries::Redis),
     }
 }
 

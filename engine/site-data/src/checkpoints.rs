@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use squall_site::codec::{Put, Reader};
 use squall_site::{Key, Saved, SavedKey};
-use squall_store::rdb::{self, VersionSeries};
+use squall_store::rdb::{self, Dialect};
 use squall_store::{EncodingLimits, Entry, Stream, Value};
 
 use crate::author::Author;
@@ -89,7 +89,7 @@ impl SavedKey for Checkpoint {
         let mut out = Vec::new();
         out.flag(self.is_incomplete);
         out.time(self.expires);
-        out.list(&self.value, |out, value| out.string(&rdb::dump_value(value.clone(), VersionSeries::Redis)));
+        out.list(&self.value, |out, value| out.string(&rdb::dump_value(value.clone(), Dialect::COMMON)));
         out.list(&self.ids, |out, ids| {
             out.number(ids.len() as u64);
             ids.iter().for_each(|id| out.string(id));

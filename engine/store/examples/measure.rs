@@ -88,7 +88,7 @@ fn measure(keys: usize, partitioning: Partitioning) {
         compress: true,
         checksum: true,
         access_clock: squall_store::access_clock::AccessClock::Off,
-        series: Default::default(),
+        dialect: squall_store::rdb::Dialect::COMMON,
     };
     keyspace.begin_snapshot(options, &Aux::default()).unwrap();
     let (mut file, mut longest) = (Vec::new(), 0);

@@ -5,15 +5,16 @@ use squall_dataset::access_clock;
 use squall_dataset::arguments::counts::{integer, unsigned};
 use squall_resp::Args;
 use squall_store::access_clock::AccessInfo;
-use squall_store::rdb::{self, RdbError, RdbErrorKind};
+use squall_store::rdb::{self, RdbError, RdbErrorKind, VersionSeries};
 
 use crate::config::EventClass;
 use crate::{CommandError, CommandResult, DataContext};
 
 pub(super) fn dump(context: &mut DataContext<'_>) -> CommandResult {
     context.charge_unwritten_bytes(context.arg(1))?;
+    let dialect = context.data.rdb_dialect(VersionSeries::Redis);
     match context.data.lookup_read(context.db, context.args.at(1)) {
-        Some(entry) => context.reply.bulk_bytes(rdb::dump(entry).into()),
+        Some(entry) => context.reply.bulk_bytes(rdb::dump_for(entry, dialect).into()),
         None => context.reply.null(),
     }
     Ok(())

@@ -99,6 +99,7 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
     let verb: &[u8] = if context.engine.config.has_cluster_bus() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let (db, now) = (context.session.db, context.engine.data.now.unix_ms());
     let (mut keys, mut flags, mut flag_commands) = (Vec::new(), BytesMut::new(), 0);
+    let dialect = context.engine.data.rdb_dialect(rdb::VersionSeries::Redis);
     let mut seen = std::collections::BTreeSet::new();
     for key in options.keys {
         let repeated = if seen.insert(key.clone()) { 0 } else { context.engine.data.key_bytes(db, &key) };
@@ -106,7 +107,7 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
         let Some(entry) = context.engine.data.lookup_read(db, &key) else { continue };
         // Zero would mean no expiry, so a time to live is at least one millisecond.
         let ttl = entry.expire_at().map_or(0, |at| at.0.saturating_sub(now.0).max(1)).to_string();
-        let payload = rdb::dump(entry);
+        let payload = rdb::dump_for(entry, dialect);
         let mut args = vec![verb, &key, ttl.as_bytes(), &payload];
         if options.replace {
             args.push(b"REPLACE");

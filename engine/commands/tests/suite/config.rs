@@ -25,6 +25,7 @@ const OWN: [(&str, &str); 51] = [
     ("slow-read-min-elements", "5000"),
     ("group-busy-timeout", "10000"),
     ("remember-role", "yes"),
+    ("rdb-listpack-padding", "yes"),
     ("repl-rewind", "yes"),
     ("memcached-port", "0"),
     ("tls-memcached-port", "0"),

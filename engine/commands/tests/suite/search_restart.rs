@@ -5,7 +5,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_commands::ClientId;
 use squall_store::access_clock::AccessClock;
-use squall_store::rdb::{Attachments, Aux, LoadOptions, Loader, Loading, VersionSeries};
+use squall_store::rdb::{Attachments, Aux, Dialect, LoadOptions, Loader, Loading};
 use squall_store::{Keyspace, SnapshotOptions, SnapshotState};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -33,8 +33,7 @@ fn filled() -> (World, ClientId) {
 /// Takes a snapshot and reads it. `meanwhile` runs between its steps.
 fn saved(world: &mut World, mut meanwhile: impl FnMut(&mut World)) -> (Keyspace, Attachments) {
     let access_clock = AccessClock::Off;
-    let options =
-        SnapshotOptions { compress: false, checksum: true, access_clock, series: VersionSeries::Redis };
+    let options = SnapshotOptions { compress: false, checksum: true, access_clock, dialect: Dialect::COMMON };
     let aux = Aux { attachments: world.engine.attachments(), ..Aux::default() };
     world.engine.data.keyspace.begin_snapshot(options, &aux).expect("none is running");
     let (mut file, mut state) = (BytesMut::new(), SnapshotState::Running);

@@ -12,7 +12,7 @@ use squall_commands::Engine;
 use squall_resp::{DoubleText, OwnedArgs, encode_command};
 use squall_store::document::Document;
 use squall_store::listpack::Item;
-use squall_store::rdb::{self, VersionSeries};
+use squall_store::rdb::{self, Dialect};
 use squall_store::stream::StreamId;
 use squall_store::time_series::TimeSeries;
 use squall_store::{
@@ -37,7 +37,7 @@ pub(crate) struct LargeKey {
     expire_at: Option<UnixMs>,
     is_blessed: bool,
     item: Option<squall_store::ItemMetadata>,
-    series: VersionSeries,
+    dialect: Dialect,
     /// Where the next part begins. `None` before the first.
     next: Option<Place>,
     walk: DocumentWalk,
@@ -65,14 +65,14 @@ impl LargeKey {
             }
     }
 
-    pub fn of(entry: &Entry, series: VersionSeries) -> LargeKey {
+    pub fn of(entry: &Entry, dialect: Dialect) -> LargeKey {
         LargeKey {
             key: entry.key().to_vec(),
             value: entry.clone_value(),
             expire_at: entry.expire_at(),
             is_blessed: entry.is_blessed(),
             item: entry.item_metadata(),
-            series,
+            dialect,
             next: None,
             walk: DocumentWalk::default(),
         }
@@ -133,7 +133,7 @@ impl LargeKey {
     }
 
     fn put_restore(&self, value: Value, out: &mut BytesMut) {
-        put(out, &[b"RESTORE", &self.key, b"0", &rdb::dump_value(value, self.series), b"REPLACE"]);
+        put(out, &[b"RESTORE", &self.key, b"0", &rdb::dump_value(value, self.dialect), b"REPLACE"]);
     }
 
     fn put_array(&self, array: &Array, from: u64, out: &mut BytesMut) -> Option<u64> {

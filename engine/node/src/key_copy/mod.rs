@@ -28,7 +28,7 @@ use bytes::BytesMut;
 use squall_commands::Engine;
 use squall_resp::encode_command;
 use squall_store::Entry;
-use squall_store::rdb::{self, VersionSeries};
+use squall_store::rdb::{self, Dialect};
 
 pub(crate) use self::copier::{KeyCopier, KeyInDb};
 pub(crate) use self::large_key::LargeKey;
@@ -39,8 +39,8 @@ pub(crate) enum Form {
     /// Every value is written as RESTORE, because a replica that rewinds accepts no SET.
     Dumps,
     /// Strings are written as SET, which needs neither compression nor a checksum. Other values are written
-    /// as RESTORE, in the RDB format of this series.
-    Cheapest(VersionSeries),
+    /// as RESTORE, in this dialect.
+    Cheapest(Dialect),
 }
 
 /// Writes the key as it is now, or its deletion.
@@ -61,15 +61,15 @@ pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
     // A time of zero would mean "no expiry" to RESTORE, and SET would refuse it.
     let at = entry.expire_at().map(|at| time.format(at.0.max(1)).as_bytes());
     let mut put = |args: &[&[u8]]| encode_command(out, args.iter().copied());
-    let (string, series) = match form {
-        Form::Dumps => (None, VersionSeries::Redis),
-        Form::Cheapest(series) => (entry.string(), series),
+    let (string, dialect) = match form {
+        Form::Dumps => (None, Dialect::COMMON),
+        Form::Cheapest(dialect) => (entry.string(), dialect),
     };
     match (string.map(|string| string.as_bytes(&mut digits)), at) {
         (Some(string), None) => put(&[b"SET", key, string]),
         (Some(string), Some(at)) => put(&[b"SET", key, string, b"PXAT", at]),
         (None, at) => {
-            put(&[b"RESTORE", key, at.unwrap_or(b"0"), &rdb::dump_for(entry, series), b"REPLACE", b"ABSTTL"])
+            put(&[b"RESTORE", key, at.unwrap_or(b"0"), &rdb::dump_for(entry, dialect), b"REPLACE", b"ABSTTL"])
         }
     }
     if let Some(item) = entry.item_metadata() {

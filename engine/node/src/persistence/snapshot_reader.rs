@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
 use squall_commands::memcached::with_flags_command;
 use squall_resp::{Limits, Parsed, RequestParser, encode_command};
-use squall_store::rdb::{Attachments, Loader, Loading, VersionSeries};
+use squall_store::rdb::{Attachments, Dialect, Loader, Loading};
 use squall_store::{Entry, Keyspace, slot_of};
 
 use super::check::{ExpiredBetween, loader_and_keyspace};
@@ -94,10 +94,10 @@ impl SnapshotReader {
 fn copy(db: usize, entry: &Entry) -> CopiedKey {
     let mut commands = BytesMut::new();
     if entry.memory_bytes() > SMALL_BYTES_MAX {
-        let mut key = LargeKey::of(entry, VersionSeries::Redis);
+        let mut key = LargeKey::of(entry, Dialect::COMMON);
         while key.put_next(&mut commands) {}
     } else {
-        put_entry(entry, Form::Cheapest(VersionSeries::Redis), &mut commands);
+        put_entry(entry, Form::Cheapest(Dialect::COMMON), &mut commands);
     }
     with_flags_command(entry, |command| encode_command(&mut commands, command.iter().copied()));
     let mut parser = RequestParser::new();

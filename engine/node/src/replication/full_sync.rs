@@ -153,7 +153,8 @@ impl Replication {
         assert!(engine.data.propagation.is_empty(), "what was done is in the history");
         let aux = self.snapshot_aux(engine);
         let series = if wanted.valkey_format { VersionSeries::Valkey } else { VersionSeries::Redis };
-        let options = SnapshotOptions { series, ..snapshot::options(engine) };
+        let options =
+            SnapshotOptions { dialect: engine.data.rdb_dialect(series), ..snapshot::options(engine) };
         let source = match wanted {
             WantedDataset { without_keys: true, .. } => {
                 let mut keyspace = engine.data.create_keyspace();

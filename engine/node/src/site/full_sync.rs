@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use squall_commands::Engine;
 use squall_site::{Connection, Exchange, Message, SlotRange, VersionVector};
-use squall_store::rdb::Aux;
+use squall_store::rdb::{Aux, Dialect};
 use squall_store::{SnapshotOptions, SnapshotState};
 
 use super::range;
@@ -27,7 +27,10 @@ impl FullSync {
         let range = range(engine, slots).expect("the range is served");
         let seen = range.ledger().map(|ledger| ledger.seen.clone()).unwrap_or_default();
         aux.attachments.site = range.to_fields_with_backlog();
-        let options = SnapshotOptions { compress: true, checksum: true, ..snapshot::options(engine) };
+        // The other site may still run an earlier release, whatever this one is configured to write for other servers.
+        let dialect = Dialect::COMMON;
+        let options =
+            SnapshotOptions { compress: true, checksum: true, dialect, ..snapshot::options(engine) };
         engine.data.keyspace.begin_snapshot(options, &aux).expect("the cursor is free");
         if !slots.is_all() {
             engine.data.keyspace.limit_snapshot(slots.first..=slots.last);

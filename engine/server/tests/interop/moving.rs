@@ -118,6 +118,82 @@ fn a_server_moves_in_and_out_again() {
     }
 }
 
+/// Redis 7.0 and its successors cannot read each other's listpacks if an element has one of these lengths.
+const PADDED_LENGTHS: [usize; 2] = [16_378, 2_097_146];
+/// With these limits, every type keeps such elements in a listpack.
+const LARGE_LISTPACKS: [&str; 6] = [
+    "--hash-max-listpack-value",
+    "3000000",
+    "--zset-max-listpack-value",
+    "3000000",
+    "--list-max-listpack-size",
+    "-5",
+];
+const READS_OF_LISTPACKS: [&str; 5] = [
+    "XRANGE {b}stream - +",
+    "XREVRANGE {b}stream + -",
+    "HGETALL {b}hash",
+    "ZREVRANGE {b}zset 0 -1",
+    "LRANGE {b}list 0 -1",
+];
+
+fn write_padded_lengths(server: &Server) {
+    let mut client = server.client();
+    for len in PADDED_LENGTHS {
+        let text = "x".repeat(len);
+        let number = len.to_string();
+        client.done(&["XADD", "{b}stream", &number, "field", &text, "next", "1"]);
+        client.done(&["HSET", "{b}hash", &number, &text]);
+        client.done(&["ZADD", "{b}zset", &number, &text]);
+        client.done(&["RPUSH", "{b}list", &text, &number]);
+    }
+}
+
+fn assert_same_listpacks(copy: &Server, original: &Server, way: &str) {
+    for read in READS_OF_LISTPACKS {
+        // The replies are too long to be shown.
+        assert!(ask(copy, read) == ask(original, read), "{read} differs after {way}");
+    }
+}
+
+/// Moves the keys to Squall in a full sync, and from there to new servers in each way that one server has.
+#[test]
+fn the_lengths_that_only_some_servers_pad_move_in_and_out_again() {
+    let keys = ["{b}stream", "{b}hash", "{b}zset", "{b}list"];
+    for (other, padding) in [(Program::Redis, "yes"), (NewestRedis, "no"), (Valkey, "no")] {
+        if !other.is_installed() {
+            continue;
+        }
+        let original = Server::start(other, &LARGE_LISTPACKS);
+        write_padded_lengths(&original);
+        let squall = Server::squall(&LARGE_LISTPACKS);
+        follow(&squall, &original);
+        ask(&squall, "REPLICAOF NO ONE");
+        assert_same_listpacks(&squall, &original, "a full sync to Squall");
+        squall.client().done(&["CONFIG", "SET", "rdb-listpack-padding", padding]);
+
+        let copy = Server::start(other, &LARGE_LISTPACKS);
+        follow(&copy, &squall);
+        assert_same_listpacks(&copy, &original, "a full sync from Squall");
+
+        ask(&copy, "REPLICAOF NO ONE");
+        for key in keys {
+            let Value::Bulk(payload) = squall.client().done(&["DUMP", key]) else { panic!("{key} is gone") };
+            copy.client().done(&[b"RESTORE", key.as_bytes(), b"0", &payload, b"REPLACE"]);
+        }
+        assert_same_listpacks(&copy, &original, "DUMP and RESTORE");
+
+        let migrate =
+            format!("MIGRATE 127.0.0.1 {}  0 60000 COPY REPLACE KEYS {}", copy.port(), keys.join(" "));
+        assert_eq!(ask(&squall, &migrate), Value::Simple("OK".to_owned()));
+        assert_same_listpacks(&copy, &original, "MIGRATE");
+
+        ask(&squall, "SAVE");
+        let loaded = Server::start_in(&squall.directory(), other, &LARGE_LISTPACKS);
+        assert_same_listpacks(&loaded, &original, "loading Squall's file");
+    }
+}
+
 /// A primary of the other server with the slots up to 9999, and one of Squall with the rest.
 struct Pair {
     other: Program,
@@ -192,6 +268,21 @@ fn slots_move_from_redis_and_back() {
 #[test]
 fn slots_move_from_valkey_and_back() {
     slots_move_there_and_back(Valkey);
+}
+
+#[test]
+fn a_slot_moves_out_with_the_lengths_that_the_target_does_not_pad() {
+    for other in [NewestRedis, Valkey].into_iter().filter(|other| other.is_installed()) {
+        let pair = Pair::start(other);
+        let text = "x".repeat(PADDED_LENGTHS[0]);
+        let mut client = pair.ours.client();
+        client.done(&["CONFIG", "SET", "rdb-listpack-padding", "no"]);
+        client.done(&["XADD", "foo", "1", "field", &text, "next", "1"]);
+        let entries = client.done(&["XRANGE", "foo", "-", "+"]);
+        pair.order(&pair.ours, &pair.theirs, "12182 12182");
+        eventually("the slot has moved", || ask(&pair.theirs, "EXISTS foo") == Value::Integer(1));
+        assert!(ask(&pair.theirs, "XRANGE foo - +") == entries);
+    }
 }
 
 /// Redis itself would take the slot without the key.

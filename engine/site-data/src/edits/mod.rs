@@ -20,7 +20,7 @@ use squall_dataset::edits::{Edit as Reported, Edits, MATCHES_MAX};
 use squall_site::{Edit, Key, Kind, Operation, Patch, Segment};
 use squall_store::document::Document;
 use squall_store::probabilistic::{BloomFilter, CountMinSketch};
-use squall_store::rdb::{self, VersionSeries};
+use squall_store::rdb::{self, Dialect};
 use squall_store::time_series::TimeSeries;
 use squall_store::{Array, Collection, DataType, EncodingLimits, Entry, ModuleType, Value, VectorSet};
 
@@ -308,7 +308,7 @@ fn unite_as<T: Collection>(united: &mut Value, mut other: Value, unite: fn(&mut 
 }
 
 fn dump(value: Value) -> Vec<u8> {
-    rdb::dump_value(value, VersionSeries::Redis)
+    rdb::dump_value(value, Dialect::COMMON)
 }
 
 /// Decodes eight big-endian bytes, such as the name of a sample or of an array's element.

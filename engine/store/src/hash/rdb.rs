@@ -22,8 +22,8 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
 use crate::rdb::{
-    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, VersionSeries, put_length, put_string,
-    ziplist, zipmap,
+    Dialect, ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, VersionSeries, put_length,
+    put_listpack, put_string, ziplist, zipmap,
 };
 
 const TYPE_PLAIN: u8 = 4;
@@ -55,15 +55,15 @@ pub(crate) fn put_piece(
     number: usize,
     out: &mut BytesMut,
     compressed: bool,
-    series: VersionSeries,
+    dialect: Dialect,
 ) -> bool {
     if let Some(first) = hash.next_expiry() {
-        let relative_to = (series == VersionSeries::Redis).then_some(first);
+        let relative_to = (dialect.series == VersionSeries::Redis).then_some(first);
         return put_timed_piece(hash, relative_to, number, out, compressed);
     }
     match hash.fields() {
         Fields::Listpack(listpack) => {
-            put_string(out, listpack.as_listpack(), compressed);
+            put_listpack(out, listpack, compressed, dialect);
             false
         }
         Fields::Table(table) => {

@@ -14,7 +14,8 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
 use crate::rdb::{
-    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_string, ziplist,
+    Dialect, ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_listpack, put_string,
+    ziplist,
 };
 
 const TYPE_PLAIN: u8 = 1;
@@ -32,18 +33,24 @@ pub(crate) fn type_byte(_: &List) -> u8 {
 }
 
 /// Writes one piece; returns false after the last one.
-pub(crate) fn put_piece(list: &List, number: usize, out: &mut BytesMut, compressed: bool) -> bool {
+pub(crate) fn put_piece(
+    list: &List,
+    number: usize,
+    out: &mut BytesMut,
+    compressed: bool,
+    dialect: Dialect,
+) -> bool {
     match &list.form {
         ListForm::Listpack(listpack) => {
             put_length(out, 1);
-            put_block(out, listpack, compressed);
+            put_block(out, listpack, compressed, dialect);
             false
         }
         ListForm::Quicklist(nodes) => {
             match number.checked_sub(1) {
                 None => put_length(out, nodes.node_count() as u64),
                 Some(node) => match nodes.node(node) {
-                    Node::Listpack(listpack) => put_block(out, listpack, compressed),
+                    Node::Listpack(listpack) => put_block(out, listpack, compressed, dialect),
                     Node::Plain(element) => {
                         put_length(out, CONTAINER_PLAIN);
                         put_string(out, element, compressed);
@@ -55,9 +62,9 @@ pub(crate) fn put_piece(list: &List, number: usize, out: &mut BytesMut, compress
     }
 }
 
-fn put_block(out: &mut BytesMut, listpack: &Listpack, compressed: bool) {
+fn put_block(out: &mut BytesMut, listpack: &Listpack, compressed: bool, dialect: Dialect) {
     put_length(out, CONTAINER_PACKED);
-    put_string(out, listpack.as_listpack(), compressed);
+    put_listpack(out, listpack, compressed, dialect);
 }
 
 pub(crate) fn begin(

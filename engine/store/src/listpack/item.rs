@@ -100,30 +100,6 @@ fn write_with_long_head(out: &mut Vec<u8>, item: Item<'_>) {
     }
 }
 
-/// Writes a whole element at the beginning of `out`, and returns its length.
-#[inline]
-pub(super) fn write_framed(out: &mut [u8], item: Item<'_>) -> usize {
-    // In the two most common forms, the head and the backwards length have one byte each.
-    match item {
-        Item::Int(n @ 0..=127) => {
-            out[..2].copy_from_slice(&[n as u8, 1]);
-            2
-        }
-        Item::Bytes(text) if text.len() < 64 => {
-            let len = 1 + text.len();
-            out[0] = 0x80 | text.len() as u8;
-            out[1..len].copy_from_slice(text);
-            out[len] = len as u8;
-            len + 1
-        }
-        _ => {
-            let encoded = Encoded::of(item);
-            encoded.copy_to(&mut out[..encoded.len()]);
-            encoded.len()
-        }
-    }
-}
-
 /// Appends the backwards length of an element whose head and text have `len` bytes.
 #[inline]
 pub(super) fn write_backlen(out: &mut Vec<u8>, len: usize) {
@@ -244,7 +220,7 @@ impl<'a> Encoded<'a> {
 
     /// The same without counting it as simulated work.
     #[inline]
-    fn copy_to(&self, place: &mut [u8]) {
+    pub(super) fn copy_to(&self, place: &mut [u8]) {
         let (head, rest) = place.split_at_mut(self.head_len);
         let (text, back) = rest.split_at_mut(self.text.len());
         text.copy_from_slice(self.text);

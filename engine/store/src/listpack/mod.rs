@@ -13,18 +13,19 @@
 pub mod item;
 mod padding;
 mod slice;
+mod validation;
 
 pub use item::Item;
 pub use slice::{Iter, ListpackBytes};
 
+use std::borrow::Cow;
 use std::ops::Deref;
 
 use squall_base::allocation::{Buffer, allocation_bytes};
 
 use crate::defrag::Defrag;
 use item::{
-    Encoded, backlen_bytes, decode, encoded_len, head_and_text_len, read_backlen, unframed_len,
-    write_backlen, write_framed, write_unframed,
+    Encoded, backlen_bytes, encoded_len, head_and_text_len, unframed_len, write_backlen, write_unframed,
 };
 
 /// Most elements whose number the header stores; with more, they are counted one by one. Only listpacks that
@@ -75,22 +76,17 @@ impl Listpack {
     }
 
     /// The same, in the memory of `bytes`.
-    pub fn from_vec(mut bytes: Vec<u8>) -> Result<Listpack, Malformed> {
-        let (count, canonical) = match validate(&bytes) {
-            Ok(facts) => facts,
-            Err(Malformed) => {
-                bytes = padding::pad_lengths(&bytes).ok_or(Malformed)?;
-                validate(&bytes)?
-            }
-        };
-        let mut listpack = Listpack { bytes };
-        if !canonical {
+    pub fn from_vec(bytes: Vec<u8>) -> Result<Listpack, Malformed> {
+        let mut bytes = Cow::Owned(bytes);
+        let facts = validation::validate(&mut bytes)?;
+        let mut listpack = Listpack { bytes: bytes.into_owned() };
+        if !facts.is_canonical {
             let mut rebuilt = Listpack::empty();
             let texts: Vec<Vec<u8>> = listpack.iter().map(|item| item.to_vec()).collect();
             rebuilt.extend(texts.iter().map(|text| Item::of(text)));
             listpack = rebuilt;
         }
-        listpack.write_count(count);
+        listpack.write_count(facts.count);
         Ok(listpack)
     }
 
@@ -102,8 +98,10 @@ impl Listpack {
         listpack.bytes.resize(len, END);
         let mut rest = &mut listpack.bytes[HEADER_BYTES..];
         for &item in items {
-            let written = write_framed(rest, item);
-            rest = &mut rest[written..];
+            let encoded = Encoded::of(item);
+            let (place, after) = rest.split_at_mut(encoded.len());
+            encoded.copy_to(place);
+            rest = after;
         }
         listpack.write_len();
         listpack.write_count(items.len());
@@ -126,10 +124,11 @@ impl Listpack {
         buffer.extend_from_slice(&[0; HEADER_BYTES]);
         let mut count = 0;
         while let Some((head, text)) = head_and_text_len(elements) {
-            let (element, rest) = elements.split_at(head + text);
-            buffer.extend_from_slice(element);
-            write_backlen(&mut buffer, element.len());
-            (elements, count) = (rest, count + 1);
+            let len = head + text;
+            buffer.extend_from_slice(&elements[..len]);
+            write_backlen(&mut buffer, len);
+            elements = &elements[len..];
+            count += 1;
         }
         buffer.push(END);
         let mut listpack = Listpack { bytes: buffer };
@@ -298,55 +297,5 @@ impl Deref for Listpack {
 impl Default for Listpack {
     fn default() -> Listpack {
         Listpack::empty()
-    }
-}
-
-/// Checks every byte; returns the number of elements, and whether all of them are canonical.
-fn validate(bytes: &[u8]) -> Result<(usize, bool), Malformed> {
-    let header = bytes.get(..HEADER_BYTES).ok_or(Malformed)?;
-    let announced = u32::from_le_bytes(header[..4].try_into().expect("four bytes"));
-    let announced_count = usize::from(u16::from_le_bytes([header[4], header[5]]));
-    if announced as usize != bytes.len() || bytes.len() > LISTPACK_BYTES_MAX {
-        return Err(Malformed);
-    }
-    // The end byte is split off first, so that no element can reach into it.
-    let mut rest = bytes[HEADER_BYTES..].strip_suffix(&[END]).ok_or(Malformed)?;
-    let mut count = 0;
-    let mut canonical = true;
-    while !rest.is_empty() {
-        let (len, is_canonical) = validate_element(rest).ok_or(Malformed)?;
-        canonical &= is_canonical;
-        count += 1;
-        rest = &rest[len..];
-    }
-    let is_count_valid = announced_count == count || announced_count == usize::from(u16::MAX);
-    if is_count_valid { Ok((count, canonical)) } else { Err(Malformed) }
-}
-
-/// Checks the element at the beginning of `bytes`. Returns its whole length, and whether it is canonical: in the shortest
-/// form, and stored as a number if its text is one.
-#[inline]
-fn validate_element(bytes: &[u8]) -> Option<(usize, bool)> {
-    let is_no_number = |text| matches!(Item::of(text), Item::Bytes(_));
-    // In the two most common forms, the head and the backwards length have one byte each.
-    match *bytes {
-        [0..0x80, 1, ..] => Some((2, true)),
-        [head @ 0x80..0xc0, ..] => {
-            let len = 1 + usize::from(head & 0x3f);
-            (usize::from(*bytes.get(len)?) == len).then(|| (len + 1, is_no_number(&bytes[1..len])))
-        }
-        _ => {
-            let (head, text) = head_and_text_len(bytes)?;
-            let len = head + text;
-            let element = bytes.get(..len + backlen_bytes(len))?;
-            if read_backlen(element)? != (len, backlen_bytes(len)) {
-                return None;
-            }
-            let is_canonical = match decode(element) {
-                Item::Bytes(text) if !is_no_number(text) => false,
-                item => encoded_len(item) == element.len(),
-            };
-            Some((element.len(), is_canonical))
-        }
     }
 }

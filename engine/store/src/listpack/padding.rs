@@ -1,36 +1,55 @@
-//! Reads the listpacks of servers that write three of the backwards lengths differently.
+//! The three backwards lengths that servers write in two ways.
 //!
-//! The lengths 2^14 - 1, 2^21 - 1 and 2^28 - 1 just fit into two, three and four bytes. Redis 7.0 and all releases of Squall
-//! pad them with a leading zero, while Redis 8.10 and Valkey 9.1 do not. The RDB version does not tell the forms apart.
-//! Squall reads both. It keeps writing the padded one, without which a replica of an earlier release could not sync.
+//! The lengths 2^14 - 1, 2^21 - 1 and 2^28 - 1 just fit into two, three and four bytes. Redis 7.0 and Squall up to 0.3.0
+//! pad them with a leading zero, while Redis 8.10 and Valkey 9.1 do not. Each of those servers reads only its own form,
+//! and the RDB version does not tell the forms apart. Squall reads both, keeps the padded one in memory, and writes the
+//! one that [`Dialect`](crate::rdb::Dialect) asks for.
 
-use super::item::{backlen_bytes, head_and_text_len, read_backlen, write_backlen};
-use super::{END, HEADER_BYTES};
+use std::borrow::Cow;
 
-/// Returns a copy of a listpack in which these lengths are padded, or `None` if its elements cannot be told apart.
-/// The copy still has to be validated.
+use super::item::{backlen_bytes, head_and_text_len, write_backlen};
+use super::{END, HEADER_BYTES, ListpackBytes};
+
+/// The lengths of an element's head and text that can be padded, in ascending order.
+const PADDED_LENGTHS: [usize; 3] = [(1 << 14) - 1, (1 << 21) - 1, (1 << 28) - 1];
+
+impl ListpackBytes {
+    /// The bytes for a server that does not pad lengths.
+    pub(crate) fn without_padding(&self) -> Cow<'_, [u8]> {
+        let bytes = self.as_listpack();
+        if bytes.len() < PADDED_LENGTHS[0] { bytes.into() } else { respell(bytes, false).into() }
+    }
+}
+
+/// The number of bytes of the backwards length with which `after_text` begins, in either form. The element's head and
+/// text have `len` bytes.
+pub(super) fn spelled_backlen_bytes(len: usize, after_text: &[u8]) -> usize {
+    let lacks_padding = PADDED_LENGTHS.contains(&len) && after_text.first() != Some(&0);
+    backlen_bytes(len) - usize::from(lacks_padding)
+}
+
+/// Returns a copy of a valid listpack in which all these lengths are padded, or none.
 #[cold]
-pub(super) fn pad_lengths(bytes: &[u8]) -> Option<Vec<u8>> {
-    let (header, body) = bytes.split_at_checked(HEADER_BYTES)?;
-    // The total is replaced below, so the validation would not notice a wrong one.
-    if u32::from_le_bytes(*header.first_chunk()?) as usize != bytes.len() {
-        return None;
-    }
-    let mut rest = body.strip_suffix(&[END])?;
-    let mut padded = header.to_vec();
-    while !rest.is_empty() {
-        let (head, text) = head_and_text_len(rest)?;
+pub(super) fn respell(bytes: &[u8], pads: bool) -> Vec<u8> {
+    let (header, mut rest) = bytes.split_at(HEADER_BYTES);
+    let paddings_max = bytes.len() / PADDED_LENGTHS[0];
+    let mut copy = Vec::with_capacity(bytes.len() + paddings_max);
+    copy.extend_from_slice(header);
+    while let Some((head, text)) = head_and_text_len(rest) {
         let len = head + text;
-        let (element, after) = rest.split_at_checked(len)?;
-        // Only the three lengths can be spelled with a byte less, so no other damage passes.
-        let spells_len = |width: &usize| after.get(..*width).and_then(read_backlen) == Some((len, *width));
-        let width = [backlen_bytes(len), backlen_bytes(len) - 1].into_iter().find(spells_len)?;
-        padded.extend_from_slice(element);
-        write_backlen(&mut padded, len);
-        rest = &after[width..];
+        let (element, after_text) = rest.split_at(len);
+        copy.extend_from_slice(element);
+        let backlen_at = copy.len();
+        write_backlen(&mut copy, len);
+        if !pads && PADDED_LENGTHS.contains(&len) {
+            copy.remove(backlen_at);
+            // A high bit would tell a reader that a further byte precedes this one.
+            copy[backlen_at] &= 0x7f;
+        }
+        rest = &after_text[spelled_backlen_bytes(len, after_text)..];
     }
-    padded.push(END);
-    let total = u32::try_from(padded.len()).ok()?;
-    padded[..4].copy_from_slice(&total.to_le_bytes());
-    Some(padded)
+    copy.push(END);
+    let total = u32::try_from(copy.len()).expect("a listpack is far shorter than 4 GiB");
+    copy[..4].copy_from_slice(&total.to_le_bytes());
+    copy
 }

@@ -1,5 +1,7 @@
 //! Reading a listpack, wherever its bytes are.
 
+use std::borrow::Cow;
+
 use super::item::{Encoded, backlen_bytes, decode, head_and_text_len, read_backlen, split_item};
 use super::{
     COMPARED_ITEMS_MAX, ELEMENT_OVERHEAD_BYTES, END, HEADER_BYTES, Item, LISTPACK_BYTES_MAX,
@@ -23,8 +25,9 @@ impl ListpackBytes {
     }
 
     /// Checks every byte of a listpack from another server. It may not be canonical, so it is only good for `iter`.
-    pub(crate) fn checked(bytes: &[u8]) -> Result<&ListpackBytes, super::Malformed> {
-        super::validate(bytes).map(|_| ListpackBytes::new(bytes))
+    pub(crate) fn checked<'a>(bytes: &'a mut Cow<'_, [u8]>) -> Result<&'a ListpackBytes, super::Malformed> {
+        super::validation::validate(bytes)?;
+        Ok(ListpackBytes::new(bytes))
     }
 
     /// The bytes as in an RDB file.

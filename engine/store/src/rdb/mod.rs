@@ -55,7 +55,7 @@ pub use read::{ElementReader, ReadError, Reader, ValueRead};
 pub(crate) use string_reader::StringReader;
 pub(crate) use write::{
     Progress, has_to_be_sliced, magic, put_compressed_start, put_entry_head, put_file_end, put_file_start,
-    put_piece, put_plain_start, put_resize, put_select, put_value,
+    put_listpack, put_piece, put_plain_start, put_resize, put_select, put_value,
 };
 #[doc(hidden)]
 pub use write::{put_length, put_string};
@@ -83,6 +83,19 @@ pub enum VersionSeries {
     #[default]
     Redis,
     Valkey,
+}
+
+/// How to write the values on whose encoding servers disagree.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Dialect {
+    pub series: VersionSeries,
+    /// Whether three lengths in listpacks get a leading zero, as `listpack/padding.rs` explains.
+    pub pads_listpacks: bool,
+}
+
+impl Dialect {
+    /// What every release of Squall reads.
+    pub const COMMON: Dialect = Dialect { series: VersionSeries::Redis, pads_listpacks: true };
 }
 
 /// No string is longer, because a key's length is stored in 32 bits.

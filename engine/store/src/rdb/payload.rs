@@ -6,7 +6,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::read::{ReadError, Reader};
 use super::write::{put_string, put_value, type_byte};
 use super::{
-    CHECKSUM_SINCE, RDB_VERSION, RdbError, RdbErrorKind, VALKEY_VERSION_MIN, VersionSeries, crc64, opcode,
+    CHECKSUM_SINCE, Dialect, RDB_VERSION, RdbError, RdbErrorKind, VALKEY_VERSION_MIN, VersionSeries, crc64,
+    opcode,
 };
 use crate::entry::{Entry, Value, with_content};
 use crate::limits::EncodingLimits;
@@ -14,23 +15,23 @@ use crate::limits::EncodingLimits;
 /// Length of the version and the checksum.
 const FOOTER_BYTES: usize = 2 + 8;
 
-/// The payload that DUMP returns.
+/// The payload of an entry in the dialect that every release of Squall reads.
 pub fn dump(entry: &Entry) -> Vec<u8> {
-    dump_for(entry, VersionSeries::Redis)
+    dump_for(entry, Dialect::COMMON)
 }
 
-/// The payload for a server of this series.
-pub fn dump_for(entry: &Entry, series: VersionSeries) -> Vec<u8> {
+/// The payload for a server that reads this dialect.
+pub fn dump_for(entry: &Entry, dialect: Dialect) -> Vec<u8> {
     let mut out = BytesMut::new();
-    out.put_u8(type_byte(entry, series));
-    put_value(&mut out, entry, true, series);
-    let is_valkeys_own = series == VersionSeries::Valkey && entry.next_field_expiry().is_some();
+    out.put_u8(type_byte(entry, dialect.series));
+    put_value(&mut out, entry, true, dialect);
+    let is_valkeys_own = dialect.series == VersionSeries::Valkey && entry.next_field_expiry().is_some();
     with_footer(out, if is_valkeys_own { VALKEY_VERSION_MIN } else { entry.rdb_version() })
 }
 
 /// The payload of a value that has no key.
-pub fn dump_value(value: Value, series: VersionSeries) -> Vec<u8> {
-    with_content(value, |content| dump_for(&Entry::create(b"", content, None), series))
+pub fn dump_value(value: Value, dialect: Dialect) -> Vec<u8> {
+    with_content(value, |content| dump_for(&Entry::create(b"", content, None), dialect))
 }
 
 /// The payload that FUNCTION DUMP returns, from the code of each library.

@@ -5,13 +5,16 @@ use squall_clock::UnixMs;
 
 use super::lzf::compress;
 use super::metadata::Aux;
-use super::{BLESSED_FIELD, ITEM_FIELD, TYPE_MODULE, TYPE_STRING, VALKEY_VERSION_MIN, VersionSeries, opcode};
+use super::{
+    BLESSED_FIELD, Dialect, ITEM_FIELD, TYPE_MODULE, TYPE_STRING, VALKEY_VERSION_MIN, VersionSeries, opcode,
+};
 use crate::access_clock::{AccessClock, AccessInfo};
 use crate::array;
 use crate::entry::packed::PackedKind;
 use crate::entry::{Entry, StoredValue, StringRef, Value};
 use crate::hash;
 use crate::list;
+use crate::listpack::ListpackBytes;
 use crate::number::parse_i64;
 use crate::set;
 use crate::stream;
@@ -124,16 +127,16 @@ pub(super) fn type_byte(entry: &Entry, series: VersionSeries) -> u8 {
     }
 }
 
-pub(crate) fn put_value(out: &mut BytesMut, entry: &Entry, compress_strings: bool, series: VersionSeries) {
+pub(crate) fn put_value(out: &mut BytesMut, entry: &Entry, compress_strings: bool, dialect: Dialect) {
     match (entry.stored_value(), entry.string()) {
         (_, Some(string)) => put_string_value(out, string, compress_strings),
-        (StoredValue::SmallHash(listpack), _) => put_string(out, listpack.as_listpack(), compress_strings),
+        (StoredValue::SmallHash(listpack), _) => put_listpack(out, listpack, compress_strings, dialect),
         (StoredValue::Packed(packed), _) => {
-            put_piece(&packed.unpack(Vec::new()), &mut Progress::default(), out, compress_strings, series);
+            put_piece(&packed.unpack(Vec::new()), &mut Progress::default(), out, compress_strings, dialect);
         }
         (StoredValue::Object(value), _) => {
             let mut progress = Progress::default();
-            while put_piece(value, &mut progress, out, compress_strings, series) {}
+            while put_piece(value, &mut progress, out, compress_strings, dialect) {}
         }
         (StoredValue::Int(_) | StoredValue::Bytes(_), None) => unreachable!("these are strings"),
     }
@@ -154,7 +157,7 @@ pub(crate) fn put_piece(
     progress: &mut Progress,
     out: &mut BytesMut,
     compress_strings: bool,
-    series: VersionSeries,
+    dialect: Dialect,
 ) -> bool {
     let number = progress.pieces;
     progress.pieces += 1;
@@ -163,12 +166,12 @@ pub(crate) fn put_piece(
             put_string_value(out, string.as_ref(), compress_strings);
             false
         }
-        Value::List(list) => list::rdb::put_piece(list, number, out, compress_strings),
+        Value::List(list) => list::rdb::put_piece(list, number, out, compress_strings, dialect),
         Value::Set(set) => set::rdb::put_piece(set, number, out, compress_strings),
-        Value::Hash(hash) => hash::rdb::put_piece(hash, number, out, compress_strings, series),
+        Value::Hash(hash) => hash::rdb::put_piece(hash, number, out, compress_strings, dialect),
         Value::Stream(stream) => {
             let piece = std::mem::take(&mut progress.next_of_stream);
-            let Some(next) = stream::rdb::put_piece(stream, piece, out, compress_strings) else {
+            let Some(next) = stream::rdb::put_piece(stream, piece, out, compress_strings, dialect) else {
                 return false;
             };
             progress.next_of_stream = next;
@@ -176,7 +179,16 @@ pub(crate) fn put_piece(
         }
         Value::Module(value) => types::put_piece(&**value, number, out, compress_strings),
         Value::Array(array) => array::rdb::put_piece(array, number, out, compress_strings),
-        Value::ZSet(zset) => zset::rdb::put_piece(zset, number, out, compress_strings),
+        Value::ZSet(zset) => zset::rdb::put_piece(zset, number, out, compress_strings, dialect),
+    }
+}
+
+/// Writes a listpack as one string.
+pub(crate) fn put_listpack(out: &mut BytesMut, listpack: &ListpackBytes, compress: bool, dialect: Dialect) {
+    if dialect.pads_listpacks {
+        put_string(out, listpack.as_listpack(), compress);
+    } else {
+        put_string(out, &listpack.without_padding(), compress);
     }
 }
 

@@ -120,7 +120,7 @@ impl Capture {
         if self.slots.as_ref().is_some_and(|slots| !slots.contains(&slot_of(entry.key()))) {
             return;
         }
-        let SnapshotOptions { access_clock, series, .. } = self.options;
+        let SnapshotOptions { access_clock, dialect, .. } = self.options;
         let value = match (entry.string(), entry.object()) {
             (Some(string), _) if has_to_be_sliced(string.len()) => {
                 DeferredValue::LongString(self.loans.lend(string.to_bytes()))
@@ -133,13 +133,13 @@ impl Capture {
             }
             _ => {
                 let tail = self.encoded.tail();
-                put_entry_head(tail, entry, access_clock, series);
-                put_value(tail, entry, compress, series);
+                put_entry_head(tail, entry, access_clock, dialect.series);
+                put_value(tail, entry, compress, dialect);
                 return;
             }
         };
         let mut head = BytesMut::new();
-        put_entry_head(&mut head, entry, access_clock, series);
+        put_entry_head(&mut head, entry, access_clock, dialect.series);
         self.deferred.push(DeferredEntry { head, value });
     }
 }

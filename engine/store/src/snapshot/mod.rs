@@ -23,7 +23,7 @@ use crate::db::Db;
 use crate::entry::Value;
 use crate::lazy_free::LazyFreeQueue;
 use crate::rdb::{
-    Aux, Compressed, Fields, LongString, Progress, RDB_VERSION, VersionSeries, magic, put_compressed_start,
+    Aux, Compressed, Dialect, Fields, LongString, Progress, RDB_VERSION, magic, put_compressed_start,
     put_file_end, put_file_start, put_piece, put_plain_start, put_resize, put_select, put_string,
 };
 use capture::{DeferredEntry, DeferredValue};
@@ -47,8 +47,8 @@ pub struct SnapshotOptions {
     pub checksum: bool,
     /// Which access information is written.
     pub access_clock: AccessClock,
-    /// The version of the servers that will read it.
-    pub series: VersionSeries,
+    /// What the servers expect that will read the snapshot.
+    pub dialect: Dialect,
 }
 
 /// The error if a snapshot is running already.
@@ -100,7 +100,7 @@ impl Snapshot {
         let mut stream = Stream::starting(options.checksum);
         let has_field_expiry = dbs.iter().any(|db| db.expiring_collections_len() > 0);
         let version = dbs.iter().map(Db::rdb_version).max().unwrap_or(RDB_VERSION);
-        put_file_start(stream.tail(), aux, magic(version, has_field_expiry, options.series));
+        put_file_start(stream.tail(), aux, magic(version, has_field_expiry, options.dialect.series));
         Snapshot {
             options,
             stream,
@@ -276,7 +276,7 @@ impl Snapshot {
     fn put_piece(&mut self, value: Value, mut progress: Progress) -> usize {
         let tail = self.stream.tail();
         let before = tail.len();
-        let more = put_piece(&value, &mut progress, tail, self.options.compress, self.options.series);
+        let more = put_piece(&value, &mut progress, tail, self.options.compress, self.options.dialect);
         let written = tail.len() - before;
         match more {
             true => self.collection_rest = Some((value, progress)),

@@ -39,15 +39,7 @@ impl Block {
 
     /// Checks a block from a file. Returns `None` if all its entries are deleted; Redis keeps such blocks.
     pub fn from_listpack(first: StreamId, bytes: &[u8]) -> Result<Option<Block>, Malformed> {
-        let block = match ListpackBytes::checked(bytes) {
-            Ok(listpack) => read(first, listpack),
-            // A listpack with unpadded lengths cannot be read in place.
-            Err(Malformed) => {
-                let padded = Listpack::from_listpack(bytes)?;
-                read(first, &padded)
-            }
-        };
-        let block = block.ok_or(Malformed)?;
+        let block = read(first, ListpackBytes::checked(&mut bytes.into())?).ok_or(Malformed)?;
         let lowest = block.iter().next().map(|entry| entry.id);
         Ok(lowest.map(|lowest| if lowest < first { block.rebase(lowest) } else { block }))
     }

@@ -24,7 +24,8 @@ use super::{ConsumerId, Group, Pending, ProducerLimits, Producers, Stream, Strea
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    ElementReader, RDB_VERSION, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_string,
+    Dialect, ElementReader, RDB_VERSION, RdbErrorKind, ReadError, Reader, ValueRead, put_length,
+    put_listpack, put_string,
 };
 
 const TYPE_FIRST: u8 = 15;
@@ -108,7 +109,13 @@ pub enum GroupPart {
 }
 
 /// Writes one piece, and returns the next one. The stream must not change between pieces.
-pub fn put_piece(stream: &Stream, piece: Piece, out: &mut BytesMut, compressed: bool) -> Option<Piece> {
+pub fn put_piece(
+    stream: &Stream,
+    piece: Piece,
+    out: &mut BytesMut,
+    compressed: bool,
+    dialect: Dialect,
+) -> Option<Piece> {
     let blocks_from =
         |run| if run < stream.entries.runs_len() { Piece::Blocks { run } } else { Piece::Facts };
     match piece {
@@ -119,7 +126,7 @@ pub fn put_piece(stream: &Stream, piece: Piece, out: &mut BytesMut, compressed: 
         Piece::Blocks { run } => {
             for (first, block) in stream.entries.run(run) {
                 put_string(out, &first.to_be_bytes(), false);
-                put_string(out, block.as_listpack(), compressed);
+                put_listpack(out, &block, compressed, dialect);
             }
             Some(blocks_from(run + 1))
         }

@@ -16,7 +16,8 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
 use crate::rdb::{
-    ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_string, ziplist,
+    Dialect, ElementReader, RdbErrorKind, ReadError, Reader, ValueRead, put_length, put_listpack, put_string,
+    ziplist,
 };
 
 const TYPE_TEXT_SCORES: u8 = 3;
@@ -37,10 +38,10 @@ pub fn type_byte(zset: &ZSet) -> u8 {
 }
 
 /// Writes one piece; returns false after the last one.
-pub fn put_piece(zset: &ZSet, number: usize, out: &mut BytesMut, compressed: bool) -> bool {
+pub fn put_piece(zset: &ZSet, number: usize, out: &mut BytesMut, compressed: bool, dialect: Dialect) -> bool {
     match &zset.form {
         ZSetForm::Listpack(listpack) => {
-            put_string(out, listpack.as_listpack(), compressed);
+            put_listpack(out, listpack, compressed, dialect);
             false
         }
         ZSetForm::Large(large) => {

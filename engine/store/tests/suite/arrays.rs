@@ -8,7 +8,7 @@ use squall_store::access_clock::AccessClock;
 use squall_store::array::rdb::put_piece;
 use squall_store::array::{Array, INDEX_MAX};
 use squall_store::listpack::Item;
-use squall_store::rdb::{Aux, VersionSeries};
+use squall_store::rdb::{Aux, Dialect};
 use squall_store::{EncodingLimits, Keyspace, Partitioning, SnapshotOptions, SnapshotState, Value, rdb};
 
 type Model = BTreeMap<u64, Vec<u8>>;
@@ -154,7 +154,7 @@ fn only_a_file_with_an_array_needs_a_later_version() {
         compress: true,
         checksum: true,
         access_clock: AccessClock::Off,
-        series: VersionSeries::Redis,
+        dialect: Dialect::COMMON,
     };
     for (value, magic) in [("text", b"REDIS0010"), ("array", b"REDIS0014"), ("text", b"REDIS0010")] {
         let value = match value {

@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use squall_store::allocation::allocation_bytes;
+use squall_store::hash::Hash;
 use squall_store::listpack::item::{Encoded, encoded_len};
 use squall_store::listpack::{END, Item, Listpack, Malformed};
+use squall_store::rdb::{self, Dialect, Reader};
 use squall_store::stream::StreamId;
 use squall_store::stream::entries::Entries;
+use squall_store::{EncodingLimits, Value};
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -197,6 +200,30 @@ fn a_length_that_just_fits_is_read_with_and_without_padding() {
             assert!(Listpack::from_listpack(&with_backwards_length(&text[1..], length)).is_err());
             bytes[0] ^= 1;
             assert!(Listpack::from_listpack(&bytes).is_err());
+        }
+    }
+}
+
+#[test]
+fn the_dialect_decides_whether_a_length_is_written_with_padding() {
+    let limits = EncodingLimits { hash_listpack_value_bytes_max: 20_000, ..EncodingLimits::default() };
+    // The longer text has a length of three bytes in both dialects.
+    for (len, padded, unpadded) in
+        [(16_378, &[0, 0xff, 0xff][..], &[0x7f, 0xff][..]), (16_379, &[1, 0x80, 0x80], &[1, 0x80, 0x80])]
+    {
+        let text = vec![b'x'; len];
+        let mut hash = Hash::default();
+        hash.set(&text, b"7", &limits);
+        let hash = Value::Hash(hash);
+        for (pads_listpacks, length) in [(true, padded), (false, unpadded)] {
+            let payload = rdb::dump_value(hash.clone(), Dialect { pads_listpacks, ..Dialect::COMMON });
+            let listpack =
+                Reader::of(&payload[1..]).string().expect("a string follows the type").into_bytes();
+            assert!(
+                listpack == with_backwards_length(&text, length),
+                "{len} bytes, padded: {pads_listpacks}"
+            );
+            assert!(rdb::restore(&payload, &limits) == Ok(hash.clone()));
         }
     }
 }

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use squall_store::access_clock::AccessClock;
 use squall_store::document::Document;
 use squall_store::probabilistic::{BloomFilter, CountMinSketch, CuckooFilter, CuckooOptions, Growth};
-use squall_store::rdb::{self, Aux, LoadOptions, Loader, Loading, RdbError, VersionSeries, put_string};
+use squall_store::rdb::{self, Aux, Dialect, LoadOptions, Loader, Loading, RdbError, put_string};
 use squall_store::{Collection, Keyspace, Partitioning, SnapshotOptions, SnapshotState, Value};
 
 /// A text with commas and quotes in its strings.
@@ -44,7 +44,7 @@ fn encoded(text: &[u8], compress: bool) -> BytesMut {
 
 /// The module's id, and the text as its data.
 fn as_document(text: &[u8], compress: bool) -> Vec<u8> {
-    let payload = rdb::dump_value(Document::default().into_value(), VersionSeries::Redis);
+    let payload = rdb::dump_value(Document::default().into_value(), Dialect::COMMON);
     [&payload[1..11], &encoded(text, compress), &[0]].concat()
 }
 
@@ -74,7 +74,7 @@ fn large_filters_and_sketches_load_as_they_arrive() {
     cuckoo.load_chunk(100_000, &chunk).unwrap();
     sketch.increment(b"item", 7);
     for value in [bloom.into_value(), cuckoo.into_value(), sketch.into_value()] {
-        let payload = rdb::dump_value(value.clone(), VersionSeries::Redis);
+        let payload = rdb::dump_value(value.clone(), Dialect::COMMON);
         for piece_bytes in [7, 4_099, 1 << 20] {
             assert!(load(7, &payload[1..payload.len() - 10], piece_bytes).as_ref() == Ok(&value));
         }
@@ -112,7 +112,7 @@ fn a_snapshot_keeps_a_long_string_that_changes_in_place_without_a_copy() {
             compress,
             checksum: true,
             access_clock: AccessClock::Off,
-            series: VersionSeries::Redis,
+            dialect: Dialect::COMMON,
         };
         keyspace.begin_snapshot(options, &Aux::default()).unwrap();
         let mut at = 4_090;

@@ -67,7 +67,7 @@ fn sample() -> (Vec<u8>, Digest) {
         compress: true,
         checksum: true,
         access_clock: AccessClock::Off,
-        series: Default::default(),
+        dialect: squall_store::rdb::Dialect::COMMON,
     };
     let attachments = Attachments { functions: vec!["code".into()], ..Attachments::default() };
     keyspace.begin_snapshot(options, &Aux { attachments, ..Aux::default() }).unwrap();

@@ -6,7 +6,9 @@ use proptest::prelude::*;
 use squall_clock::UnixMs;
 use squall_store::access_clock::AccessClock;
 use squall_store::listpack::{Item, Listpack};
-use squall_store::rdb::{Aux, RdbError, RdbErrorKind, VersionSeries, crc64, dump, put_string, restore};
+use squall_store::rdb::{
+    Aux, Dialect, RdbError, RdbErrorKind, VersionSeries, crc64, dump, put_string, restore,
+};
 use squall_store::stream::StreamId;
 use squall_store::{
     EncodingLimits, End, Hash, Keyspace, List, Partitioning, Set, SnapshotOptions, SnapshotState, Stream,
@@ -304,8 +306,9 @@ fn field_expiry_is_written_for_redis_and_for_valkey() {
     keyspace.db_mut(0).insert(b"large", Value::Hash(large), None);
     keyspace.db_mut(0).insert(b"small", hash_of(&[(b"a", b"1", Some(9)), (b"b", b"2", None)]), None);
     for series in [VersionSeries::Redis, VersionSeries::Valkey] {
+        let dialect = Dialect { series, ..Dialect::COMMON };
         let options =
-            SnapshotOptions { compress: true, checksum: true, access_clock: AccessClock::Off, series };
+            SnapshotOptions { compress: true, checksum: true, access_clock: AccessClock::Off, dialect };
         keyspace.begin_snapshot(options, &Aux::default()).unwrap();
         while keyspace.snapshot_step(1000) == SnapshotState::Running {}
         let mut bytes = Vec::new();
@@ -342,8 +345,8 @@ fn a_file_has_the_oldest_version_that_can_hold_its_content() {
 
 /// The start of the file that the keyspace is written to.
 fn file_version(keyspace: &mut Keyspace) -> String {
-    let (access_clock, series) = (AccessClock::Off, VersionSeries::Redis);
-    let options = SnapshotOptions { compress: true, checksum: true, access_clock, series };
+    let access_clock = AccessClock::Off;
+    let options = SnapshotOptions { compress: true, checksum: true, access_clock, dialect: Dialect::COMMON };
     keyspace.begin_snapshot(options, &Aux::default()).unwrap();
     while keyspace.snapshot_step(1000) == SnapshotState::Running {}
     let start = keyspace.take_snapshot_bytes()[..9].to_vec();

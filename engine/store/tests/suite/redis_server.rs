@@ -136,7 +136,7 @@ fn save(keyspace: &mut Keyspace, compress: bool) -> Vec<u8> {
                 compress,
                 checksum: true,
                 access_clock: squall_store::access_clock::AccessClock::Off,
-                series: Default::default(),
+                dialect: squall_store::rdb::Dialect::COMMON,
             },
             &aux,
         )

@@ -6,9 +6,7 @@ use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use squall_clock::UnixMs;
 use squall_store::access_clock::AccessClock;
-use squall_store::rdb::{
-    Attachments, Aux, LoadOptions, Loaded, Loader, Loading, ReplicationAux, VersionSeries,
-};
+use squall_store::rdb::{Attachments, Aux, Dialect, LoadOptions, Loaded, Loader, Loading, ReplicationAux};
 use squall_store::{
     Collection, Db, EncodingLimits, End, Hash, Keyspace, List, Partitioning, Set, SnapshotOptions,
     SnapshotRunning, SnapshotState, Value, ZSet,
@@ -23,7 +21,7 @@ const OPTIONS: SnapshotOptions = SnapshotOptions {
     compress: true,
     checksum: true,
     access_clock: AccessClock::Off,
-    series: VersionSeries::Redis,
+    dialect: Dialect::COMMON,
 };
 
 /// The store splits a segment with this many entries before it adds another one (`SEGMENT_ENTRIES_MAX`).

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
 use squall_store::listpack::{Item, Listpack};
-use squall_store::rdb::{ReadError, Reader, put_string};
+use squall_store::rdb::{Dialect, ReadError, Reader, put_string};
 use squall_store::zset::score::{ListpackScore, parse_score, score_of};
 use squall_store::zset::{leaf, rdb};
 use squall_store::{EncodingLimits, Value, ZSet, ZSetIter};
@@ -198,7 +198,7 @@ proptest! {
         let mut zset = ZSet::default();
         members.iter().for_each(|(member, score)| assert!(zset.insert(member, *score, &small_limits()).is_none()));
         let (mut bytes, mut number) = (bytes::BytesMut::new(), 0);
-        while rdb::put_piece(&zset, number, &mut bytes, false) {
+        while rdb::put_piece(&zset, number, &mut bytes, false, Dialect::COMMON) {
             number += 1;
         }
         prop_assert_eq!(read(rdb::type_byte(&zset), &bytes), Ok(zset));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use proptest::prelude::*;
 use squall_store::entry::{Content, Entry};
-use squall_store::rdb::{ReadError, Reader, ValueRead};
+use squall_store::rdb::{Dialect, ReadError, Reader, ValueRead};
 use squall_store::stream::{
     Bound, Group, Pending, ProducerLimits, Producers, References, Removal, Stream, StreamEntry, StreamId,
     Trim, rdb,
@@ -298,7 +298,7 @@ fn read_again(stream: &Stream, limits: &EncodingLimits) -> Stream {
     let mut bytes = BytesMut::new();
     let mut piece = rdb::Piece::default();
     let mut is_compressed = true;
-    while let Some(next) = rdb::put_piece(stream, piece, &mut bytes, is_compressed) {
+    while let Some(next) = rdb::put_piece(stream, piece, &mut bytes, is_compressed, Dialect::COMMON) {
         piece = next;
         is_compressed = !is_compressed;
     }
@@ -369,7 +369,7 @@ proptest! {
         stream.edit_group(&[1], |group| group.assign(entry, given_back));
         stream.edit_producers(|producers| producers.add(b"p", b"m", entry, 5));
         let mut piece = rdb::Piece::default();
-        while let Some(next) = rdb::put_piece(&stream, piece, &mut good, false) {
+        while let Some(next) = rdb::put_piece(&stream, piece, &mut good, false, Dialect::COMMON) {
             piece = next;
         }
         let at = at.index(good.len());

@@ -27,7 +27,7 @@ use squall_commands::sites::{SiteRange, record_name};
 use squall_commands::{Change, Engine};
 use squall_resp::encode_command;
 use squall_site::{Record, SlotRange};
-use squall_store::rdb::VersionSeries;
+use squall_store::rdb::{Dialect, VersionSeries};
 use squall_store::{Cursor, LazyFreeQueue, Slot};
 
 use crate::key_copy::{Form, KeyCopier, KeyInDb, LargeKey, Selection, put_entry, put_key};
@@ -70,7 +70,7 @@ pub(crate) struct Copier {
     /// The database that is selected on the connection to the target.
     target: Selection,
     /// The form of values that the target reads.
-    series: VersionSeries,
+    dialect: Dialect,
     /// What is left to send of the slot before `at`, each item with its database.
     rest: VecDeque<(usize, Rest)>,
     /// The length of the commands in `rest`.
@@ -89,20 +89,21 @@ enum Rest {
 
 impl Copier {
     pub fn of(engine: &Engine, slots: Vec<Slot>, series: VersionSeries) -> Copier {
+        let dialect = engine.data.rdb_dialect(series);
         Copier {
             slots,
             at: 0,
             db: 0,
             cursor: Cursor::START,
             begun: false,
-            queue: KeyCopier::new(Form::Cheapest(series)),
+            queue: KeyCopier::new(Form::Cheapest(dialect)),
             changed: BTreeSet::new(),
             stale: Default::default(),
             forwarded: BTreeSet::new(),
             // Valkey moves no functions with its slots.
             has_sent_functions: series != VersionSeries::Redis,
             target: Selection { db: Some(0), whole_databases: engine.config.cluster_whole_databases.clone() },
-            series,
+            dialect,
             rest: VecDeque::new(),
             delayed_bytes: 0,
             longest_slice_bytes: 0,
@@ -229,7 +230,7 @@ impl Copier {
             if let Some(entry) =
                 engine.data.keyspace.db(db).lookup(&key).filter(|entry| LargeKey::suits(engine, entry))
             {
-                let key = LargeKey::of(entry, self.series);
+                let key = LargeKey::of(entry, self.dialect);
                 self.rest.push_back((db, Rest::Key(Box::new(key))));
             } else {
                 put_key(engine, db, &key, self.queue.form, self.target.select(db, out));
