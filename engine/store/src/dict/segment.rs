@@ -123,6 +123,7 @@ impl Segment {
         if !before.is_whole(epoch) {
             work::count(Work::KeyVisited, self.len());
             self.prefetch_entries();
+            self.entries.iter().for_each(Entry::prefetch_small_collection);
             self.captured.set_whole(epoch);
         }
         let numbered = self.entries.iter().enumerate();

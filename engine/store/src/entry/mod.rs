@@ -22,6 +22,7 @@ use squall_clock::UnixMs;
 
 use self::value::BUFFER_BYTES_MAX;
 use crate::collection::Collection;
+use crate::cpu_cache::prefetch;
 use crate::hash::{Hash, HashView};
 use crate::rdb::RDB_VERSION;
 use crate::table::Table;
@@ -134,6 +135,17 @@ impl Entry {
     #[inline]
     pub fn memory_bytes(&self) -> usize {
         self.block_bytes() + self.object().map_or(0, Value::heap_bytes)
+    }
+
+    /// Begins to load the elements of a small collection, so that a snapshot need not wait for each in turn.
+    #[inline]
+    pub(crate) fn prefetch_small_collection(&self) {
+        match self.stored_value() {
+            StoredValue::SmallHash(listpack) => prefetch(listpack),
+            StoredValue::Packed(packed) => prefetch(packed.bytes),
+            StoredValue::Object(Value::Stream(stream)) => stream.entries.prefetch_first_block(),
+            _ => {}
+        }
     }
 
     pub fn append(&mut self, tail: &[u8]) {

@@ -11,7 +11,7 @@
 //! last byte, with the high bit set in all bytes but the first.
 
 use crate::number::parse_i64;
-use crate::short_bytes::bytes_equal;
+use crate::short_bytes::{bytes_equal, copy_bytes};
 use crate::work::{self, Work};
 
 /// An element as it is stored: as a number if its text is the canonical form of one, otherwise as bytes.
@@ -223,15 +223,18 @@ impl<'a> Encoded<'a> {
     pub(super) fn copy_to(&self, place: &mut [u8]) {
         let (head, rest) = place.split_at_mut(self.head_len);
         let (text, back) = rest.split_at_mut(self.text.len());
-        text.copy_from_slice(self.text);
-        // Single bytes are written without a call of `memcpy`.
-        if let ([head], [back]) = (&mut *head, &mut *back) {
-            *head = self.head[0];
+        copy_bytes(self.text, text);
+        // Most elements end with a single byte, and most of those also begin with one.
+        if let [back] = back {
             *back = self.back[0];
-            return;
+        } else {
+            back.copy_from_slice(&self.back[..self.back_len]);
         }
-        head.copy_from_slice(&self.head[..self.head_len]);
-        back.copy_from_slice(&self.back[..self.back_len]);
+        if let [head] = head {
+            *head = self.head[0];
+        } else {
+            copy_bytes(&self.head[..self.head_len], head);
+        }
     }
 
     /// Whether `bytes` begins with this element.

@@ -24,6 +24,7 @@ use std::ops::Deref;
 use squall_base::allocation::{Buffer, allocation_bytes};
 
 use crate::defrag::Defrag;
+use crate::short_bytes::append_prefix;
 use item::{
     Encoded, backlen_bytes, encoded_len, head_and_text_len, unframed_len, write_backlen, write_unframed,
 };
@@ -125,7 +126,7 @@ impl Listpack {
         let mut count = 0;
         while let Some((head, text)) = head_and_text_len(elements) {
             let len = head + text;
-            buffer.extend_from_slice(&elements[..len]);
+            append_prefix(elements, &mut buffer, len);
             write_backlen(&mut buffer, len);
             elements = &elements[len..];
             count += 1;

@@ -8,7 +8,7 @@
 
 use bytes::BytesMut;
 
-use crate::short_bytes::copy_prefix;
+use crate::short_bytes::{append_prefix, copy_prefix};
 use crate::work::{self, Work};
 
 const LITERALS_MAX: usize = 32;
@@ -55,37 +55,62 @@ pub(super) fn compress_part(input: &[u8], out: &mut BytesMut) {
 /// Stops and returns false if `out` gets longer than `len_max`. `SLOTS` is a power of two.
 fn compress_with<const SLOTS: usize>(input: &[u8], len_max: usize, out: &mut BytesMut) -> bool {
     work::count(Work::CompressedByte, input.len());
-    // Maps three bytes to the position where they last occurred, plus one; zero marks a free slot.
-    let mut seen = [0_u32; SLOTS];
-    let slot_of = |three: u32| hash(three) >> (32 - SLOTS.ilog2());
+    let mut seen = Seen([0; SLOTS]);
     let mut writer = Writer { buffer: &mut [0; WRITER_BYTES], len: 0, out };
-    let mut at = 0;
     let mut literals_from = 0;
-    while let Some(three) = three_bytes(input, at) {
-        let candidate = std::mem::replace(&mut seen[slot_of(three)], at as u32 + 1) as usize;
-        let is_match = |from: &usize| at - from <= DISTANCE_MAX && three_bytes(input, *from) == Some(three);
-        let Some(from) = candidate.checked_sub(1).filter(is_match) else {
-            at += 1;
-            continue;
-        };
+    while let Some(Repetition { from, at }) = seen.next_repetition(input, literals_from) {
         let matched = matching(&input[from..], &input[at..]);
         writer.put_literals(&input[literals_from..], at - literals_from);
         writer.put_copy(at - from, matched);
         if writer.out.len() > len_max {
             return false;
         }
+        literals_from = at + matched;
         // Only the start and the last position of a copy enter the table. The last one is what a repeating
         // sequence usually needs.
-        at += matched;
-        literals_from = at;
-        if let Some(three) = three_bytes(input, at - 1) {
-            seen[slot_of(three)] = at as u32;
+        let last = literals_from - 1;
+        if let Some(three) = three_bytes(input, last) {
+            seen.replace(three, last);
         }
     }
     // The last bytes are too few for a copy.
     writer.put_literals(&input[literals_from..], input.len() - literals_from);
     writer.flush();
     writer.out.len() <= len_max
+}
+
+/// A hash table from three bytes to the position where they last occurred. An unused slot needs no mark of its own: it
+/// names the start of the input, and the bytes at each position are compared before they are copied.
+struct Seen<const SLOTS: usize>([u32; SLOTS]);
+
+/// The three bytes at `at` also stand at `from`, which is near enough for a copy.
+struct Repetition {
+    from: usize,
+    at: usize,
+}
+
+impl<const SLOTS: usize> Seen<SLOTS> {
+    /// Notes that `three` stands at `at`. Returns the position that its slot had before.
+    #[inline(always)]
+    fn replace(&mut self, three: u32, at: usize) -> usize {
+        let slot = hash(three) >> (32 - SLOTS.ilog2());
+        std::mem::replace(&mut self.0[slot], at as u32) as usize
+    }
+
+    /// Notes each position from `start` on, up to the first that repeats an earlier one.
+    // As a function of its own, this loop keeps all its variables in registers.
+    #[inline(never)]
+    fn next_repetition(&mut self, input: &[u8], start: usize) -> Option<Repetition> {
+        let end = input.len().checked_sub(COPY_BYTES_MIN - 1)?;
+        for at in start..end {
+            let three = three_bytes(input, at)?;
+            let from = self.replace(three, at);
+            if three_bytes(input, from) == Some(three) && (1..=DISTANCE_MAX).contains(&(at - from)) {
+                return Some(Repetition { from, at });
+            }
+        }
+        None
+    }
 }
 
 /// Collects instructions on the stack, which is faster than appending each one's few bytes to `out`.
@@ -162,18 +187,7 @@ pub(super) fn decompress_part(input: &[u8], out: &mut Vec<u8>, len_max: usize) -
                 if out.len() + literals.len() > len_max {
                     return None;
                 }
-                // A copy of constant length needs no call.
-                match rest[1..]
-                    .first_chunk::<LITERALS_MAX>()
-                    .filter(|_| out.capacity() - out.len() >= LITERALS_MAX)
-                {
-                    Some(longest) => {
-                        let end = out.len() + literals.len();
-                        out.extend_from_slice(longest);
-                        out.truncate(end);
-                    }
-                    None => out.extend_from_slice(literals),
-                }
+                append_prefix(&rest[1..], out, literals.len());
                 rest = tail;
                 continue;
             }
@@ -227,6 +241,10 @@ fn matching(earlier: &[u8], here: &[u8]) -> usize {
 /// The bytes of the shortest copy from `at` on as a number, unless the input ends before.
 #[inline(always)]
 fn three_bytes(input: &[u8], at: usize) -> Option<u32> {
+    // Four bytes are one load, and three are two.
+    if at < input.len().saturating_sub(COPY_BYTES_MIN) {
+        return Some(u32::from_le_bytes(*input[at..].first_chunk()?) & 0xff_ffff);
+    }
     let [first, second, third] = *input.get(at..)?.first_chunk::<COPY_BYTES_MIN>()?;
     Some(u32::from_le_bytes([first, second, third, 0]))
 }

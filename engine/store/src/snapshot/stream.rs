@@ -8,6 +8,8 @@ use crate::rdb::crc64;
 
 /// Size of the pieces that callers get.
 const PIECE_BYTES: usize = 64 * 1024;
+/// Fewer bytes than this are copied into the current piece. More become a piece of their own.
+const COPIED_BYTES_MAX: usize = PIECE_BYTES / 4;
 
 pub(super) struct Stream {
     ready: VecDeque<Bytes>,
@@ -27,14 +29,15 @@ impl Stream {
             self.seal();
         }
         if self.tail.is_empty() {
-            self.tail.reserve(PIECE_BYTES);
+            // The last addition exceeds the size of a piece. Without room for it, the whole piece would be moved.
+            self.tail.reserve(PIECE_BYTES + COPIED_BYTES_MAX);
         }
         &mut self.tail
     }
 
     /// Appends bytes, without a copy if they are long.
     pub fn push(&mut self, bytes: Bytes) {
-        if bytes.len() < PIECE_BYTES / 4 {
+        if bytes.len() < COPIED_BYTES_MAX {
             self.tail().extend_from_slice(&bytes);
         } else {
             self.seal();
@@ -45,7 +48,7 @@ impl Stream {
 
     /// Appends collected bytes. Few bytes are copied, so that their buffer can be used again.
     pub fn push_gathered(&mut self, bytes: &mut BytesMut) {
-        if bytes.len() < PIECE_BYTES / 4 {
+        if bytes.len() < COPIED_BYTES_MAX {
             self.tail().extend_from_slice(bytes);
             bytes.clear();
         } else {

@@ -11,6 +11,7 @@
 
 use super::StreamId;
 use crate::allocation::{Buffer, arc_bytes, reserve_to_class};
+use crate::cpu_cache::prefetch;
 use crate::defrag::Defrag;
 use crate::listpack::item::{encoded_len, split_item, write_unframed};
 use crate::listpack::{self, Item};
@@ -20,6 +21,7 @@ pub(super) const DELETED: u8 = 1;
 pub(super) const SAME_FIELDS: u8 = 2;
 const FLAG_BITS: u32 = 2;
 const VARINT_BYTES_MAX: usize = 10;
+const PREFETCHED_BYTES_MAX: usize = 512;
 
 /// A block of entries in order.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,6 +81,12 @@ impl Block {
     /// Its length as a listpack.
     pub fn byte_len(&self) -> usize {
         self.listpack_bytes + number_len(self.live.into()) + number_len(self.deleted.into())
+    }
+
+    /// Begins to load the first entries. The processor foresees the later ones by itself.
+    #[inline]
+    pub fn prefetch(&self) {
+        prefetch(&self.bytes[..self.bytes.len().min(PREFETCHED_BYTES_MAX)]);
     }
 
     pub fn heap_bytes(&self) -> usize {

@@ -195,6 +195,14 @@ impl Entries {
         self.blocks.len()
     }
 
+    /// Begins to load the first entries.
+    #[inline]
+    pub(crate) fn prefetch_first_block(&self) {
+        if let Some((_, block)) = self.blocks.first() {
+            block.prefetch();
+        }
+    }
+
     /// Number of runs of blocks, for iterating in steps.
     pub fn runs_len(&self) -> usize {
         self.blocks.chunks_len()
