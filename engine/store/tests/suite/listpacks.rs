@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use squall_store::allocation::allocation_bytes;
-use squall_store::hash::Hash;
 use squall_store::listpack::item::{Encoded, encoded_len};
 use squall_store::listpack::{END, Item, Listpack, Malformed};
 use squall_store::rdb::{self, Dialect, Reader};
 use squall_store::stream::StreamId;
 use squall_store::stream::entries::Entries;
-use squall_store::{EncodingLimits, Value};
+use squall_store::{EncodingLimits, Hash, Value};
 
 #[derive(Clone, Debug)]
 enum Op {
@@ -206,7 +205,7 @@ fn a_length_that_just_fits_is_read_with_and_without_padding() {
 
 #[test]
 fn the_dialect_decides_whether_a_length_is_written_with_padding() {
-    let limits = EncodingLimits { hash_listpack_value_bytes_max: 20_000, ..EncodingLimits::default() };
+    let limits = EncodingLimits { hash_listpack_value_bytes_max: 20_000, ..EncodingLimits::seeded(1) };
     // The longer text has a length of three bytes in both dialects.
     for (len, padded, unpadded) in
         [(16_378, &[0, 0xff, 0xff][..], &[0x7f, 0xff][..]), (16_379, &[1, 0x80, 0x80], &[1, 0x80, 0x80])]
