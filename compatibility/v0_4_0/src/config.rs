@@ -8,6 +8,10 @@ fn config_remember_role(this: &squall_server::Config) -> bool {
     squall_server::Config::remember_role(this)
 }
 
+fn config_rdb_listpack_padding(this: &squall_server::Config) -> bool {
+    squall_server::Config::rdb_listpack_padding(this)
+}
+
 fn config_maxmemory_percent(this: &squall_server::Config) -> Option<u8> {
     squall_server::Config::maxmemory_percent(this)
 }
