@@ -108,7 +108,7 @@ pub(super) fn emulate_instruction(tid: Tid, nanoseconds: u64) -> bool {
     true
 }
 
-/// This processor, without its generators of random numbers and without the number of the core.
+/// This processor, without its generators of random numbers, the number of the core, and an invariant time-stamp counter.
 fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
     /// The instruction is slow in a virtual machine.
     static KNOWN: Mutex<BTreeMap<(u32, u32), CpuidResult>> = Mutex::new(BTreeMap::new());
@@ -120,6 +120,9 @@ fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
         1 => (result.ecx, result.ebx) = (result.ecx & !(1 << 30), result.ebx & 0x00ff_ffff),
         7 if subleaf == 0 => (result.ebx, result.ecx) = (result.ebx & !(1 << 18), result.ecx & !(1 << 22)),
         0xb | 0x1f | 0x8000_0026 => result.edx = 0,
+        // A library that trusts the counter reads it in place of the system's clock. Each RDTSC traps to the tracer,
+        // whereas `clock_gettime` stays within the guest.
+        0x8000_0007 => result.edx &= !(1 << 8),
         0x8000_001e => (result.eax, result.ebx, result.ecx) = (0, result.ebx & !0xff, 0),
         _ => {}
     }
