@@ -88,14 +88,44 @@ fn restore_access_word(context: &mut DataContext<'_>, options: RestoreOptions) {
     }
 }
 
-/// Propagates the expiry as a Unix time, and the other options as given.
+/// Propagates the expiry as a Unix time, the payload in this server's dialect, and the other options as given.
 fn propagate(context: &mut DataContext<'_>, expire_at: Option<UnixMs>, options: RestoreOptions) {
-    let Some(at) = expire_at.filter(|_| !options.absolute_ttl) else { return };
+    let expire_at = expire_at.filter(|_| !options.absolute_ttl);
+    let payload = rewritten_payload(context);
+    if expire_at.is_none() && payload.is_none() {
+        return;
+    }
     let mut digits = itoa::Buffer::new();
     let mut args: Vec<&[u8]> = context.args.iter().collect();
-    args[2] = digits.format(at.0).as_bytes();
-    args.push(b"ABSTTL");
+    if let Some(at) = expire_at {
+        args[2] = digits.format(at.0).as_bytes();
+        args.push(b"ABSTTL");
+    }
+    if let Some(payload) = &payload {
+        args[3] = payload;
+    }
     context.data.propagation.replace(&args);
+}
+
+/// The restored key as DUMP would return it, if a server that reads this one's snapshots might not read the client's
+/// payload. Redis and Valkey skip a RESTORE that fails in the replication stream or in the append-only file, so they
+/// would silently lack the key.
+fn rewritten_payload(context: &DataContext<'_>) -> Option<Vec<u8>> {
+    let data = &*context.data;
+    if !data.propagation.feeds_replicas && !data.propagation.feeds_aof {
+        return None;
+    }
+    let entry = data.keyspace.db(context.db).lookup(context.args.at(1))?;
+    // Redis and Valkey cannot read each other's expiring fields, so no dialect would suit more servers than the client's.
+    if entry.next_field_expiry().is_some() {
+        return None;
+    }
+    // A payload ends with its RDB version and a checksum.
+    let &[low, high, ..] = context.args.at(3).last_chunk::<10>()?;
+    let is_newer_than_needed = u16::from_le_bytes([low, high]) > entry.rdb_version();
+    // A payload of an old version has padded listpacks, which the readers of this server may not expect.
+    let dialect = data.rdb_dialect(VersionSeries::Redis);
+    (is_newer_than_needed || !dialect.pads_listpacks).then(|| rdb::dump_for(entry, dialect))
 }
 
 impl RestoreOptions {

@@ -129,6 +129,7 @@ const LARGE_LISTPACKS: [&str; 6] = [
     "--list-max-listpack-size",
     "-5",
 ];
+const KEYS_WITH_LISTPACKS: [&str; 4] = ["{b}stream", "{b}hash", "{b}zset", "{b}list"];
 const READS_OF_LISTPACKS: [&str; 5] = [
     "XRANGE {b}stream - +",
     "XREVRANGE {b}stream + -",
@@ -149,6 +150,12 @@ fn write_padded_lengths(server: &Server) {
     }
 }
 
+fn copy_listpacks_by_migrate(from: &Server, to: &Server) {
+    let port = to.port().to_string();
+    let migrate = ["MIGRATE", "127.0.0.1", &port, "", "0", "60000", "COPY", "REPLACE", "KEYS"];
+    from.client().done(&[&migrate[..], &KEYS_WITH_LISTPACKS].concat());
+}
+
 fn assert_same_listpacks(copy: &Server, original: &Server, way: &str) {
     for read in READS_OF_LISTPACKS {
         // The replies are too long to be shown.
@@ -159,7 +166,6 @@ fn assert_same_listpacks(copy: &Server, original: &Server, way: &str) {
 /// Moves the keys to Squall in a full sync, and from there to new servers in each way that one server has.
 #[test]
 fn the_lengths_that_only_some_servers_pad_move_in_and_out_again() {
-    let keys = ["{b}stream", "{b}hash", "{b}zset", "{b}list"];
     for (other, padding) in [(Program::Redis, "yes"), (NewestRedis, "no"), (Valkey, "no")] {
         if !other.is_installed() {
             continue;
@@ -177,20 +183,39 @@ fn the_lengths_that_only_some_servers_pad_move_in_and_out_again() {
         assert_same_listpacks(&copy, &original, "a full sync from Squall");
 
         ask(&copy, "REPLICAOF NO ONE");
-        for key in keys {
+        for key in KEYS_WITH_LISTPACKS {
             let Value::Bulk(payload) = squall.client().done(&["DUMP", key]) else { panic!("{key} is gone") };
             copy.client().done(&[b"RESTORE", key.as_bytes(), b"0", &payload, b"REPLACE"]);
         }
         assert_same_listpacks(&copy, &original, "DUMP and RESTORE");
 
-        let migrate =
-            format!("MIGRATE 127.0.0.1 {}  0 60000 COPY REPLACE KEYS {}", copy.port(), keys.join(" "));
-        assert_eq!(ask(&squall, &migrate), Value::Simple("OK".to_owned()));
+        copy_listpacks_by_migrate(&squall, &copy);
         assert_same_listpacks(&copy, &original, "MIGRATE");
 
         ask(&squall, "SAVE");
         let loaded = Server::start_in(&squall.directory(), other, &LARGE_LISTPACKS);
         assert_same_listpacks(&loaded, &original, "loading Squall's file");
+    }
+}
+
+/// Each of the three servers refuses the RDB version of another one, or its lengths.
+#[test]
+fn a_restored_key_reaches_a_replica_that_cannot_read_its_payload() {
+    let routes =
+        [(NewestRedis, Program::Redis, "yes"), (Valkey, NewestRedis, "no"), (Program::Redis, Valkey, "no")];
+    for (from, to, padding) in
+        routes.into_iter().filter(|(from, to, _)| from.is_installed() && to.is_installed())
+    {
+        let source = Server::start(from, &LARGE_LISTPACKS);
+        write_padded_lengths(&source);
+        let squall = Server::squall(&[&LARGE_LISTPACKS[..], &["--rdb-listpack-padding", padding]].concat());
+        let replica = Server::start(to, &LARGE_LISTPACKS);
+        follow(&replica, &squall);
+
+        copy_listpacks_by_migrate(&source, &squall);
+        ask(&squall, "SET last 1");
+        eventually("the replica has caught up", || ask(&replica, "EXISTS last") == Value::Integer(1));
+        assert_same_listpacks(&replica, &source, "the replication of RESTORE");
     }
 }
 
