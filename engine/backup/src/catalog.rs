@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, stream};
-use squall_net::Host;
 
 use crate::error::{BackupError, Result};
 use crate::index::Backup;
@@ -16,7 +15,6 @@ use crate::order::Order;
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
 use crate::standing::Standing;
 use crate::summary::Summary;
-use crate::target::Target;
 
 /// How often a listing is repeated because a continuous backup has replaced its index meanwhile.
 pub(crate) const LISTINGS_MAX: usize = 20;
@@ -29,14 +27,14 @@ pub(crate) struct Catalog {
 
 impl Catalog {
     /// Reads the indexes that are new, and forgets those that are gone.
-    pub async fn refresh<H: Host, T: Target>(&mut self, repository: &Repository<'_, H, T>) -> Result<()> {
+    pub async fn refresh(&mut self, repository: &Repository<'_>) -> Result<()> {
         self.refresh_with(repository, |_, _| {}).await
     }
 
     /// The same, and shows each new backup to `visit`.
-    pub async fn refresh_with<H: Host, T: Target>(
+    pub async fn refresh_with(
         &mut self,
-        repository: &Repository<'_, H, T>,
+        repository: &Repository<'_>,
         mut visit: impl FnMut(&IndexName, &Backup),
     ) -> Result<()> {
         for _ in 0..LISTINGS_MAX {
@@ -152,14 +150,12 @@ impl Catalog {
     }
 }
 
-pub(crate) async fn names_in<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-) -> Result<BTreeSet<IndexName>> {
+pub(crate) async fn names_in(repository: &Repository<'_>) -> Result<BTreeSet<IndexName>> {
     let listing = repository.list(INDEXES, is_index).await?;
     Ok(listing.keys().filter_map(|name| IndexName::parse(name)).collect())
 }
 
-pub(crate) fn too_busy<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> BackupError {
+pub(crate) fn too_busy(repository: &Repository<'_>) -> BackupError {
     BackupError::Failed(format!(
         "{}: its backups are replaced faster than they can be read",
         repository.name()

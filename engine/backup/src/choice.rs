@@ -11,7 +11,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_net::Host;
 
 use crate::catalog::{Catalog, LISTINGS_MAX, too_busy};
 use crate::command::time::text;
@@ -23,7 +22,6 @@ use crate::order::{Order, PassedOver, Reason};
 use crate::repository::Repository;
 use crate::summary::Summary;
 use crate::survey::RemovalWatch;
-use crate::target::Target;
 
 /// What is to be restored.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -83,8 +81,8 @@ impl RestoreRequest {
     }
 }
 
-pub(crate) async fn choose<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+pub(crate) async fn choose(
+    repository: &Repository<'_>,
     request: &RestoreRequest,
     is_for_cluster: bool,
 ) -> Result<Chosen> {
@@ -140,8 +138,8 @@ fn alternatives(catalog: &Catalog, request: &RestoreRequest) -> Alternatives {
         .collect()
 }
 
-fn check_kind<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+fn check_kind(
+    repository: &Repository<'_>,
     name: &IndexName,
     backup: &Backup,
     is_for_cluster: bool,

@@ -5,7 +5,6 @@
 //! `Piece::log`.
 
 use bytes::{Bytes, BytesMut};
-use squall_net::{DiskFile, Host};
 use squall_node::check::{FileCheck, FileKind, LogFile, LogProgress, LogReader};
 
 use crate::error::{BackupError, Result};
@@ -13,7 +12,6 @@ use crate::index::{Log, Piece, StoredFile};
 use crate::key::hash;
 use crate::pace::Pace;
 use crate::source::OpenFile;
-use crate::target::Target;
 use crate::upload::{Uploader, Uploads};
 
 /// Size of a piece before compression.
@@ -25,26 +23,26 @@ const CHUNK_BYTES: usize = 128 << 10;
 /// Bytes at the beginning and at the end of a file that tell it from others.
 const MARK_BYTES: u64 = 4096;
 
-pub(crate) struct Copier<'a, H, T> {
-    pub uploader: &'a Uploader<'a, H, T>,
-    pub pace: &'a Pace<'a, H>,
+pub(crate) struct Copier<'a> {
+    pub uploader: &'a Uploader<'a>,
+    pub pace: &'a Pace<'a>,
 }
 
 /// The pieces of one file that are being sent.
-struct Transfer<'a, H, T> {
-    uploads: Uploads<'a, H, T>,
-    pace: &'a Pace<'a, H>,
+struct Transfer<'a> {
+    uploads: Uploads<'a>,
+    pace: &'a Pace<'a>,
     /// They get their ids at the end.
     pieces: Vec<Piece>,
     /// What was read and is in no piece yet.
     buffer: BytesMut,
 }
 
-impl<H: Host, T: Target> Copier<'_, H, T> {
+impl Copier<'_> {
     /// Copies a file that never changes. `known` is the base of the previous backup.
-    pub async fn copy_base<F: DiskFile>(
+    pub async fn copy_base(
         &self,
-        source: &OpenFile<F>,
+        source: &OpenFile,
         kind: FileKind,
         known: Option<&StoredFile>,
     ) -> Result<StoredFile> {
@@ -79,9 +77,9 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
 
     /// Copies what a log file has gained since the copy `known`. `before` describes the log up to this file. The
     /// copy ends where the log can validly end: a command that is still being written is left to the next backup.
-    pub async fn copy_log<F: DiskFile>(
+    pub async fn copy_log(
         &self,
-        source: &OpenFile<F>,
+        source: &OpenFile,
         known: Option<&StoredFile>,
         before: Log,
     ) -> Result<StoredFile> {
@@ -128,11 +126,7 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
     }
 
     /// The pieces of the previous backup that still are the beginning of the file.
-    async fn reusable<F: DiskFile>(
-        &self,
-        source: &OpenFile<F>,
-        known: Option<&StoredFile>,
-    ) -> Result<Vec<Piece>> {
+    async fn reusable(&self, source: &OpenFile, known: Option<&StoredFile>) -> Result<Vec<Piece>> {
         let Some(known) = known else { return Ok(Vec::new()) };
         if !begins_with(source, known).await? {
             return Ok(Vec::new());
@@ -156,7 +150,7 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
         Ok(pieces)
     }
 
-    fn transfer(&self) -> Transfer<'_, H, T> {
+    fn transfer(&self) -> Transfer<'_> {
         Transfer {
             uploads: Uploads::new(self.uploader),
             pace: self.pace,
@@ -166,9 +160,9 @@ impl<H: Host, T: Target> Copier<'_, H, T> {
     }
 }
 
-impl<H: Host, T: Target> Transfer<'_, H, T> {
+impl Transfer<'_> {
     /// Reads the next chunk, and adds it to the buffer.
-    async fn read<F: DiskFile>(&mut self, source: &OpenFile<F>, offset: u64) -> Result<Bytes> {
+    async fn read(&mut self, source: &OpenFile, offset: u64) -> Result<Bytes> {
         let left_bytes = usize::try_from(source.bytes - offset).unwrap_or(usize::MAX);
         let chunk = self.uploads.beside(source.read(offset, left_bytes.min(CHUNK_BYTES))).await??;
         self.uploads.beside(self.pace.passed(chunk.len() as u64)).await?;
@@ -200,26 +194,26 @@ fn drop_unfinished_command(pieces: &mut Vec<Piece>) {
     pieces.truncate(pieces.iter().rposition(|piece| piece.log.is_some()).map_or(0, |last| last + 1));
 }
 
-async fn stored<F: DiskFile>(source: &OpenFile<F>, pieces: Vec<Piece>) -> Result<StoredFile> {
+async fn stored(source: &OpenFile, pieces: Vec<Piece>) -> Result<StoredFile> {
     let LogFile { name, sequence, .. } = source.entry.clone();
     let bytes = pieces.iter().map(|piece| piece.bytes).sum();
     Ok(StoredFile { name, sequence, pieces, mark: mark(source, bytes).await? })
 }
 
-pub(crate) async fn is_same_base<F: DiskFile>(source: &OpenFile<F>, known: &StoredFile) -> Result<bool> {
+pub(crate) async fn is_same_base(source: &OpenFile, known: &StoredFile) -> Result<bool> {
     Ok(source.bytes == known.bytes() && begins_with(source, known).await?)
 }
 
 /// Whether a file still begins with what was copied of it. After a loss of power a server cuts off what was not durable,
 /// and may write something else there.
-pub(crate) async fn begins_with<F: DiskFile>(source: &OpenFile<F>, known: &StoredFile) -> Result<bool> {
+pub(crate) async fn begins_with(source: &OpenFile, known: &StoredFile) -> Result<bool> {
     let may_be_same = source.entry.name == known.name && source.bytes >= known.bytes();
     Ok(may_be_same && mark(source, known.bytes()).await? == known.mark)
 }
 
 /// The mark of the first `len` bytes of a file: a hash of their beginning and their end. It tells them from those
 /// of another file with the same name, without reading them all.
-async fn mark<F: DiskFile>(source: &OpenFile<F>, len: u64) -> Result<String> {
+async fn mark(source: &OpenFile, len: u64) -> Result<String> {
     let part = len.min(MARK_BYTES) as usize;
     let front = source.read(0, part).await?;
     let end = source.read(len - part as u64, part).await?;

@@ -14,7 +14,6 @@ use std::rc::Rc;
 
 use futures_util::future::{Either, select};
 use squall_clock::{Mono, Nanos};
-use squall_net::{DiskFile, Host};
 use tokio::sync::Notify;
 
 use crate::copy::begins_with;
@@ -27,7 +26,6 @@ use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::retention::{Keep, Removed, remove_up_to};
 use crate::source::{Source, SourceFiles};
-use crate::target::Target;
 
 const DEFAULT_INTERVAL: Nanos = Nanos::from_secs(1);
 /// Each round writes a whole index. So the rounds of a large dataset are further apart: one second for this many
@@ -74,10 +72,10 @@ pub enum FollowEvent<'a> {
 }
 
 /// What the parts of one continuous backup share.
-struct Follower<'a, H, T> {
-    repository: &'a Repository<'a, H, T>,
+struct Follower<'a> {
+    repository: &'a Repository<'a>,
     options: FollowOptions,
-    pace: &'a Pace<'a, H>,
+    pace: &'a Pace<'a>,
     report: &'a dyn Fn(FollowEvent<'_>),
     is_stopping: Flag,
     /// When the latest round began that has caught up.
@@ -95,9 +93,9 @@ struct Removal {
 }
 
 /// Makes backups of one server, and removes those that the next one has made needless.
-struct Shipper<'a, H, T> {
-    follower: &'a Follower<'a, H, T>,
-    session: Session<'a, H, T>,
+struct Shipper<'a> {
+    follower: &'a Follower<'a>,
+    session: Session<'a>,
     /// Its last backup, and when that was made. The backups of other processes are never replaced.
     last: Option<(IndexName, u64)>,
     /// The last backup of the bridge in the previous round.
@@ -144,11 +142,11 @@ impl Flag {
 }
 
 /// Ships the log every second, until the process ends. It returns only if the target refuses the first backup.
-pub async fn follow<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+pub async fn follow(
+    repository: &Repository<'_>,
     source: &Source,
     keep: Option<Keep>,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
     report: &dyn Fn(FollowEvent<'_>),
 ) -> Result<Infallible> {
     let options = FollowOptions { keep, ..FollowOptions::default() };
@@ -158,11 +156,11 @@ pub async fn follow<H: Host, T: Target>(
 
 /// Ships the log until `stop` is ready, and then makes a last round, which has all that was written before. An error is
 /// that of the last round, or the target's refusal of the first one.
-pub async fn follow_until<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+pub async fn follow_until(
+    repository: &Repository<'_>,
     source: &Source,
     options: FollowOptions,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
     report: &dyn Fn(FollowEvent<'_>),
     stop: impl Future<Output = ()>,
 ) -> Result<()> {
@@ -195,7 +193,7 @@ async fn with_background<R>(work: impl Future<Output = R>, background: impl Futu
     }
 }
 
-impl<H: Host, T: Target> Follower<'_, H, T> {
+impl Follower<'_> {
     /// Also without `keep`, this removes the small pieces that larger ones have replaced.
     async fn remove_when_due(&self) {
         loop {
@@ -224,8 +222,8 @@ impl<H: Host, T: Target> Follower<'_, H, T> {
     }
 }
 
-impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
-    fn new(follower: &'a Follower<'a, H, T>) -> Shipper<'a, H, T> {
+impl<'a> Shipper<'a> {
+    fn new(follower: &'a Follower<'a>) -> Shipper<'a> {
         let session = Session::new(follower.repository, follower.pace);
         Shipper { follower, session, last: None, bridged: None }
     }
@@ -391,14 +389,14 @@ impl<'a, H: Host, T: Target> Shipper<'a, H, T> {
     }
 }
 
-fn has_other_base<F>(previous: &Backup, shards: &[SourceFiles<F>]) -> bool {
+fn has_other_base(previous: &Backup, shards: &[SourceFiles]) -> bool {
     previous.last_datasets().zip(shards).any(|(dataset, files)| {
         dataset.base.as_ref().map(|base| &base.name) != files.base.as_ref().map(|base| &base.entry.name)
     })
 }
 
 /// Whether the files are those of the previous backup, with no further command.
-async fn has_all_writes<F: DiskFile>(previous: &Backup, shards: &[SourceFiles<F>]) -> Result<bool> {
+async fn has_all_writes(previous: &Backup, shards: &[SourceFiles]) -> Result<bool> {
     if previous.last_datasets().count() != shards.len() || has_other_base(previous, shards) {
         return Ok(false);
     }

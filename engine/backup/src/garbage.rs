@@ -25,7 +25,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_net::Host;
 
 use crate::catalog::Catalog;
 use crate::error::{BackupError, Result, StorageFault};
@@ -35,7 +34,7 @@ use crate::names::{
     is_session_or_unfinished, is_unfinished_index,
 };
 use crate::repository::Repository;
-use crate::target::{Listing, Target};
+use crate::target::Listing;
 
 /// How long a store gets to remove the leases that have expired.
 const LEASE_REMOVAL_PATIENCE: Nanos = Nanos::from_secs(5);
@@ -49,7 +48,7 @@ struct Needs {
 
 impl Needs {
     /// Adds the needs of the backups that are new.
-    async fn refresh<H: Host, T: Target>(&mut self, repository: &Repository<'_, H, T>) -> Result<()> {
+    async fn refresh(&mut self, repository: &Repository<'_>) -> Result<()> {
         let Needs { catalog, ids } = self;
         catalog
             .refresh_with(repository, |_, backup| ids.extend(backup.pieces().map(|piece| piece.id.clone())))
@@ -70,10 +69,7 @@ impl Needs {
 }
 
 /// Returns the pieces that were removed. The caller has no upload under way in `own_session`.
-pub(crate) async fn collect<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    own_session: Option<&str>,
-) -> Result<Listing> {
+pub(crate) async fn collect(repository: &Repository<'_>, own_session: Option<&str>) -> Result<Listing> {
     // The order of these listings matters. A record of a removal and a mark of damage are both younger than the
     // pieces that they name. So a piece that is missing from the later listing is gone for good. Leases and indexes
     // are read after the pieces, so that a listed piece normally has one of the two by then.
@@ -124,11 +120,7 @@ pub(crate) async fn collect<H: Host, T: Target>(
 }
 
 /// Removes the garbage, except what a new backup needs. Returns what was removed.
-async fn remove_garbage<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    garbage: Listing,
-    needs: &mut Needs,
-) -> Result<Listing> {
+async fn remove_garbage(repository: &Repository<'_>, garbage: Listing, needs: &mut Needs) -> Result<Listing> {
     let (unfinished, mut pieces): (Vec<_>, Vec<_>) =
         garbage.into_iter().partition(|(name, _)| name.ends_with(UNFINISHED));
     // No backup builds on an unfinished file, so these need no announcement, and make room for one.
@@ -154,8 +146,8 @@ async fn remove_garbage<H: Host, T: Target>(
 }
 
 /// Announces and removes the garbage, except what a new backup needs. That is taken out of `garbage`.
-async fn remove_announced<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+async fn remove_announced(
+    repository: &Repository<'_>,
     garbage: &mut Listing,
     needs: &mut Needs,
 ) -> Result<()> {
@@ -193,10 +185,7 @@ fn is_leased(object: &str, leases: &Leases) -> bool {
 }
 
 /// The pieces that the collectors with these records may still remove.
-pub(crate) async fn announced<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    records: &Listing,
-) -> Result<BTreeSet<String>> {
+pub(crate) async fn announced(repository: &Repository<'_>, records: &Listing) -> Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for (record, _) in records.iter().filter(|(_, bytes)| **bytes > 0) {
         names.append(&mut announced_in(repository, record).await?);
@@ -204,10 +193,7 @@ pub(crate) async fn announced<H: Host, T: Target>(
     Ok(names)
 }
 
-async fn announced_in<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    record: &str,
-) -> Result<BTreeSet<String>> {
+async fn announced_in(repository: &Repository<'_>, record: &str) -> Result<BTreeSet<String>> {
     let content = match repository.get(&format!("{REMOVALS}/{record}")).await {
         // A record is archived a day or more after its collector has died. It must not stop all backups from then on.
         Err(error) if error.is(StorageFault::Archived) => Bytes::new(),

@@ -5,9 +5,9 @@
 //! one role. Only the seconds of a run can be restored.
 
 use serde::{Deserialize, Serialize};
-use squall_net::Host;
 use squall_node::check::{LogHistory, LogProgress, LogStop, LogTimes};
 
+use crate::host::DynHost;
 use crate::names::fresh_session;
 use crate::origin::Origin;
 use crate::standing::Standing;
@@ -143,7 +143,7 @@ pub struct History {
 
 impl Backup {
     /// A backup that has no files yet.
-    pub fn new(host: &impl Host, made: u64, origin: Origin, is_encrypted: bool) -> Backup {
+    pub fn new(host: &dyn DynHost, made: u64, origin: Origin, is_encrypted: bool) -> Backup {
         Backup {
             format: FORMAT,
             made,

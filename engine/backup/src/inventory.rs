@@ -6,13 +6,11 @@ use std::io::{self, ErrorKind};
 
 use futures_util::future::try_join;
 use futures_util::{StreamExt, stream};
-use squall_net::Host;
 
 use crate::error::{BackupError, Result, StorageFault};
 use crate::index::{Backup, Piece};
 use crate::names::{DAMAGED, IndexName, PIECES, PieceName, is_piece};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
-use crate::target::Target;
 
 #[derive(Default)]
 pub(crate) struct Inventory {
@@ -68,20 +66,13 @@ impl StoredCopy {
     }
 
     /// None if the copy can be read. Its content is not checked.
-    pub async fn probe<H: Host, T: Target>(
-        &self,
-        repository: &Repository<'_, H, T>,
-    ) -> Result<Option<Defect>> {
+    pub async fn probe(&self, repository: &Repository<'_>) -> Result<Option<Defect>> {
         let Err(error) = repository.target.probe(&self.path()).await else { return Ok(None) };
         Defect::shown_by(&error).map(Some).ok_or_else(|| self.failure(repository, &error))
     }
 
     /// Names the copy in the error of a read.
-    pub fn failure<H: Host, T: Target>(
-        &self,
-        repository: &Repository<'_, H, T>,
-        error: &io::Error,
-    ) -> BackupError {
+    pub fn failure(&self, repository: &Repository<'_>, error: &io::Error) -> BackupError {
         BackupError::Storage(
             StorageFault::of(error),
             format!("{}: {}: {error}", repository.name(), self.path()),
@@ -95,7 +86,7 @@ impl StoredCopy {
 }
 
 impl Inventory {
-    pub async fn read<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Inventory> {
+    pub async fn read(repository: &Repository<'_>) -> Result<Inventory> {
         let (present, damaged) =
             try_join(repository.list(PIECES, is_piece), repository.list(DAMAGED, is_piece)).await?;
         let mut inventory = Inventory::default();
@@ -151,11 +142,7 @@ impl Inventory {
     }
 
     /// None if an intact copy of the piece can be read.
-    pub async fn probe<H: Host, T: Target>(
-        &self,
-        repository: &Repository<'_, H, T>,
-        piece: &Piece,
-    ) -> Result<Option<Defect>> {
+    pub async fn probe(&self, repository: &Repository<'_>, piece: &Piece) -> Result<Option<Defect>> {
         let mut defect = self.defect_of(piece);
         for copy in self.intact_copies(piece) {
             defect = copy.probe(repository).await?;
@@ -168,9 +155,9 @@ impl Inventory {
 
     /// The inner error names a piece of the backup that has no intact copy that can be read. The outer error means that
     /// the target cannot be read at all.
-    pub async fn check_readable<H: Host, T: Target>(
+    pub async fn check_readable(
         &self,
-        repository: &Repository<'_, H, T>,
+        repository: &Repository<'_>,
         name: &IndexName,
         backup: &Backup,
     ) -> Result<Result<()>> {

@@ -10,13 +10,12 @@ use std::pin::pin;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::{StreamExt, stream};
 use squall_clock::{Mono, Nanos};
-use squall_net::Host;
 
 use crate::catalog::names_in;
 use crate::error::{Result, StorageFault};
+use crate::host::DynHost;
 use crate::names::{LEASES, UNFINISHED, fresh_session, is_session_or_unfinished};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
-use crate::target::Target;
 
 const RENEWAL_PERIOD: Nanos = Nanos::from_secs(300);
 /// A lease whose time differs from now by more than this belongs to a process that was killed, or has a wrong
@@ -46,18 +45,18 @@ pub(crate) struct Leases {
 }
 
 impl Lease {
-    pub fn for_backup(host: &impl Host) -> Lease {
+    pub fn for_backup(host: &dyn DynHost) -> Lease {
         Lease { session: fresh_session(host), purpose: BACKUP, renewed: Cell::new(None) }
     }
 
-    pub fn for_restore(host: &impl Host) -> Lease {
+    pub fn for_restore(host: &dyn DynHost) -> Lease {
         Lease { purpose: RESTORE, ..Lease::for_backup(host) }
     }
 
     /// Does `work`, and beside it takes the lease and renews it whenever that is due.
-    pub async fn hold_during<H: Host, T: Target, R>(
+    pub async fn hold_during<R>(
         &self,
-        repository: &Repository<'_, H, T>,
+        repository: &Repository<'_>,
         mut work: LocalBoxFuture<'_, Result<R>>,
     ) -> Result<R> {
         let host = repository.host;
@@ -83,9 +82,9 @@ impl Lease {
     }
 
     /// Holds the lease during a whole restore, and then releases it.
-    pub async fn protect<H: Host, T: Target, R>(
+    pub async fn protect<R>(
         &self,
-        repository: &Repository<'_, H, T>,
+        repository: &Repository<'_>,
         restore: LocalBoxFuture<'_, Result<R>>,
     ) -> Result<R> {
         // The lease must not create a target whose name was mistyped.
@@ -97,7 +96,7 @@ impl Lease {
         result
     }
 
-    async fn renew<H: Host, T: Target>(&self, repository: &Repository<'_, H, T>) {
+    async fn renew(&self, repository: &Repository<'_>) {
         let now = repository.host.now();
         let content = format!("{} {}", self.purpose, now.unix_seconds());
         // A request that has failed may have taken effect, so it is released like any other.
@@ -106,7 +105,7 @@ impl Lease {
     }
 
     /// A store that has never answered is not asked again. A lease that is not removed expires.
-    pub async fn release<H: Host, T: Target>(&self, repository: &Repository<'_, H, T>) {
+    pub async fn release(&self, repository: &Repository<'_>) {
         if self.renewed.take().is_some() {
             repository.best_effort(PATIENCE, repository.remove(&self.path())).await;
         }
@@ -118,7 +117,7 @@ impl Lease {
 }
 
 impl Leases {
-    pub async fn read<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Leases> {
+    pub async fn read(repository: &Repository<'_>) -> Result<Leases> {
         let mut leases = Leases::default();
         let mut sessions = Vec::new();
         for name in repository.list(LEASES, is_session_or_unfinished).await?.into_keys() {

@@ -29,7 +29,8 @@
 //! - `cluster`: all shards of a cluster at one moment, over the network;
 //! - `command`: the command line of `squall-server --backup` and its relatives.
 //!
-//! All but `command` and the object stores runs on any [`Host`](squall_net::Host), and so in the simulator.
+//! All but `command` and the object stores runs on any [`Host`](squall_net::Host), and so in the simulator. `host`
+//! turns it into a trait object.
 //!
 //! The index is written last, and its name holds its hash. So an interrupted backup does not exist, and every change
 //! of an index or a piece is found out. A server with `shards` has its files in a folder for each, and one index names
@@ -44,6 +45,7 @@ mod copy;
 mod error;
 mod follow;
 mod garbage;
+mod host;
 mod index;
 mod inventory;
 mod key;
@@ -70,6 +72,7 @@ mod verify;
 pub use choice::{Alternatives, RestorePoint, RestoreRequest};
 pub use error::{BackupError, Result, StorageFault};
 pub use follow::{FollowEvent, FollowOptions, follow, follow_until};
+pub use host::{DynDisk, DynFile, DynHost};
 pub use index::Span;
 pub use key::Key;
 pub use list::{Listed, list};
@@ -87,5 +90,5 @@ pub use source::{Source, note_whether_log_is_used};
 pub use summary::Summary;
 #[cfg(feature = "object-store")]
 pub use target::objects::{Objects, Patience, Settings};
-pub use target::{Listing, Target, folder::Folder};
+pub use target::{Listing, NameFilter, Target, folder::Folder};
 pub use verify::{Verified, verify};

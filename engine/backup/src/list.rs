@@ -1,13 +1,10 @@
 //! Lists the backups of a target, each with its damage and with the reason why a restore passes it over.
 
-use squall_net::Host;
-
 use crate::error::Result;
 use crate::order::{Order, PassedOver};
 use crate::repository::Repository;
 use crate::summary::Summary;
 use crate::survey::{Depth, survey_with};
-use crate::target::Target;
 
 /// One backup, as a list shows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -22,7 +19,7 @@ pub struct Listed {
 }
 
 /// All backups of a target, in order.
-pub async fn list<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Vec<Listed>> {
+pub async fn list(repository: &Repository<'_>) -> Result<Vec<Listed>> {
     let (catalog, mut lacking) = survey_with(repository, Depth::Probed).await?;
     let order = Order::of(catalog.summaries());
     let listed = catalog.entries.iter().map(|(name, summary)| Listed {

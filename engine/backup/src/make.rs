@@ -9,7 +9,6 @@
 use std::rc::Rc;
 
 use futures_util::future::try_join;
-use squall_net::{DiskFile, Host};
 use squall_node::check::{FileKind, SILENCE_SECONDS_MAX, log_began_at};
 
 use crate::catalog::Catalog;
@@ -21,10 +20,9 @@ use crate::order::{Order, PassedOver, replacing_timeline, sequence_ahead_of};
 use crate::origin::{Origin, group_of};
 use crate::pace::Pace;
 use crate::repository::Repository;
-use crate::source::{FileOf, OpenFile, Source, SourceFiles};
+use crate::source::{OpenFile, Source, SourceFiles};
 use crate::standing::{Branch, Change, Standing, Timeline, restore_time_in};
 use crate::summary::Summary;
-use crate::target::Target;
 use crate::upload::Uploader;
 
 /// A backup begins again if another process removes its pieces. Its own lease protects those of the next attempt.
@@ -70,9 +68,9 @@ pub(crate) enum Extent {
 }
 
 /// The backups that one process makes of one server.
-pub(crate) struct Session<'a, H, T> {
-    pub uploader: Uploader<'a, H, T>,
-    pace: &'a Pace<'a, H>,
+pub(crate) struct Session<'a> {
+    pub uploader: Uploader<'a>,
+    pace: &'a Pace<'a>,
     pub catalog: Catalog,
     /// The backup that the next one builds on.
     pub previous: Option<(IndexName, Backup)>,
@@ -85,11 +83,7 @@ struct CopiedShard {
     extends_previous: bool,
 }
 
-pub async fn back_up<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    source: &Source,
-    pace: &Pace<'_, H>,
-) -> Result<Made> {
+pub async fn back_up(repository: &Repository<'_>, source: &Source, pace: &Pace<'_>) -> Result<Made> {
     let mut session = Session::new(repository, pace);
     let made = session.back_up(source).await;
     // After a failure the lease stays, so that the next backup finds what this one has sent.
@@ -99,8 +93,8 @@ pub async fn back_up<H: Host, T: Target>(
     made
 }
 
-impl<'a, H: Host, T: Target> Session<'a, H, T> {
-    pub fn new(repository: &'a Repository<'a, H, T>, pace: &'a Pace<'a, H>) -> Session<'a, H, T> {
+impl<'a> Session<'a> {
+    pub fn new(repository: &'a Repository<'a>, pace: &'a Pace<'a>) -> Session<'a> {
         let uploader = Uploader::new(repository);
         Session { uploader, pace, catalog: Catalog::default(), previous: None }
     }
@@ -277,7 +271,7 @@ impl<'a, H: Host, T: Target> Session<'a, H, T> {
         &self,
         source: &Source,
         folder: String,
-        files: &SourceFiles<FileOf<H>>,
+        files: &SourceFiles,
         previous: Option<&Backup>,
         extent: Extent,
     ) -> Result<Option<CopiedShard>> {
@@ -359,10 +353,10 @@ pub(crate) fn pieces_were_removed(target: &str) -> BackupError {
 }
 
 /// The dataset as it is now. `known` is that of the previous backup, if it has the same base.
-async fn copy_dataset<H: Host, T: Target>(
-    copier: &Copier<'_, H, T>,
+async fn copy_dataset(
+    copier: &Copier<'_>,
     folder: String,
-    files: &SourceFiles<FileOf<H>>,
+    files: &SourceFiles,
     known: Option<&Dataset>,
 ) -> Result<Dataset> {
     let kind = if files.manifest.is_some() { FileKind::Log } else { FileKind::Rdb };
@@ -383,10 +377,10 @@ async fn copy_dataset<H: Host, T: Target>(
 }
 
 /// A dataset of the previous backup, with what these files add to its log. None if they do not continue it.
-async fn continue_log<'f, H: Host, T: Target>(
-    copier: &Copier<'_, H, T>,
+async fn continue_log<'f>(
+    copier: &Copier<'_>,
     old: &Dataset,
-    files: impl IntoIterator<Item = &'f OpenFile<FileOf<H>>>,
+    files: impl IntoIterator<Item = &'f OpenFile>,
 ) -> Result<Option<Dataset>> {
     let files: Vec<_> = files.into_iter().collect();
     let Some(place) = last_increment(old) else { return Ok(None) };
@@ -415,9 +409,9 @@ fn has_distinct_increment(dataset: &Dataset) -> bool {
 }
 
 /// Which of these files begins with what was copied.
-async fn position_of<'f, F: DiskFile>(
+async fn position_of<'f>(
     known: &StoredFile,
-    files: impl IntoIterator<Item = &'f OpenFile<F>>,
+    files: impl IntoIterator<Item = &'f OpenFile>,
 ) -> Result<Option<usize>> {
     for (place, file) in files.into_iter().enumerate() {
         if begins_with(file, known).await? {
@@ -429,7 +423,7 @@ async fn position_of<'f, F: DiskFile>(
 
 /// The last second that a replaced log covers, or zero if that is not known. Nothing was written between its end
 /// and the beginning of the next log, provided that the server was running all that time.
-async fn complete_until<F: DiskFile>(replaced: &Dataset, files: &SourceFiles<F>) -> Result<u64> {
+async fn complete_until(replaced: &Dataset, files: &SourceFiles) -> Result<u64> {
     let Some(next) = files.increments.first() else { return Ok(0) };
     let Some(began) = log_began_at(&next.read(0, FIRST_LINE_BYTES).await?) else { return Ok(0) };
     // A server that notes its role also notes the time while it is idle. Without these notes it was not running.

@@ -10,8 +10,8 @@
 //! Earlier releases wrote `backups/<time>-<hash>` and `pieces/<id>`.
 
 use jiff::Timestamp;
-use squall_net::Host;
 
+use crate::host::DynHost;
 use crate::key::{hash, hexadecimal};
 
 pub const INDEXES: &str = "backups";
@@ -99,7 +99,7 @@ impl PieceName<'_> {
 }
 
 /// A name that no other process has.
-pub fn fresh_session(host: &impl Host) -> String {
+pub fn fresh_session(host: &dyn DynHost) -> String {
     let mut random = [0; SESSION_DIGITS / 2];
     host.entropy(&mut random);
     hexadecimal(&random)

@@ -4,10 +4,11 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use squall_net::{Disk, DiskFile, OpenMode};
+use squall_net::OpenMode;
 use squall_node::check::shard_in;
 
 use crate::error::{BackupError, Result};
+use crate::host::DynDisk;
 use crate::source::{Source, SourceFiles, read_small_file};
 
 /// The nodes.conf of ten thousand nodes fits.
@@ -38,14 +39,14 @@ fn is_zero(count: &usize) -> bool {
 }
 
 /// The id of the group that the server is a member of.
-pub(crate) async fn group_of(disk: &impl Disk, source: &Source) -> Option<String> {
+pub(crate) async fn group_of(disk: &dyn DynDisk, source: &Source) -> Option<String> {
     let text = read_small_file(disk, &source.path_of(GROUP_FILE)).await.ok()??;
     String::from_utf8_lossy(&text).lines().find_map(|line| line.strip_prefix("group ")).map(str::to_owned)
 }
 
 impl Origin {
     /// What cannot be read stays unknown: it must not prevent a backup.
-    pub(crate) async fn of<D: Disk>(disk: &D, source: &Source, shards: &[SourceFiles<D::File>]) -> Origin {
+    pub(crate) async fn of(disk: &dyn DynDisk, source: &Source, shards: &[SourceFiles]) -> Origin {
         let mut origin = Origin::default();
         // The members of a group wrote their first bases before they had found each other, under ids of their own.
         origin.dataset_ids.extend(group_of(disk, source).await);

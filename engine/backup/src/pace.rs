@@ -3,14 +3,13 @@
 use std::cell::Cell;
 
 use squall_clock::{Mono, Nanos};
-use squall_net::Host;
 
 /// After a pause, the limit may be exceeded by the bytes of this much time.
 const BURST: Nanos = Nanos::from_secs(1);
 
 /// Counts bytes, and waits if there were too many in too short a time.
-pub struct Pace<'a, H> {
-    host: &'a H,
+pub struct Pace<'a> {
+    host: &'a dyn DynHost,
     bytes_per_second: Option<u64>,
     began: Mono,
     /// When the bytes so far may have passed.
@@ -28,9 +27,13 @@ pub struct Progress {
     pub elapsed: Nanos,
 }
 
-impl<'a, H: Host> Pace<'a, H> {
+impl<'a> Pace<'a> {
     /// Reports the progress to `report`.
-    pub fn new(host: &'a H, bytes_per_second: Option<u64>, report: &'a dyn Fn(Progress)) -> Pace<'a, H> {
+    pub fn new(
+        host: &'a dyn DynHost,
+        bytes_per_second: Option<u64>,
+        report: &'a dyn Fn(Progress),
+    ) -> Pace<'a> {
         let began = host.now().mono;
         Pace {
             host,
@@ -67,3 +70,4 @@ impl<'a, H: Host> Pace<'a, H> {
         self.host.sleep_until(self.due.get()).await;
     }
 }
+use crate::host::DynHost;

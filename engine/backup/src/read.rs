@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
 use squall_clock::Nanos;
-use squall_net::Host;
 
 use crate::error::{About, Result};
 use crate::index::Piece;
@@ -11,7 +10,6 @@ use crate::inventory::{Defect, Inventory, StoredCopy};
 use crate::key::{Key, piece_id};
 use crate::names::DAMAGED;
 use crate::repository::{Repository, decode_piece};
-use crate::target::Target;
 
 /// Pieces that are read and checked at a time.
 pub(crate) const PIECES_AT_A_TIME: usize = 6;
@@ -19,15 +17,15 @@ pub(crate) const PIECES_AT_A_TIME: usize = 6;
 const MARK_PATIENCE: Nanos = Nanos::from_secs(5);
 
 /// Reads the pieces of one backup.
-pub(crate) struct PieceReader<'a, H, T> {
-    pub repository: &'a Repository<'a, H, T>,
+pub(crate) struct PieceReader<'a> {
+    pub repository: &'a Repository<'a>,
     pub inventory: &'a Inventory,
     /// The name of the backup, and its key.
     pub backup: &'a str,
     pub key: Option<Key>,
 }
 
-impl<H: Host, T: Target> PieceReader<'_, H, T> {
+impl PieceReader<'_> {
     /// The contents of pieces, in order. The next ones are read while the caller works on one.
     pub fn read_all<'s>(&'s self, pieces: &'s [Piece]) -> impl Stream<Item = Result<Bytes>> + Unpin + 's {
         stream::iter(pieces).map(|piece| self.read(piece)).buffered(PIECES_AT_A_TIME)
@@ -47,8 +45,8 @@ impl<H: Host, T: Target> PieceReader<'_, H, T> {
 }
 
 /// Reads all copies of a piece, so that each damaged one is marked. None if one of them has the right content.
-pub(crate) async fn check_all_copies<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+pub(crate) async fn check_all_copies(
+    repository: &Repository<'_>,
     inventory: &Inventory,
     piece: &Piece,
     key: Option<&Key>,
@@ -65,8 +63,8 @@ pub(crate) async fn check_all_copies<H: Host, T: Target>(
 }
 
 /// Reads one copy, and marks it if it is damaged. The outer error means that the target cannot be read.
-async fn read_copy<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+async fn read_copy(
+    repository: &Repository<'_>,
     piece: &Piece,
     copy: &StoredCopy,
     key: Option<&Key>,
@@ -96,7 +94,7 @@ async fn read_copy<H: Host, T: Target>(
 
 /// Notes the damage in the target, so that the next backup sends the piece again instead of building on this copy. A
 /// target that is read-only takes no mark, which is no error: the caller reports the damage all the same.
-async fn mark_damaged<H: Host, T: Target>(repository: &Repository<'_, H, T>, copy: &StoredCopy) {
+async fn mark_damaged(repository: &Repository<'_>, copy: &StoredCopy) {
     let mark = async {
         repository.put(&format!("{DAMAGED}/{}", copy.name), Bytes::new()).await?;
         repository.finish().await

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use futures_util::future::select;
 use serde::{Deserialize, Serialize};
 use squall_clock::Nanos;
-use squall_net::Host;
 
 use crate::error::{About, BackupError, Result, StorageFault};
+use crate::host::DynHost;
 use crate::index::{Backup, FORMAT};
 use crate::key::{Key, SALT_BYTES, STEP_BYTES, Unreadable, is_sealed};
 use crate::names::IndexName;
-use crate::target::{Listing, Target, ignore_missing};
+use crate::target::{Listing, NameFilter, Target, ignore_missing};
 
 /// Higher levels save little on a dataset, and take the processor from the server.
 const COMPRESSION_LEVEL: i32 = 1;
@@ -29,9 +29,9 @@ const INDEX_PURPOSE: &str = "index";
 /// Requests for small objects that are under way at a time.
 pub(crate) const REQUESTS_AT_A_TIME: usize = 16;
 
-pub struct Repository<'a, H, T> {
-    pub(crate) host: &'a H,
-    pub(crate) target: &'a T,
+pub struct Repository<'a> {
+    pub(crate) host: &'a dyn DynHost,
+    pub(crate) target: &'a dyn Target,
     /// New backups are encrypted with it.
     pub(crate) key: Option<Key>,
     /// The operator has promised that no backup to this target is running.
@@ -54,13 +54,13 @@ struct IndexNumber {
     sequence: Option<u64>,
 }
 
-impl<'a, H: Host, T: Target> Repository<'a, H, T> {
-    pub fn new(host: &'a H, target: &'a T, key: Option<Key>) -> Repository<'a, H, T> {
+impl<'a> Repository<'a> {
+    pub fn new(host: &'a dyn DynHost, target: &'a dyn Target, key: Option<Key>) -> Repository<'a> {
         Repository { host, target, key, is_exclusive: false }
     }
 
     /// Promises that no backup to this target is running. Pieces can then be removed from a target that takes no writes.
-    pub fn exclusive(self) -> Repository<'a, H, T> {
+    pub fn exclusive(self) -> Repository<'a> {
         Repository { is_exclusive: true, ..self }
     }
 
@@ -101,7 +101,7 @@ impl<'a, H: Host, T: Target> Repository<'a, H, T> {
         self.target.finish().await.map_err(|error| self.failure(&error))
     }
 
-    pub(crate) async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> Result<Listing> {
+    pub(crate) async fn list(&self, folder: &str, is_wanted: NameFilter) -> Result<Listing> {
         self.target.list(folder, is_wanted).await.map_err(|error| self.failure(&error))
     }
 

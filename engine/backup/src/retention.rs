@@ -6,8 +6,6 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use squall_net::Host;
-
 use crate::catalog::names_in;
 use crate::error::{BackupError, Result};
 use crate::garbage::{announced, collect};
@@ -17,7 +15,6 @@ use crate::names::{INDEXES, IndexName, REMOVALS, is_session};
 use crate::order::{Entry, Order};
 use crate::repository::Repository;
 use crate::survey::survey;
-use crate::target::Target;
 
 /// Retention by age keeps at least this many backups, however old they seem. Ages rest on clocks, and with fewer
 /// backups a single jump of the clock would be the median gap of `count_within`.
@@ -43,26 +40,19 @@ pub struct Removed {
 }
 
 /// Removes the backups that `made` has made needless.
-pub async fn remove_old<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    keep: Keep,
-    made: &Made,
-) -> Result<Removed> {
+pub async fn remove_old(repository: &Repository<'_>, keep: Keep, made: &Made) -> Result<Removed> {
     let name = IndexName::parse(&made.name)
         .ok_or_else(|| BackupError::Failed(format!("{} is no backup", made.name)))?;
     remove_up_to(repository, Some(keep), Some(&name), None).await
 }
 
 /// Removes old backups without making one, so it also works on a target that is full.
-pub async fn prune<H: Host, T: Target>(repository: &Repository<'_, H, T>, keep: Keep) -> Result<Removed> {
+pub async fn prune(repository: &Repository<'_>, keep: Keep) -> Result<Removed> {
     remove_up_to(repository, Some(keep), None, None).await
 }
 
 /// The names of the backups that [`prune`] would remove.
-pub async fn plan_pruning<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    keep: Keep,
-) -> Result<Vec<String>> {
+pub async fn plan_pruning(repository: &Repository<'_>, keep: Keep) -> Result<Vec<String>> {
     match last_confirmed(repository).await? {
         Some(last) => old_backups(repository, keep, &last).await,
         None => Ok(Vec::new()),
@@ -71,7 +61,7 @@ pub async fn plan_pruning<H: Host, T: Target>(
 
 /// The last backup none of whose pieces is about to be removed. A later one will be withdrawn by the process that is making
 /// it, so it must not take the place of an earlier one.
-async fn last_confirmed<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Option<IndexName>> {
+async fn last_confirmed(repository: &Repository<'_>) -> Result<Option<IndexName>> {
     let mut names = names_in(repository).await?;
     let records = repository.list(REMOVALS, is_session).await?;
     let announced = announced(repository, &records).await?;
@@ -91,8 +81,8 @@ async fn last_confirmed<H: Host, T: Target>(repository: &Repository<'_, H, T>) -
 }
 
 /// `own` is a backup that the caller has just made. `own_session` is a session of the caller that uploads nothing more.
-pub(crate) async fn remove_up_to<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+pub(crate) async fn remove_up_to(
+    repository: &Repository<'_>,
     keep: Option<Keep>,
     own: Option<&IndexName>,
     own_session: Option<&str>,
@@ -112,11 +102,7 @@ pub(crate) async fn remove_up_to<H: Host, T: Target>(
 }
 
 /// The names of the backups that may be removed. `own` is the last backup that is known to be complete.
-async fn old_backups<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    keep: Keep,
-    own: &IndexName,
-) -> Result<Vec<String>> {
+async fn old_backups(repository: &Repository<'_>, keep: Keep, own: &IndexName) -> Result<Vec<String>> {
     let (catalog, lacking) = survey(repository).await?;
     // Later backups are neither counted nor removed. They may still be withdrawn, and two processes must not remove
     // each other's backups.

@@ -5,13 +5,11 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use squall_net::Host;
 
 use crate::error::Result;
 use crate::index::{Backup, Piece};
 use crate::inventory::{Inventory, StoredCopy};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
-use crate::target::Target;
 
 /// A continuous backup probes each of its pieces again within this many rounds.
 const ROUNDS_PER_RECHECK: usize = 500;
@@ -48,11 +46,7 @@ impl ReusablePieces {
         self.inventory.borrow().has(piece)
     }
 
-    pub async fn can_read<H: Host, T: Target>(
-        &self,
-        repository: &Repository<'_, H, T>,
-        piece: &Piece,
-    ) -> Result<bool> {
+    pub async fn can_read(&self, repository: &Repository<'_>, piece: &Piece) -> Result<bool> {
         if self.last_confirmation(piece).is_some() {
             return Ok(true);
         }
@@ -61,22 +55,14 @@ impl ReusablePieces {
 
     /// Whether all pieces of a backup can be read. It goes on after the first one that cannot, so that the next attempt of
     /// the backup sends all of those again.
-    pub async fn can_read_all<H: Host, T: Target>(
-        &self,
-        repository: &Repository<'_, H, T>,
-        backup: &Backup,
-    ) -> Result<bool> {
+    pub async fn can_read_all(&self, repository: &Repository<'_>, backup: &Backup) -> Result<bool> {
         let unconfirmed = backup.pieces().filter(|piece| self.last_confirmation(piece).is_none());
         self.probe_all(repository, unconfirmed).await
     }
 
     /// Probes the pieces of a backup that were confirmed longest ago. A continuous backup runs for months, and would
     /// otherwise never notice that its base has been archived or lost.
-    pub async fn recheck_oldest<H: Host, T: Target>(
-        &self,
-        repository: &Repository<'_, H, T>,
-        backup: &Backup,
-    ) -> Result<()> {
+    pub async fn recheck_oldest(&self, repository: &Repository<'_>, backup: &Backup) -> Result<()> {
         let confirmed = backup.pieces().filter_map(|piece| Some((self.last_confirmation(piece)?, piece)));
         let mut oldest: Vec<(u64, &Piece)> = confirmed.collect();
         oldest.sort_by_key(|(confirmation, _)| *confirmation);
@@ -88,9 +74,9 @@ impl ReusablePieces {
         Ok(())
     }
 
-    async fn probe_all<H: Host, T: Target>(
+    async fn probe_all(
         &self,
-        repository: &Repository<'_, H, T>,
+        repository: &Repository<'_>,
         pieces: impl Iterator<Item = &Piece>,
     ) -> Result<bool> {
         let probes = stream::iter(pieces).map(|piece| self.probe(repository, piece));
@@ -99,11 +85,7 @@ impl ReusablePieces {
     }
 
     /// Probes the copies of a piece until one can be read.
-    async fn probe<H: Host, T: Target>(
-        &self,
-        repository: &Repository<'_, H, T>,
-        piece: &Piece,
-    ) -> Result<bool> {
+    async fn probe(&self, repository: &Repository<'_>, piece: &Piece) -> Result<bool> {
         let copies: Vec<StoredCopy> = self.inventory.borrow().intact_copies(piece).cloned().collect();
         for copy in copies {
             if copy.probe(repository).await?.is_none() {

@@ -12,12 +12,13 @@ use std::io::ErrorKind;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_net::{Disk, DiskFile, Host, OpenMode};
+use squall_net::OpenMode;
 use squall_node::Config;
 use squall_node::check::{BaseHeader, LogFile, Manifest, log_ended_at};
 use squall_node::resharding::Layout;
 
 use crate::error::{About, BackupError, Result};
+use crate::host::{DynDisk, DynHost, File};
 use crate::key::hash;
 
 /// Which files a server has.
@@ -39,25 +40,23 @@ pub struct Source {
 }
 
 /// The files of one moment.
-pub(crate) struct SourceFiles<F> {
+pub(crate) struct SourceFiles {
     /// The name of the manifest. None for an RDB file alone.
     pub manifest: Option<String>,
-    pub base: Option<OpenFile<F>>,
+    pub base: Option<OpenFile>,
     pub header: BaseHeader,
-    pub increments: Vec<OpenFile<F>>,
+    pub increments: Vec<OpenFile>,
     /// Replaced increments that lead to the first of `increments`.
-    pub kept: Vec<OpenFile<F>>,
+    pub kept: Vec<OpenFile>,
     /// The second in which the files were opened. They hold all writes that were acknowledged before.
     pub opened_at: u64,
 }
 
-pub(crate) struct OpenFile<F> {
+pub(crate) struct OpenFile {
     pub entry: LogFile,
-    pub file: F,
+    pub file: File,
     pub bytes: u64,
 }
-
-pub(crate) type FileOf<H> = <<H as Host>::Disk as Disk>::File;
 
 /// Enough for the header of a snapshot, which precedes its first key.
 pub(crate) const HEADER_BYTES: usize = 64 << 10;
@@ -86,10 +85,7 @@ impl Source {
     }
 
     /// The files of all shards. They are opened before any is copied, so that their ends are close in time.
-    pub(crate) async fn open_shards<H: Host>(
-        &self,
-        host: &H,
-    ) -> Result<(Layout, Vec<SourceFiles<FileOf<H>>>)> {
+    pub(crate) async fn open_shards(&self, host: &dyn DynHost) -> Result<(Layout, Vec<SourceFiles>)> {
         let layout = self.layout(host.disk()).await?;
         let mut shards = Vec::new();
         for folder in layout.folders() {
@@ -117,7 +113,7 @@ impl Source {
         Ok((layout, shards))
     }
 
-    async fn layout<D: Disk>(&self, disk: &D) -> Result<Layout> {
+    async fn layout(&self, disk: &dyn DynDisk) -> Result<Layout> {
         if disk.open(&self.path_of(Layout::JOURNAL), OpenMode::Read).await.is_ok() {
             return Err(self.refusal("is being resharded. Try again when its server is ready"));
         }
@@ -139,7 +135,7 @@ impl Source {
     }
 
     /// The files that hold the server's current data.
-    async fn open<H: Host>(&self, host: &H) -> Result<SourceFiles<FileOf<H>>> {
+    async fn open(&self, host: &dyn DynHost) -> Result<SourceFiles> {
         self.wait_for_first_log(host).await;
         let log = match self.open_log(host).await {
             // With `appendonly no`, the unreadable remains of an old log must not prevent the backup of the
@@ -173,7 +169,7 @@ impl Source {
     }
 
     /// None if the server has no append-only file, or has started without it.
-    async fn open_log<H: Host>(&self, host: &H) -> Result<Option<SourceFiles<FileOf<H>>>> {
+    async fn open_log(&self, host: &dyn DynHost) -> Result<Option<SourceFiles>> {
         let path = self.path_of(&self.manifest);
         for _ in 0..ATTEMPTS {
             let opened_at = host.now().unix_seconds();
@@ -202,7 +198,7 @@ impl Source {
 
     /// After `CONFIG SET appendonly yes` the server writes a base, and then the manifest that names it. Until then, an older
     /// snapshot would be all that there is to back up.
-    async fn wait_for_first_log<H: Host>(&self, host: &H) {
+    async fn wait_for_first_log(&self, host: &dyn DynHost) {
         let disk = host.disk();
         let manifest = self.path_of(&self.manifest);
         let mut before = 0;
@@ -223,7 +219,7 @@ impl Source {
     }
 
     /// The size of all files beside the manifest.
-    async fn log_bytes<D: Disk>(&self, disk: &D) -> u64 {
+    async fn log_bytes(&self, disk: &dyn DynDisk) -> u64 {
         let folder = self.path_of(self.manifest.rsplit_once('/').map_or("", |(folder, _)| folder));
         let mut bytes = 0;
         for name in disk.list(&folder).await.unwrap_or_default() {
@@ -239,12 +235,12 @@ impl Source {
     }
 
     /// None if a file of the manifest has been replaced meanwhile.
-    async fn open_files_of<D: Disk>(
+    async fn open_files_of(
         &self,
-        disk: &D,
+        disk: &dyn DynDisk,
         manifest: &Manifest,
         opened_at: u64,
-    ) -> Result<Option<SourceFiles<D::File>>> {
+    ) -> Result<Option<SourceFiles>> {
         let folder = self.manifest.rsplit_once('/').map_or("", |(folder, _)| folder);
         let mut opened = Vec::new();
         for entry in manifest.kept().chain(manifest.files()) {
@@ -280,7 +276,7 @@ impl Source {
         }))
     }
 
-    async fn open_snapshot<H: Host>(&self, host: &H) -> Result<SourceFiles<FileOf<H>>> {
+    async fn open_snapshot(&self, host: &dyn DynHost) -> Result<SourceFiles> {
         let opened_at = host.now().unix_seconds();
         let path = self.path_of(&self.snapshot);
         let file = match host.disk().open(&path, OpenMode::Read).await {
@@ -305,7 +301,7 @@ impl Source {
     }
 }
 
-impl<F: DiskFile> OpenFile<F> {
+impl OpenFile {
     pub async fn read(&self, offset: u64, len: usize) -> Result<Bytes> {
         self.file.read(offset, len).await.about(&self.entry.name)
     }
@@ -321,7 +317,7 @@ impl<F: DiskFile> OpenFile<F> {
 }
 
 /// The second in which the server has given up this log, if it has.
-async fn ended_at<F: DiskFile>(log: &SourceFiles<F>) -> Result<Option<u64>> {
+async fn ended_at(log: &SourceFiles) -> Result<Option<u64>> {
     // BGREWRITEAOF without `appendonly` writes a base that no write follows.
     if log.increments.is_empty() {
         return Ok(Some(log.header.created));
@@ -335,7 +331,7 @@ async fn ended_at<F: DiskFile>(log: &SourceFiles<F>) -> Result<Option<u64>> {
 
 /// For a server that starts in the directory of `disk`. If it does not use the append-only file that lies there, this
 /// leaves a note for backups. The note holds the hash of the manifest, so it lapses when a new log begins.
-pub async fn note_whether_log_is_used<D: Disk>(disk: &D, config: &Config) -> Result<()> {
+pub async fn note_whether_log_is_used(disk: &dyn DynDisk, config: &Config) -> Result<()> {
     let manifest = Source::of(config, None).manifest;
     let path = unused_note(&manifest);
     if config.appendonly {
@@ -356,7 +352,7 @@ fn unused_note(manifest: &str) -> String {
 }
 
 /// None if there is no such file.
-pub(crate) async fn read_small_file<D: Disk>(disk: &D, path: &str) -> Result<Option<Bytes>> {
+pub(crate) async fn read_small_file(disk: &dyn DynDisk, path: &str) -> Result<Option<Bytes>> {
     let file = match disk.open(path, OpenMode::Read).await {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         opened => opened.about(path)?,

@@ -11,11 +11,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use squall_net::Disk;
 use squall_node::check::SILENCE_SECONDS_MAX;
 use squall_node::rank_of_history;
 
 use crate::error::Result;
+use crate::host::DynDisk;
 use crate::index::{Backup, Dataset};
 use crate::source::{Source, SourceFiles, read_small_file};
 
@@ -227,7 +227,7 @@ impl Branch {
         self.inherited_ids.iter().map(|id| restore_time_in(id) + 1).fold(self.began, u64::max)
     }
 
-    pub(crate) async fn read(disk: &impl Disk, source: &Source) -> Result<Option<Branch>> {
+    pub(crate) async fn read(disk: &dyn DynDisk, source: &Source) -> Result<Option<Branch>> {
         let text = read_small_file(disk, &source.path_of(BRANCH_FILE)).await?;
         Ok(text.and_then(|text| serde_json::from_slice(&text).ok()))
     }
@@ -236,9 +236,9 @@ impl Branch {
 impl Standing {
     /// The standing that follows from these files alone. The caller adds the timeline, and what depends on other
     /// backups.
-    pub(crate) fn of<F>(
+    pub(crate) fn of(
         source: &Source,
-        shards: &[SourceFiles<F>],
+        shards: &[SourceFiles],
         backup: &Backup,
         branch: Option<&Branch>,
     ) -> Standing {

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use futures_util::{StreamExt, stream};
-use squall_net::Host;
 
 use crate::catalog::{Catalog, LISTINGS_MAX, names_in, too_busy};
 use crate::error::{BackupError, Result};
@@ -18,7 +17,7 @@ use crate::names::{IndexName, REMOVALS, is_session};
 use crate::pace::Pace;
 use crate::read::{PIECES_AT_A_TIME, check_all_copies};
 use crate::repository::{REQUESTS_AT_A_TIME, Repository};
-use crate::target::{Listing, Target};
+use crate::target::Listing;
 
 /// A rule of a bucket archives objects by age and size, in which neighbouring pieces of a file are alike. So a few probes
 /// find an archived file, and a list does not cost a request for each piece.
@@ -28,13 +27,13 @@ const PROBES_PER_FILE_MAX: usize = 16;
 pub(crate) type Survey = (Catalog, BTreeMap<IndexName, BackupError>);
 
 /// How closely a survey examines the pieces.
-pub(crate) enum Depth<'a, H> {
+pub(crate) enum Depth<'a> {
     /// Each piece has to be listed with the right size.
     Listed,
     /// In addition, some pieces of each file have to be readable.
     Probed,
     /// Each piece is read, and compared with its hash.
-    Read(&'a Pace<'a, H>),
+    Read(&'a Pace<'a>),
 }
 
 /// The pieces that the backups need. The indexes themselves would take gigabytes, since they repeat each other.
@@ -58,14 +57,11 @@ struct NeededPiece {
 
 /// A survey for retention. An archived backup counts as intact here, because its owner can retrieve it. Otherwise it would
 /// never be old enough to be removed.
-pub(crate) async fn survey<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<Survey> {
+pub(crate) async fn survey(repository: &Repository<'_>) -> Result<Survey> {
     survey_with(repository, Depth::Listed).await
 }
 
-pub(crate) async fn survey_with<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    depth: Depth<'_, H>,
-) -> Result<Survey> {
+pub(crate) async fn survey_with(repository: &Repository<'_>, depth: Depth<'_>) -> Result<Survey> {
     let mut catalog = Catalog::default();
     let mut needed = NeededPieces::default();
     for _ in 0..LISTINGS_MAX {
@@ -90,14 +86,14 @@ pub(crate) struct RemovalWatch {
 
 impl RemovalWatch {
     /// The caller reads the indexes afterwards.
-    pub async fn begin<H: Host, T: Target>(repository: &Repository<'_, H, T>) -> Result<RemovalWatch> {
+    pub async fn begin(repository: &Repository<'_>) -> Result<RemovalWatch> {
         Ok(RemovalWatch { records: repository.list(REMOVALS, is_session).await? })
     }
 
     /// Whether all these backups of the catalog, each of which lacks a piece, are really damaged.
-    pub async fn is_real_damage<H: Host, T: Target>(
+    pub async fn is_real_damage(
         &self,
-        repository: &Repository<'_, H, T>,
+        repository: &Repository<'_>,
         catalog: &Catalog,
         mut lacking: impl Iterator<Item = &IndexName>,
     ) -> Result<bool> {
@@ -147,11 +143,7 @@ impl NeededPieces {
 
     /// Gives a verdict to each piece that a backup needs. A piece that had a defect is examined again, because a later
     /// backup may have sent it again.
-    async fn examine<H: Host, T: Target>(
-        &mut self,
-        repository: &Repository<'_, H, T>,
-        depth: &Depth<'_, H>,
-    ) -> Result<()> {
+    async fn examine(&mut self, repository: &Repository<'_>, depth: &Depth<'_>) -> Result<()> {
         let inventory = Inventory::read(repository).await?;
         let mut is_needed = vec![false; self.pieces.len()];
         for range in self.by_backup.values().flatten() {
@@ -190,11 +182,11 @@ impl NeededPieces {
 
 impl NeededPiece {
     /// Sets the verdict, and returns the size of the piece.
-    async fn examine<H: Host, T: Target>(
+    async fn examine(
         &mut self,
-        repository: &Repository<'_, H, T>,
+        repository: &Repository<'_>,
         inventory: &Inventory,
-        depth: &Depth<'_, H>,
+        depth: &Depth<'_>,
     ) -> Result<u64> {
         let defect = match depth {
             Depth::Read(_) => {

@@ -13,7 +13,6 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
-use squall_net::Host;
 
 use crate::error::{About, Result, StorageFault};
 use crate::garbage::announced;
@@ -24,7 +23,7 @@ use crate::lease::Lease;
 use crate::names::{IndexName, PIECES, PieceName, REMOVALS, is_session};
 use crate::repository::{Repository, encode};
 use crate::reuse::ReusablePieces;
-use crate::target::{Listing, Target};
+use crate::target::Listing;
 
 /// Pieces that are hashed and compressed at a time, and pieces that are under way at all. These two bound the memory of a
 /// backup, however slow its target is.
@@ -32,8 +31,8 @@ const ENCODINGS_MAX: usize = 2;
 const UPLOADS_MAX: usize = 8;
 
 /// What one process knows of the pieces in a target, and adds to them.
-pub(crate) struct Uploader<'a, H, T> {
-    pub repository: &'a Repository<'a, H, T>,
+pub(crate) struct Uploader<'a> {
+    pub repository: &'a Repository<'a>,
     pub lease: Rc<Lease>,
     reusable: ReusablePieces,
     /// The listing of `removals` before the inventory was read. None if it has to be read.
@@ -44,16 +43,16 @@ pub(crate) struct Uploader<'a, H, T> {
 }
 
 /// Pieces on their way.
-pub(crate) struct Uploads<'a, H, T> {
-    uploader: &'a Uploader<'a, H, T>,
+pub(crate) struct Uploads<'a> {
+    uploader: &'a Uploader<'a>,
     /// Each ends with its place in `ids`, and its id.
     running: FuturesUnordered<LocalBoxFuture<'a, Result<(usize, String)>>>,
     encodings: Rc<Cell<usize>>,
     ids: Vec<String>,
 }
 
-impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
-    pub fn new(repository: &'a Repository<'a, H, T>) -> Uploader<'a, H, T> {
+impl<'a> Uploader<'a> {
+    pub fn new(repository: &'a Repository<'a>) -> Uploader<'a> {
         Uploader {
             repository,
             lease: Rc::new(Lease::for_backup(repository.host)),
@@ -161,8 +160,8 @@ impl<'a, H: Host, T: Target> Uploader<'a, H, T> {
     }
 }
 
-impl<'a, H: Host, T: Target> Uploads<'a, H, T> {
-    pub fn new(uploader: &'a Uploader<'a, H, T>) -> Uploads<'a, H, T> {
+impl<'a> Uploads<'a> {
+    pub fn new(uploader: &'a Uploader<'a>) -> Uploads<'a> {
         Uploads { uploader, running: FuturesUnordered::new(), encodings: Rc::default(), ids: Vec::new() }
     }
 

@@ -1,12 +1,9 @@
 //! Reads every piece of every backup, and compares it with its hash.
 
-use squall_net::Host;
-
 use crate::error::{BackupError, Result};
 use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::survey::{Depth, survey_with};
-use crate::target::Target;
 
 /// One backup, and what is wrong with it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,10 +15,7 @@ pub struct Verified {
 
 /// Checks all backups of a target, except those that are removed meanwhile. A damaged piece is marked there: its backups
 /// are not offered any more, and the next backup writes the piece again if the server still has its content.
-pub async fn verify<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    pace: &Pace<'_, H>,
-) -> Result<Vec<Verified>> {
+pub async fn verify(repository: &Repository<'_>, pace: &Pace<'_>) -> Result<Vec<Verified>> {
     let (catalog, mut lacking) = survey_with(repository, Depth::Read(pace)).await?;
     let mut verified = Vec::new();
     for (name, summary) in catalog.entries {

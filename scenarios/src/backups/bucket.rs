@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
-use squall_backup::{Listing, StorageFault};
+use squall_backup::{Listing, NameFilter, StorageFault};
 use squall_clock::Mono;
 
 /// The objects of a store, and the rules by which it answers a request that has arrived.
@@ -60,7 +60,7 @@ impl Bucket {
         }
     }
 
-    pub(super) fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> Listing {
+    pub(super) fn list(&self, folder: &str, is_wanted: NameFilter) -> Listing {
         let prefix = format!("{folder}/");
         let inside =
             self.objects.iter().filter_map(|(name, content)| Some((name.strip_prefix(&prefix)?, content)));

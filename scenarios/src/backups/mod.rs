@@ -106,7 +106,7 @@ impl Backups {
         run_on_machine(&self.world, self.machine, check).await
     }
 
-    fn repository<'a, T: Target>(&self, host: &'a SimHost, target: &'a T) -> Repository<'a, SimHost, T> {
+    fn repository<'a>(&self, host: &'a SimHost, target: &'a dyn Target) -> Repository<'a> {
         Repository::new(host, target, self.key.clone())
     }
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use async_trait::async_trait;
 use bytes::BytesMut;
 use squall_backup::cluster::{Dialer, Socket};
 use squall_clock::Nanos;
@@ -19,22 +20,22 @@ pub(super) struct SimDialer {
     pub(super) delay: Nanos,
 }
 
-pub(super) struct SimSocket {
+struct SimSocket {
     host: SimHost,
     stream: <SimHost as Host>::Stream,
     delay: Nanos,
 }
 
+#[async_trait(?Send)]
 impl Dialer for SimDialer {
-    type Socket = SimSocket;
-
-    async fn dial(&self, to: Option<&Address>) -> io::Result<SimSocket> {
+    async fn dial(&self, to: Option<&Address>) -> io::Result<Box<dyn Socket>> {
         let stream = in_time(&self.host, self.host.connect_unlimited(to.unwrap_or(&self.named))).await?;
         let delay = if to.is_none() { self.delay } else { Nanos::ZERO };
-        Ok(SimSocket { host: self.host.clone(), stream, delay })
+        Ok(Box::new(SimSocket { host: self.host.clone(), stream, delay }))
     }
 }
 
+#[async_trait(?Send)]
 impl Socket for SimSocket {
     async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.delay > Nanos::ZERO {

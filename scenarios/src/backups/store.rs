@@ -7,9 +7,10 @@ use std::io;
 use std::ops::Range;
 use std::rc::Rc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
-use squall_backup::{Listing, Target};
+use squall_backup::{Listing, NameFilter, Target};
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::backups::StoreRequest;
 use squall_sim::World;
@@ -335,6 +336,7 @@ impl StoreClient {
     }
 }
 
+#[async_trait(?Send)]
 impl Target for StoreClient {
     fn name(&self) -> &str {
         "the store"
@@ -371,7 +373,7 @@ impl Target for StoreClient {
         self.get(name, u64::MAX).await.map(drop)
     }
 
-    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+    async fn list(&self, folder: &str, is_wanted: NameFilter) -> io::Result<Listing> {
         let list_all = || {
             let folder = folder.to_owned();
             self.request(Access::Read, None, move |bucket, _| Ok(bucket.list(&folder, is_wanted)))
@@ -420,6 +422,7 @@ impl FrozenStore {
     }
 }
 
+#[async_trait(?Send)]
 impl Target for FrozenStore {
     fn name(&self) -> &str {
         "the store"
@@ -437,7 +440,7 @@ impl Target for FrozenStore {
         self.get(name, u64::MAX).await.map(drop)
     }
 
-    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+    async fn list(&self, folder: &str, is_wanted: NameFilter) -> io::Result<Listing> {
         Ok(self.bucket.list(folder, is_wanted))
     }
 

@@ -16,15 +16,15 @@ use futures_util::StreamExt;
 use futures_util::future::{Either, join_all, select, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use squall_clock::Nanos;
-use squall_net::Host;
 use squall_node::check::{BACKED_UP, BaseHeader, FileCheck, FileKind};
 
 use super::datasets::{ShardDataset, check_no_loss, origin_of};
 use super::view::View;
-use super::{Dialer, Info, Link, Socket};
+use super::{Dialer, Info, Link};
 use crate::catalog::Catalog;
 use crate::copy::PIECE_BYTES;
 use crate::error::{BackupError, Result};
+use crate::host::DynHost;
 use crate::index::{Backup, Piece, Shard};
 use crate::make::{self, Made, pieces_were_removed};
 use crate::origin::Origin;
@@ -33,7 +33,6 @@ use crate::repository::Repository;
 use crate::source::HEADER_BYTES;
 use crate::standing::ShardPosition;
 use crate::summary::Summary;
-use crate::target::Target;
 use crate::upload::{Uploader, Uploads};
 
 /// Writes go on by themselves after this time, even if this process is killed.
@@ -47,15 +46,15 @@ const ATTEMPTS_MAX: usize = 20;
 /// A node that has not taken note of the backup by then is passed over.
 const TELLING_MAX: Nanos = Nanos::from_secs(3);
 
-struct Node<S> {
-    control: Link<S>,
-    snapshot: Link<S>,
+struct Node {
+    control: Link,
+    snapshot: Link,
     info: Info,
 }
 
 /// A snapshot that has begun.
-struct Download<S> {
-    link: Link<S>,
+struct Download {
+    link: Link,
     shard: Shard,
     position: ShardPosition,
     /// Unknown until the node has written it.
@@ -74,11 +73,11 @@ struct Begun {
 /// The reason why an attempt has failed, if a later attempt may succeed.
 type Obstacle = String;
 
-pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
-    repository: &Repository<'_, H, T>,
-    dialer: &D,
+pub async fn back_up_cluster(
+    repository: &Repository<'_>,
+    dialer: &dyn Dialer,
     is_new_dataset: bool,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
 ) -> Result<Made> {
     let host = repository.host;
     let uploader = Uploader::new(repository);
@@ -94,11 +93,11 @@ pub async fn back_up_cluster<H: Host, T: Target, D: Dialer>(
     made
 }
 
-async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
-    uploader: &Uploader<'_, H, T>,
-    dialer: &D,
+async fn copy_and_publish(
+    uploader: &Uploader<'_>,
+    dialer: &dyn Dialer,
     is_new_dataset: bool,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
 ) -> Result<Made> {
     let repository = uploader.repository;
     let host = repository.host;
@@ -152,11 +151,11 @@ async fn copy_and_publish<H: Host, T: Target, D: Dialer>(
 /// Sends the snapshots to the target, and enters them into `backup`. The inner error means that the link to a node
 /// has failed, which is worth another attempt. `accept` checks the datasets as soon as all have begun to arrive, so
 /// that a refused backup sends little.
-async fn receive<H: Host, T: Target, S: Socket>(
-    downloads: Vec<Download<S>>,
+async fn receive(
+    downloads: Vec<Download>,
     backup: &mut Backup,
-    uploader: &Uploader<'_, H, T>,
-    pace: &Pace<'_, H>,
+    uploader: &Uploader<'_>,
+    pace: &Pace<'_>,
     accept: impl Fn(&Origin, &[ShardDataset]) -> Result<()>,
 ) -> Result<Result<()>> {
     let shard_count = downloads.len();
@@ -212,7 +211,7 @@ async fn receive<H: Host, T: Target, S: Socket>(
 }
 
 /// Tells all nodes of the backup, which they show as their last one. A node that does not hear of it raises an alert.
-async fn tell_nodes<D: Dialer>(dialer: &D) -> Result<()> {
+async fn tell_nodes(dialer: &dyn Dialer) -> Result<()> {
     let view = View::of(&mut Link::open(dialer, None).await?).await?;
     let addresses = view.others.iter().map(Some).chain([None]);
     let tell = async |address| Link::open(dialer, address).await?.ask(&["REPLCONF", BACKED_UP, "1"]).await;
@@ -221,7 +220,7 @@ async fn tell_nodes<D: Dialer>(dialer: &D) -> Result<()> {
 }
 
 /// Repeats the attempt to begin all snapshots at one moment, until it meets no obstacle.
-async fn begin<H: Host, D: Dialer>(host: &H, dialer: &D) -> Result<Vec<Download<D::Socket>>> {
+async fn begin(host: &dyn DynHost, dialer: &dyn Dialer) -> Result<Vec<Download>> {
     let mut wait = FIRST_WAIT;
     let mut attempts = 0;
     loop {
@@ -239,10 +238,10 @@ async fn begin<H: Host, D: Dialer>(host: &H, dialer: &D) -> Result<Vec<Download<
     }
 }
 
-async fn attempt<H: Host, D: Dialer>(
-    host: &H,
-    dialer: &D,
-) -> Result<std::result::Result<Vec<Download<D::Socket>>, Obstacle>> {
+async fn attempt(
+    host: &dyn DynHost,
+    dialer: &dyn Dialer,
+) -> Result<std::result::Result<Vec<Download>, Obstacle>> {
     let mut nodes = connect(dialer).await?;
     if let Some(obstacle) = nodes.values().find_map(Node::obstacle) {
         return Ok(Err(obstacle));
@@ -259,7 +258,7 @@ async fn attempt<H: Host, D: Dialer>(
         Ok(begun) => begun,
         Err(obstacle) => return Ok(Err(obstacle)),
     };
-    let download = |((id, node), Begun { view, position }): ((String, Node<_>), &Begun)| {
+    let download = |((id, node), Begun { view, position }): ((String, Node), &Begun)| {
         // A target may have forgotten that it imports a slot, and still have its keys.
         let sent = begun.iter().flat_map(|it| &it.view.targets).filter(|(_, target)| *target == id);
         let importing: BTreeSet<u16> = sent.map(|(slot, _)| slot).chain(&view.importing).copied().collect();
@@ -278,7 +277,7 @@ async fn attempt<H: Host, D: Dialer>(
 }
 
 /// The owners of slots and the nodes to which they move keys, by id.
-async fn connect<D: Dialer>(dialer: &D) -> Result<BTreeMap<String, Node<D::Socket>>> {
+async fn connect(dialer: &dyn Dialer) -> Result<BTreeMap<String, Node>> {
     let mut named = Link::open(dialer, None).await?;
     if !named.info().await?.is_cluster() {
         return Err(named.failed("it is no node of a cluster, or this is its proxy-port"));
@@ -310,7 +309,7 @@ async fn connect<D: Dialer>(dialer: &D) -> Result<BTreeMap<String, Node<D::Socke
     Ok(nodes)
 }
 
-impl<S> Node<S> {
+impl Node {
     /// Why this node should not be paused now. A busy node could not begin its snapshot before the pause runs out.
     fn obstacle(&self) -> Option<Obstacle> {
         let is_set = |field| self.info.get(field) == "1";
@@ -330,13 +329,13 @@ impl<S> Node<S> {
 
 /// Pauses the writes of all nodes, and begins their snapshots. Returns an entry for each node, in the order of
 /// `nodes`.
-async fn pause_and_begin<S: Socket>(
-    nodes: &mut BTreeMap<String, Node<S>>,
+async fn pause_and_begin(
+    nodes: &mut BTreeMap<String, Node>,
 ) -> Result<std::result::Result<Vec<Begun>, Obstacle>> {
     let pause = ["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"];
     try_join_all(nodes.values_mut().map(|node| node.control.ask(&pause))).await?;
     let before = try_join_all(nodes.values_mut().map(|node| View::of(&mut node.control))).await?;
-    let is_stable = |views: &[View], nodes: &BTreeMap<String, Node<S>>| {
+    let is_stable = |views: &[View], nodes: &BTreeMap<String, Node>| {
         let is_right = |((id, view), before): ((&String, &View), &View)| {
             // The address may lead to another node by now, or the node may have become a replica.
             let is_same_primary = view.myself == *id && view.primaries.contains_key(id);
@@ -369,7 +368,7 @@ async fn pause_and_begin<S: Socket>(
 
 /// Requests a snapshot as a replica that needs its length in advance. For a replica that accepts a stream of
 /// unknown length, the primary would first wait for further replicas, and the pause would run out.
-async fn begin_snapshot<S: Socket>(node: &mut Node<S>) -> Result<ShardPosition> {
+async fn begin_snapshot(node: &mut Node) -> Result<ShardPosition> {
     let link = &mut node.snapshot;
     link.send(&["PSYNC", "?", "-1"]).await?;
     let line = next_line(link).await?;
@@ -384,7 +383,7 @@ async fn begin_snapshot<S: Socket>(node: &mut Node<S>) -> Result<ShardPosition> 
 }
 
 /// The next line that is not empty. A primary sends empty lines as keepalives while it writes the snapshot.
-async fn next_line<S: Socket>(link: &mut Link<S>) -> Result<String> {
+async fn next_line(link: &mut Link) -> Result<String> {
     loop {
         match link.input.iter().position(|byte| *byte == b'\n') {
             Some(0) => link.input.advance(1),
@@ -397,8 +396,8 @@ async fn next_line<S: Socket>(link: &mut Link<S>) -> Result<String> {
     }
 }
 
-impl<S: Socket> Download<S> {
-    async fn next_piece(mut self) -> Result<(Download<S>, Bytes)> {
+impl Download {
+    async fn next_piece(mut self) -> Result<(Download, Bytes)> {
         let left_bytes = match self.left_bytes {
             Some(bytes) => bytes,
             None => {

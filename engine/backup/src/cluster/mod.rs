@@ -8,9 +8,9 @@ mod make;
 mod restore;
 mod view;
 
-use std::future::Future;
 use std::io;
 
+use async_trait::async_trait;
 use bytes::BytesMut;
 use squall_net::Address;
 use squall_resp::{Value, decode, encode_command};
@@ -20,30 +20,30 @@ pub use make::back_up_cluster;
 pub use restore::{RestoredCluster, plan_cluster_restore, restore_cluster};
 
 /// How the nodes of a cluster are reached.
+#[async_trait(?Send)]
 pub trait Dialer {
-    type Socket: Socket;
-
     /// Connects and logs in. Without an address: to the node that the operator has named.
-    fn dial(&self, to: Option<&Address>) -> impl Future<Output = io::Result<Self::Socket>>;
+    async fn dial(&self, to: Option<&Address>) -> io::Result<Box<dyn Socket>>;
 }
 
 /// A connection whose operations end with an error if the server is silent for too long.
+#[async_trait(?Send)]
 pub trait Socket {
-    fn write(&mut self, bytes: &[u8]) -> impl Future<Output = io::Result<()>>;
+    async fn write(&mut self, bytes: &[u8]) -> io::Result<()>;
 
     /// Appends at least one byte.
-    fn read(&mut self, to: &mut BytesMut) -> impl Future<Output = io::Result<()>>;
+    async fn read(&mut self, to: &mut BytesMut) -> io::Result<()>;
 }
 
-struct Link<S> {
-    socket: S,
+struct Link {
+    socket: Box<dyn Socket>,
     input: BytesMut,
     /// For messages.
     name: String,
 }
 
-impl<S: Socket> Link<S> {
-    async fn open(dialer: &impl Dialer<Socket = S>, to: Option<&Address>) -> Result<Link<S>> {
+impl Link {
+    async fn open(dialer: &dyn Dialer, to: Option<&Address>) -> Result<Link> {
         let name = to.map_or("the named node".to_owned(), Address::to_string);
         Ok(Link { socket: dialer.dial(to).await.about(&name)?, input: BytesMut::new(), name })
     }

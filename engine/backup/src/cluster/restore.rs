@@ -8,20 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use squall_clock::{Nanos, UnixMs};
-use squall_net::Host;
 use squall_node::check::{CopiedKey, ExpiredBetween, SnapshotReader, slot_in};
 use squall_resp::Value;
 
 use super::view::{SLOT_COUNT, View};
-use super::{Dialer, Link, Socket};
+use super::{Dialer, Link};
 use crate::choice::{Chosen, RestoreRequest, choose};
 use crate::error::{BackupError, Result};
+use crate::host::DynHost;
 use crate::index::Shard;
 use crate::lease::Lease;
 use crate::pace::Pace;
 use crate::read::PieceReader;
 use crate::repository::Repository;
-use crate::target::Target;
 
 /// So much of a snapshot is sent before the replies are read.
 const BATCH_BYTES: usize = 256 << 10;
@@ -53,8 +52,8 @@ pub struct RestoredCluster {
 }
 
 /// The primaries that are filled.
-struct Destination<S> {
-    links: Vec<Link<S>>,
+struct Destination {
+    links: Vec<Link>,
     /// For each slot, its place in `links`.
     owners: Vec<usize>,
     /// None for a single server.
@@ -63,10 +62,10 @@ struct Destination<S> {
     db: usize,
 }
 
-struct Restore<'a, H, D: Dialer> {
-    host: &'a H,
-    dialer: &'a D,
-    to: Destination<D::Socket>,
+struct Restore<'a> {
+    host: &'a dyn DynHost,
+    dialer: &'a dyn Dialer,
+    to: Destination,
     /// The slots that were moving key by key, and those of their keys that have been sent.
     open_slots: BTreeSet<u16>,
     open_keys: BTreeSet<(usize, Vec<u8>)>,
@@ -81,21 +80,21 @@ struct Restore<'a, H, D: Dialer> {
 }
 
 /// Restores the newest backup, the one with a name, or the last one up to a second.
-pub async fn restore_cluster<H: Host, T: Target, D: Dialer>(
-    repository: &Repository<'_, H, T>,
-    dialer: &D,
+pub async fn restore_cluster(
+    repository: &Repository<'_>,
+    dialer: &dyn Dialer,
     request: &RestoreRequest,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
 ) -> Result<RestoredCluster> {
     let lease = Lease::for_restore(repository.host);
     lease.protect(repository, Box::pin(fill_cluster(repository, dialer, request, pace))).await
 }
 
-async fn fill_cluster<H: Host, T: Target, D: Dialer>(
-    repository: &Repository<'_, H, T>,
-    dialer: &D,
+async fn fill_cluster(
+    repository: &Repository<'_>,
+    dialer: &dyn Dialer,
     request: &RestoreRequest,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
 ) -> Result<RestoredCluster> {
     let Chosen { name, backup, inventory, .. } = choose(repository, request, true).await?;
     let mut to = Destination::of(dialer).await?;
@@ -142,9 +141,9 @@ async fn fill_cluster<H: Host, T: Target, D: Dialer>(
 }
 
 /// `--dry-run`: makes the checks of [`restore_cluster`], and writes nothing. No keys are counted.
-pub async fn plan_cluster_restore<H: Host, T: Target, D: Dialer>(
-    repository: &Repository<'_, H, T>,
-    dialer: &D,
+pub async fn plan_cluster_restore(
+    repository: &Repository<'_>,
+    dialer: &dyn Dialer,
     request: &RestoreRequest,
 ) -> Result<RestoredCluster> {
     let Chosen { name, backup, .. } = choose(repository, request, true).await?;
@@ -160,8 +159,8 @@ struct Census {
     evicted: u64,
 }
 
-impl<S: Socket> Destination<S> {
-    async fn of(dialer: &impl Dialer<Socket = S>) -> Result<Destination<S>> {
+impl Destination {
+    async fn of(dialer: &dyn Dialer) -> Result<Destination> {
         let mut named = Link::open(dialer, None).await?;
         let info = named.info().await?;
         let mut owners = vec![0; SLOT_COUNT];
@@ -240,10 +239,7 @@ impl<S: Socket> Destination<S> {
     }
 }
 
-async fn send_to<'k, S: Socket>(
-    link: &mut Link<S>,
-    keys: Vec<&'k CopiedKey>,
-) -> Result<Vec<(&'k CopiedKey, BackupError)>> {
+async fn send_to<'k>(link: &mut Link, keys: Vec<&'k CopiedKey>) -> Result<Vec<(&'k CopiedKey, BackupError)>> {
     let commands: Vec<&[u8]> = keys.iter().map(|key| &key.commands[..]).collect();
     link.write(&commands.concat()).await?;
     let mut again = Vec::new();
@@ -264,13 +260,8 @@ async fn send_to<'k, S: Socket>(
     Ok(again)
 }
 
-impl<H: Host, D: Dialer> Restore<'_, H, D> {
-    async fn shard<T: Target>(
-        &mut self,
-        pieces: &PieceReader<'_, H, T>,
-        shard: &Shard,
-        pace: &Pace<'_, H>,
-    ) -> Result<()> {
+impl Restore<'_> {
+    async fn shard(&mut self, pieces: &PieceReader<'_>, shard: &Shard, pace: &Pace<'_>) -> Result<()> {
         let damaged = |why: String| BackupError::Damaged(format!("backup {}: {why}", pieces.backup));
         let mut reader = SnapshotReader::default();
         reader.keeps_expired = self.keeps_expired;

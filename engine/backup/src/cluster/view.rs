@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use squall_net::Address;
 
-use super::{Link, Socket};
+use super::Link;
 use crate::error::Result;
 
 pub(super) const SLOT_COUNT: usize = 16_384;
@@ -29,7 +29,7 @@ pub(super) struct Primary {
 }
 
 impl View {
-    pub async fn of<S: Socket>(link: &mut Link<S>) -> Result<View> {
+    pub async fn of(link: &mut Link) -> Result<View> {
         let text = link.ask(&["CLUSTER", "NODES"]).await?;
         View::parse(&text).ok_or_else(|| link.failed("its reply to CLUSTER NODES can't be read"))
     }

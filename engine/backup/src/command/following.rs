@@ -8,8 +8,6 @@ use std::pin::pin;
 
 use futures_util::future::{Either, select};
 use squall_clock::{Mono, Nanos};
-use squall_net::Host;
-use squall_net::real::RealHost;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
@@ -17,11 +15,11 @@ use super::notes::{FollowNote, note_backup};
 use super::report::{Printer, Report, advise_pruning};
 use crate::error::{About, BackupError, Result, StorageFault};
 use crate::follow::{FollowEvent, FollowOptions, follow_until};
+use crate::host::DynHost;
 use crate::order::Reason;
 use crate::pace::Pace;
 use crate::repository::Repository;
 use crate::source::Source;
-use crate::target::Target;
 
 /// The process says so when a round is overdue by this time.
 const SILENCE_MAX: Nanos = Nanos::from_secs(20);
@@ -33,7 +31,7 @@ const REFUSAL_MAX: Nanos = Nanos::from_secs(30);
 const LAST_ROUND_MAX: Nanos = Nanos::from_secs(60);
 
 struct Observer<'a> {
-    host: &'a RealHost,
+    host: &'a dyn DynHost,
     source: &'a Source,
     printer: &'a Printer,
     note: FollowNote,
@@ -51,11 +49,11 @@ struct StopSignals {
     interrupt: Signal,
 }
 
-pub(super) async fn keep_following<T: Target>(
-    repository: &Repository<'_, RealHost, T>,
+pub(super) async fn keep_following(
+    repository: &Repository<'_>,
     source: &Source,
     options: FollowOptions,
-    pace: &Pace<'_, RealHost>,
+    pace: &Pace<'_>,
     printer: &Printer,
 ) -> Result<()> {
     let host = repository.host;

@@ -50,13 +50,12 @@ const NICENESS: i32 = 19;
 /// Counting keys may take this part of the memory, since a server may be running on the same machine.
 const COUNTING_MEMORY_DIVISOR: u64 = 4;
 
+/// Reads the words that name a node of a cluster. An error says what is wrong with them.
+pub type DialerFor = fn(&RealHost, &[String]) -> std::result::Result<Box<dyn Dialer>, String>;
+
 /// Runs a command to its end, and returns the exit status. An error says what is wrong with the arguments.
-/// `machine` is the name of this machine. `dialer_for` reads the words that name a node of a cluster.
-pub fn run<D: Dialer>(
-    command: &std::result::Result<Command, String>,
-    machine: &str,
-    dialer_for: impl Fn(&RealHost, &[String]) -> std::result::Result<D, String>,
-) -> u8 {
+/// `machine` is the name of this machine.
+pub fn run(command: &std::result::Result<Command, String>, machine: &str, dialer_for: DialerFor) -> u8 {
     let command = match command {
         Ok(command) => command,
         Err(complaint) => {
@@ -67,16 +66,9 @@ pub fn run<D: Dialer>(
     // Backups hold what the server's files hold, and those may be private.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let printer = &Printer::new(command.prints_json);
-    let ended = RealHost::run(".", async |host| match open(&command.target) {
-        Ok(AnyTarget::Folder(path)) => {
-            perform(&host, &Folder::new(host.disk().clone(), &path), command, printer, machine, &dialer_for)
-                .await
-        }
-        #[cfg(feature = "object-store")]
-        Ok(AnyTarget::Objects(objects)) => {
-            perform(&host, &objects, command, printer, machine, &dialer_for).await
-        }
-        Err(error) => Err(error),
+    let ended = RealHost::run(".", async |host| {
+        let target = open(&host, &command.target)?;
+        perform(&host, &*target, command, printer, machine, dialer_for).await
     });
     let ended = ended.unwrap_or_else(|error| Err(BackupError::Failed(error.to_string())));
     ended.unwrap_or_else(|error| {
@@ -88,32 +80,24 @@ pub fn run<D: Dialer>(
     })
 }
 
-enum AnyTarget {
-    Folder(String),
-    #[cfg(feature = "object-store")]
-    Objects(crate::target::objects::Objects),
-}
-
-fn open(target: &str) -> Result<AnyTarget> {
-    if let Some(path) = target.strip_prefix("file://") {
-        return Ok(AnyTarget::Folder(path.to_owned()));
-    }
-    if !target.contains("://") {
-        return Ok(AnyTarget::Folder(target.to_owned()));
+fn open(host: &RealHost, target: &str) -> Result<Box<dyn Target>> {
+    let path = target.strip_prefix("file://").or((!target.contains("://")).then_some(target));
+    if let Some(path) = path {
+        return Ok(Box::new(Folder::new(host.disk().clone(), path)));
     }
     #[cfg(feature = "object-store")]
-    return crate::target::objects::Objects::open(target).map(AnyTarget::Objects);
+    return Ok(Box::new(crate::target::objects::Objects::open(target)?));
     #[cfg(not(feature = "object-store"))]
     Err(BackupError::Failed(format!("{target}: this program was built without its feature 'object-store'")))
 }
 
-async fn perform<T: Target, D: Dialer>(
+async fn perform(
     host: &RealHost,
-    target: &T,
+    target: &dyn Target,
     command: &Command,
     printer: &Printer,
     machine: &str,
-    dialer_for: &impl Fn(&RealHost, &[String]) -> std::result::Result<D, String>,
+    dialer_for: DialerFor,
 ) -> Result<u8> {
     let key = command.key_file.as_deref().map(read_key).transpose()?;
     let mut repository = Repository::new(host, target, key);
@@ -143,7 +127,7 @@ async fn perform<T: Target, D: Dialer>(
             apply_keep(*keep, &made).await?;
         }
         Task::BackUpCluster { node, keep, is_new_dataset } => {
-            let made = back_up_cluster(repository, &dial(node)?, *is_new_dataset, pace)
+            let made = back_up_cluster(repository, &*dial(node)?, *is_new_dataset, pace)
                 .await
                 .map_err(advise_pruning)?;
             printer.print(&Report::Made(&made, None));
@@ -161,11 +145,11 @@ async fn perform<T: Target, D: Dialer>(
             }
         }
         Task::RestoreCluster { node, request } if command.is_dry_run => {
-            let planned = plan_cluster_restore(repository, &dial(node)?, request).await?;
+            let planned = plan_cluster_restore(repository, &*dial(node)?, request).await?;
             printer.print(&Report::WouldRestoreCluster(&planned));
         }
         Task::RestoreCluster { node, request } => {
-            let restored = restore_cluster(repository, &dial(node)?, request, pace).await?;
+            let restored = restore_cluster(repository, &*dial(node)?, request, pace).await?;
             printer.print(&Report::RestoredCluster(&restored));
         }
         Task::Restore { directory, request, .. } if command.is_dry_run => {
@@ -223,7 +207,7 @@ fn read_key(path: &str) -> Result<Key> {
 }
 
 /// Without this, a mistyped target would look like one in which all is well.
-fn expect_backups<T: Target>(target: &T, count: usize) -> Result<()> {
+fn expect_backups(target: &dyn Target, count: usize) -> Result<()> {
     let none = || BackupError::NotThere(format!("{}: there is no backup here", target.name()));
     if count == 0 { Err(none()) } else { Ok(()) }
 }

@@ -1,17 +1,18 @@
 //! `--keep-expired`: a server deletes the restored keys whose time to live has passed since. Which keys those are is known
 //! only at the end of the log. So the dataset is loaded here, by the server's own code, and saved without these times.
 
-use squall_net::{Disk, DiskFile, Host, OpenMode};
+use squall_net::OpenMode;
 use squall_node::check::ExpiredBetween;
 
 use super::files::unfinished;
 use super::load::load;
 use crate::error::{About, BackupError, Result};
+use crate::host::DynHost;
 
 /// Loads `files`, a value of `preload-file`. If anything has expired in this time, it writes the dataset to `base`. Returns
 /// the number of changed keys.
-pub(super) async fn rewrite_without_expiry<H: Host>(
-    host: &H,
+pub(super) async fn rewrite_without_expiry(
+    host: &dyn DynHost,
     files: &str,
     base: &str,
     between: ExpiredBetween,

@@ -7,29 +7,29 @@
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use squall_clock::UnixMs;
-use squall_net::{Disk, DiskFile, Host, OpenMode};
+use squall_net::OpenMode;
 use squall_node::check::{ExpiredBetween, FileKind, LogCut, LogFile, LogReader, LogStop, Manifest};
 
 use super::expired::rewrite_without_expiry;
 use super::load::check_file;
 use super::syncs::Syncs;
 use crate::error::{About, BackupError, Result};
+use crate::host::{DynDisk, File};
 use crate::index::{Dataset, Log, Piece, StoredFile, log_through};
 use crate::key::piece_id;
 use crate::names::UNFINISHED;
 use crate::pace::Pace;
 use crate::read::{PIECES_AT_A_TIME, PieceReader};
-use crate::source::{FileOf, read_small_file};
-use crate::target::Target;
+use crate::source::read_small_file;
 
 /// Until the files are published, the manifest names this missing file as its base, and a snapshot has this name.
 const NOT_FINISHED: &str = "restore-is-not-finished";
 const CHUNK_BYTES: usize = 1 << 20;
 
-pub(super) struct ShardRestore<'a, H, T> {
-    reader: &'a PieceReader<'a, H, T>,
+pub(super) struct ShardRestore<'a> {
+    reader: &'a PieceReader<'a>,
     directory: &'a str,
-    pace: &'a Pace<'a, H>,
+    pace: &'a Pace<'a>,
     syncs: Syncs,
     /// The files that were written.
     manifest: Manifest,
@@ -38,12 +38,8 @@ pub(super) struct ShardRestore<'a, H, T> {
     pub bytes: u64,
 }
 
-impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
-    pub fn new(
-        reader: &'a PieceReader<'a, H, T>,
-        directory: &'a str,
-        pace: &'a Pace<'a, H>,
-    ) -> ShardRestore<'a, H, T> {
+impl<'a> ShardRestore<'a> {
+    pub fn new(reader: &'a PieceReader<'a>, directory: &'a str, pace: &'a Pace<'a>) -> ShardRestore<'a> {
         let manifest = Manifest::default();
         ShardRestore {
             reader,
@@ -178,7 +174,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
 
     /// Writes the pieces that a file lacks, and reads them back. What an interrupted restore has left is kept as
     /// far as it matches the backup. The file is durable once the syncs have ended.
-    async fn write_pieces(&mut self, path: &str, pieces: &[Piece]) -> Result<FileOf<H>> {
+    async fn write_pieces(&mut self, path: &str, pieces: &[Piece]) -> Result<File> {
         let file = self.disk().open(path, OpenMode::Append).await.about(path)?;
         let (there, missing) = pieces.split_at(self.count_pieces(path, &file, 0, pieces).await?);
         let bytes = there.iter().map(|piece| piece.bytes).sum();
@@ -201,13 +197,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
     }
 
     /// How many of these pieces the file has, from `offset` on.
-    async fn count_pieces(
-        &self,
-        path: &str,
-        file: &FileOf<H>,
-        offset: u64,
-        pieces: &[Piece],
-    ) -> Result<usize> {
+    async fn count_pieces(&self, path: &str, file: &File, offset: u64, pieces: &[Piece]) -> Result<usize> {
         let host = self.reader.repository.host;
         let has = async |(offset, piece): (u64, &Piece)| {
             let len = usize::try_from(piece.bytes).unwrap_or(usize::MAX);
@@ -236,7 +226,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         }
     }
 
-    async fn append(&mut self, path: &str, file: &FileOf<H>, data: Bytes) -> Result<()> {
+    async fn append(&mut self, path: &str, file: &File, data: Bytes) -> Result<()> {
         let bytes = data.len() as u64;
         file.append(data).await.about(path)?;
         self.bytes += bytes;
@@ -244,7 +234,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
         Ok(())
     }
 
-    fn disk(&self) -> &'a H::Disk {
+    fn disk(&self) -> &'a dyn DynDisk {
         self.reader.repository.host.disk()
     }
 
@@ -272,7 +262,7 @@ impl<'a, H: Host, T: Target> ShardRestore<'a, H, T> {
 }
 
 /// Replaces a file as a whole.
-pub(super) async fn write_whole<D: Disk>(disk: &D, path: &str, data: Bytes) -> Result<()> {
+pub(super) async fn write_whole(disk: &dyn DynDisk, path: &str, data: Bytes) -> Result<()> {
     let written = unfinished(path);
     let file = disk.open(&written, OpenMode::Truncate).await.about(&written)?;
     file.append(data.clone()).await.about(&written)?;

@@ -2,13 +2,11 @@
 //! find those that may have removed keys.
 
 use futures_util::StreamExt;
-use squall_net::Host;
 use squall_node::check::{Flush, FlushFinder};
 
 use crate::error::{BackupError, Result};
 use crate::index::Dataset;
 use crate::read::PieceReader;
-use crate::target::Target;
 
 /// The flushes of a log that may have removed keys, and the one that a restore undoes.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -21,8 +19,8 @@ pub struct Flushes {
 
 /// Finds the flush with the number `wanted`, or the last one, and the dataset whose log has it. `datasets` are those of one
 /// shard, in order.
-pub(super) async fn choose_flush<'d, H: Host, T: Target>(
-    reader: &PieceReader<'_, H, T>,
+pub(super) async fn choose_flush<'d>(
+    reader: &PieceReader<'_>,
     datasets: &'d [Dataset],
     wanted: Option<usize>,
 ) -> Result<(&'d Dataset, Flushes)> {

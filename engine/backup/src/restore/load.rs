@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use squall_net::{Disk, DiskFile, Host, OpenMode};
+use squall_net::OpenMode;
 use squall_node::check::{DATABASES_MAX, FileCheck, FileKind, FileReport};
 use squall_node::resharding::Part;
 use squall_node::{Config, DiskDone, DiskError, DiskOp, DiskResult, Effect, FileId, LogLevel, Node, OpenFor};
@@ -16,8 +16,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub(crate) type MemoryCheck<'a> = &'a dyn Fn() -> Result<(), String>;
 
 /// The number of keys in a restored directory, including those that have expired since. An error says why it is unknown.
-pub(crate) async fn count_keys<H: Host>(
-    host: &H,
+pub(crate) async fn count_keys(
+    host: &dyn DynHost,
     directory: &str,
     restored: &Restored,
     check_memory: MemoryCheck<'_>,
@@ -38,7 +38,7 @@ pub(crate) async fn count_keys<H: Host>(
 }
 
 /// Decodes a snapshot or a base, without keeping its keys in memory.
-pub(super) async fn check_file<D: Disk>(disk: &D, path: &str, kind: FileKind) -> io::Result<FileReport> {
+pub(super) async fn check_file(disk: &dyn DynDisk, path: &str, kind: FileKind) -> io::Result<FileReport> {
     let file = disk.open(path, OpenMode::Read).await?;
     let mut check = FileCheck::begin(kind);
     let mut offset = 0;
@@ -52,8 +52,8 @@ pub(super) async fn check_file<D: Disk>(disk: &D, path: &str, kind: FileKind) ->
 }
 
 /// Loads `files`, a value of `preload-file`.
-pub(super) async fn load<H: Host>(
-    host: &H,
+pub(super) async fn load(
+    host: &dyn DynHost,
     files: &str,
     check_memory: MemoryCheck<'_>,
 ) -> Result<Part, String> {
@@ -84,9 +84,9 @@ pub(super) async fn load<H: Host>(
 }
 
 /// Executes an operation of a node that only reads.
-async fn read<D: Disk>(
-    disk: &D,
-    open_files: &mut BTreeMap<FileId, D::File>,
+async fn read(
+    disk: &dyn DynDisk,
+    open_files: &mut BTreeMap<FileId, File>,
     op: DiskOp,
 ) -> io::Result<DiskResult> {
     let open = |file| open_files.get(&file).ok_or(io::ErrorKind::NotFound);
@@ -105,3 +105,4 @@ async fn read<D: Disk>(
     }
     Ok(DiskResult::Done)
 }
+use crate::host::{DynDisk, DynHost, File};

@@ -15,12 +15,12 @@ use std::io::ErrorKind;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use squall_clock::UnixMs;
-use squall_net::{Disk, Host};
 use squall_node::check::{LogStop, nodes_conf_with};
 use squall_node::resharding::Layout;
 
 use crate::choice::{Alternatives, Chosen, RestorePoint, RestoreRequest, choose};
 use crate::error::{About, BackupError, Result};
+use crate::host::DynDisk;
 use crate::index::{Dataset, FORMAT};
 use crate::lease::Lease;
 use crate::origin::Origin;
@@ -29,7 +29,6 @@ use crate::read::PieceReader;
 use crate::repository::Repository;
 use crate::source::read_small_file;
 use crate::standing::{BRANCH_FILE, Branch};
-use crate::target::Target;
 use crate::target::folder::create_durable_dir;
 use files::{ShardRestore, write_whole};
 pub use flushes::Flushes;
@@ -104,11 +103,11 @@ struct Plan {
     flushes: Option<Flushes>,
 }
 
-pub async fn restore<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+pub async fn restore(
+    repository: &Repository<'_>,
     directory: &str,
     request: &RestoreRequest,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
 ) -> Result<Restored> {
     let earlier = interrupted(repository.host.disk(), directory, request).await?;
     let lease = Lease::for_restore(repository.host);
@@ -130,8 +129,8 @@ pub async fn restore<H: Host, T: Target>(
 
 /// `--dry-run`: what [`restore`] would restore, without writing anything. The size is that of the uncut files, and no
 /// writes are counted.
-pub async fn plan_restore<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+pub async fn plan_restore(
+    repository: &Repository<'_>,
     directory: &str,
     request: &RestoreRequest,
 ) -> Result<Restored> {
@@ -141,11 +140,7 @@ pub async fn plan_restore<H: Host, T: Target>(
 }
 
 /// Chooses what to restore. `earlier` is the note of an interrupted restore with the same request.
-async fn plan<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
-    request: &RestoreRequest,
-    earlier: Option<&Note>,
-) -> Result<Plan> {
+async fn plan(repository: &Repository<'_>, request: &RestoreRequest, earlier: Option<&Note>) -> Result<Plan> {
     let fresh = match choose(repository, request, false).await {
         Ok(chosen) => Plan::of(repository, chosen, request).await,
         Err(error) => Err(error),
@@ -175,11 +170,7 @@ async fn plan<H: Host, T: Target>(
 }
 
 impl Plan {
-    async fn of<H: Host, T: Target>(
-        repository: &Repository<'_, H, T>,
-        chosen: Chosen,
-        request: &RestoreRequest,
-    ) -> Result<Plan> {
+    async fn of(repository: &Repository<'_>, chosen: Chosen, request: &RestoreRequest) -> Result<Plan> {
         let Chosen { name, backup, second, inventory, .. } = &chosen;
         let mut flushes = None;
         let mut datasets = Vec::new();
@@ -243,13 +234,13 @@ impl Plan {
     }
 }
 
-async fn carry_out<H: Host, T: Target>(
-    repository: &Repository<'_, H, T>,
+async fn carry_out(
+    repository: &Repository<'_>,
     directory: &str,
     request: &RestoreRequest,
     plan: &Plan,
     lease: &Lease,
-    pace: &Pace<'_, H>,
+    pace: &Pace<'_>,
 ) -> Result<Restored> {
     let host = repository.host;
     let disk = host.disk();
@@ -324,8 +315,8 @@ async fn carry_out<H: Host, T: Target>(
 }
 
 /// Creates the folders and the placeholders, under a layout with which no server starts.
-async fn prepare_shards<D: Disk>(
-    disk: &D,
+async fn prepare_shards(
+    disk: &dyn DynDisk,
     directory: &str,
     restored: &Restored,
     snapshot: &str,
@@ -346,7 +337,7 @@ async fn prepare_shards<D: Disk>(
 
 /// The note of the same restore, if that was interrupted in this directory. `None` if the directory is empty or
 /// missing. Any other content is refused.
-async fn interrupted<D: Disk>(disk: &D, directory: &str, request: &RestoreRequest) -> Result<Option<Note>> {
+async fn interrupted(disk: &dyn DynDisk, directory: &str, request: &RestoreRequest) -> Result<Option<Note>> {
     let names = match disk.list(directory).await {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         names => names.about(directory)?,

@@ -3,16 +3,16 @@
 use futures_util::StreamExt;
 use futures_util::future::{LocalBoxFuture, poll_immediate};
 use futures_util::stream::FuturesUnordered;
-use squall_net::DiskFile;
 
 use crate::error::{About, Result};
+use crate::host::File;
 
 #[derive(Default)]
 pub(crate) struct Syncs(FuturesUnordered<LocalBoxFuture<'static, Result<()>>>);
 
 impl Syncs {
     /// Begins to make durable what the file has now.
-    pub async fn begin<F: DiskFile>(&mut self, path: &str, file: &F) -> Result<()> {
+    pub async fn begin(&mut self, path: &str, file: &File) -> Result<()> {
         let (path, sync) = (path.to_owned(), file.sync());
         self.0.push(Box::pin(async move { sync.await.about(&path) }));
         // A sync starts when it is polled.

@@ -4,14 +4,16 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io;
 
+use async_trait::async_trait;
 use bytes::Bytes;
-use squall_net::{Disk, DiskFile, OpenMode};
+use squall_net::OpenMode;
 
-use super::{Listing, Target, ignore_missing};
+use super::{Listing, NameFilter, Target, ignore_missing};
+use crate::host::DynDisk;
 use crate::names::UNFINISHED;
 
-pub struct Folder<D: Disk> {
-    disk: D,
+pub struct Folder {
+    disk: Box<dyn DynDisk>,
     path: String,
     /// The folders in which this process has changed names.
     changed: RefCell<BTreeSet<String>>,
@@ -21,9 +23,13 @@ const WRITE_BYTES: usize = 256 << 10;
 /// Each failed attempt takes another collector that removes the unfinished file at just that moment.
 const WRITE_ATTEMPTS: usize = 3;
 
-impl<D: Disk> Folder<D> {
-    pub fn new(disk: D, path: &str) -> Folder<D> {
-        Folder { disk, path: path.trim_end_matches('/').to_owned(), changed: RefCell::default() }
+impl Folder {
+    pub fn new(disk: impl DynDisk + 'static, path: &str) -> Folder {
+        Folder {
+            disk: Box::new(disk),
+            path: path.trim_end_matches('/').to_owned(),
+            changed: RefCell::default(),
+        }
     }
 
     fn note_change(&self, name: &str) {
@@ -70,14 +76,14 @@ impl<D: Disk> Folder<D> {
 
     /// Creates the folder of an object.
     async fn create_folders(&self, folder: &str) -> io::Result<()> {
-        create_durable_dir(&self.disk, &self.path).await?;
-        create_durable_dir(&self.disk, &self.path_of(folder)).await
+        create_durable_dir(&*self.disk, &self.path).await?;
+        create_durable_dir(&*self.disk, &self.path_of(folder)).await
     }
 }
 
 /// Creates a folder if it is missing, and syncs its parent. Otherwise a loss of power could take the folder's name, and
 /// with it all the files that were synced in there.
-pub(crate) async fn create_durable_dir(disk: &impl Disk, path: &str) -> io::Result<()> {
+pub(crate) async fn create_durable_dir(disk: &dyn DynDisk, path: &str) -> io::Result<()> {
     disk.create_dir(path).await?;
     let parent = match path.trim_end_matches('/').rsplit_once('/') {
         None => ".",
@@ -101,7 +107,8 @@ pub(crate) async fn create_durable_dir(disk: &impl Disk, path: &str) -> io::Resu
     }
 }
 
-impl<D: Disk> Target for Folder<D> {
+#[async_trait(?Send)]
+impl Target for Folder {
     fn name(&self) -> &str {
         &self.path
     }
@@ -132,7 +139,7 @@ impl<D: Disk> Target for Folder<D> {
         file.read(0, usize::try_from(len).map_err(io::Error::other)?).await
     }
 
-    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+    async fn list(&self, folder: &str, is_wanted: NameFilter) -> io::Result<Listing> {
         let mut found = Listing::new();
         for name in self.names_in(folder).await?.into_iter().filter(|name| is_wanted(&name[..])) {
             let bytes = match self.disk.open(&self.path_of(&format!("{folder}/{name}")), OpenMode::Read).await

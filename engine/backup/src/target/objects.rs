@@ -6,6 +6,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
@@ -18,7 +19,7 @@ use object_store::{
 use tokio::time::{Instant, timeout};
 use url::Url;
 
-use super::{Listing, Target, access, ignore_missing};
+use super::{Listing, NameFilter, Target, access, ignore_missing};
 use crate::error::{BackupError, Result, StorageFault};
 
 pub struct Objects {
@@ -145,6 +146,7 @@ impl Objects {
     }
 }
 
+#[async_trait(?Send)]
 impl Target for Objects {
     fn name(&self) -> &str {
         &self.name
@@ -182,7 +184,7 @@ impl Target for Objects {
         }
     }
 
-    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+    async fn list(&self, folder: &str, is_wanted: NameFilter) -> io::Result<Listing> {
         let path = self.path_of(folder);
         let request = async || self.store.list_with_delimiter(Some(&path)).await;
         let found = self.answered(self.patience.answer * LISTING_ANSWERS, request).await;

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::io;
 use std::pin::pin;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::select;
 use squall_backup::{
-    BackupError, FollowEvent, Keep, Listing, Made, Repository, RestoreRequest, Result, StorageFault, Target,
-    back_up, follow, list, remove_old, restore, verify,
+    BackupError, FollowEvent, Keep, Listing, Made, NameFilter, Repository, RestoreRequest, Result,
+    StorageFault, Target, back_up, follow, list, remove_old, restore, verify,
 };
 use tokio::sync::Notify;
 
@@ -45,7 +46,7 @@ impl Bucket<'_> {
         Bucket { machine, archived: RefCell::default(), rule: Cell::new(rule) }
     }
 
-    fn repository(&self) -> Repository<'_, Machine, Self> {
+    fn repository(&self) -> Repository<'_> {
         self.machine.repository(self)
     }
 
@@ -95,6 +96,7 @@ impl Bucket<'_> {
     }
 }
 
+#[async_trait(?Send)]
 impl Target for Bucket<'_> {
     fn name(&self) -> &str {
         "bucket"
@@ -126,7 +128,7 @@ impl Target for Bucket<'_> {
         self.machine.target().get(name, bytes_max).await
     }
 
-    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+    async fn list(&self, folder: &str, is_wanted: NameFilter) -> io::Result<Listing> {
         if self.rule.get() == Rule::SlowListings && folder == "pieces" {
             self.replace_index();
         }

@@ -4,21 +4,23 @@ use std::cell::Cell;
 use std::io;
 use std::pin::pin;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::select;
 use squall_backup::{
-    Folder, FollowEvent, FollowOptions, Keep, Listing, Pace, Progress, Target, back_up, follow_until,
+    Folder, FollowEvent, FollowOptions, Keep, Listing, NameFilter, Pace, Progress, Target, back_up,
+    follow_until,
 };
 use squall_clock::Nanos;
 use squall_net::Host;
 use tokio::sync::Notify;
 
 use crate::log::{Log, command, load};
-use crate::machine::{Machine, MemoryDisk, on_machine};
+use crate::machine::{Machine, on_machine};
 
 /// A folder that completes the upload of a large piece only when it is told to, and never removes a piece.
 struct Stalling<'a> {
-    folder: &'a Folder<MemoryDisk>,
+    folder: &'a Folder,
     stalled: Cell<usize>,
     go_on: Notify,
     is_removing: Cell<bool>,
@@ -37,6 +39,7 @@ impl Stalling<'_> {
 
 const LARGE_BYTES: usize = 10_000;
 
+#[async_trait(?Send)]
 impl Target for Stalling<'_> {
     fn name(&self) -> &str {
         "stalling"
@@ -54,7 +57,7 @@ impl Target for Stalling<'_> {
         self.folder.get(name, bytes_max).await
     }
 
-    async fn list(&self, folder: &str, is_wanted: fn(&str) -> bool) -> io::Result<Listing> {
+    async fn list(&self, folder: &str, is_wanted: NameFilter) -> io::Result<Listing> {
         self.folder.list(folder, is_wanted).await
     }
 

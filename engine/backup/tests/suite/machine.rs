@@ -21,7 +21,7 @@ pub struct Machine {
     pub unix_seconds: Rc<Cell<u64>>,
     /// `--key-file`
     pub key: Option<Key>,
-    target: Rc<Folder<MemoryDisk>>,
+    target: Rc<Folder>,
     real: RealHost,
 }
 
@@ -48,11 +48,11 @@ pub fn on_machine<R>(body: impl AsyncFnOnce(Machine) -> R) -> R {
 pub fn no_report(_: Progress) {}
 
 impl Machine {
-    pub fn target(&self) -> &Folder<MemoryDisk> {
+    pub fn target(&self) -> &Folder {
         &self.target
     }
 
-    pub fn repository<'a, T: Target>(&'a self, target: &'a T) -> Repository<'a, Machine, T> {
+    pub fn repository<'a>(&'a self, target: &'a dyn Target) -> Repository<'a> {
         Repository::new(self, target, self.key.clone())
     }
 
@@ -83,7 +83,7 @@ impl Machine {
         self.unix_seconds.update(|now| now + seconds);
     }
 
-    pub fn pace(&self) -> Pace<'_, Machine> {
+    pub fn pace(&self) -> Pace<'_> {
         Pace::new(self, None, &no_report)
     }
 

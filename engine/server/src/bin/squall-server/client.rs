@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use bytes::BytesMut;
 use squall_backup::cluster;
 use squall_net::real::RealHost;
@@ -81,20 +82,20 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    pub fn named(host: &RealHost, words: &[String]) -> Result<Nodes, String> {
-        Ok(Nodes { host: host.clone(), named: server_address::read(words)? })
+    pub fn named(host: &RealHost, words: &[String]) -> Result<Box<dyn cluster::Dialer>, String> {
+        Ok(Box::new(Nodes { host: host.clone(), named: server_address::read(words)? }))
     }
 }
 
+#[async_trait(?Send)]
 impl cluster::Dialer for Nodes {
-    type Socket = Client;
-
-    async fn dial(&self, to: Option<&Address>) -> io::Result<Client> {
+    async fn dial(&self, to: Option<&Address>) -> io::Result<Box<dyn cluster::Socket>> {
         let server = to.map_or_else(|| self.named.clone(), |to| self.named.beside(to.clone()));
-        Client::open(&self.host, &server).await
+        Ok(Box::new(Client::open(&self.host, &server).await?))
     }
 }
 
+#[async_trait(?Send)]
 impl cluster::Socket for Client {
     async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         for part in bytes.chunks(1 << 20) {
