@@ -24,7 +24,7 @@ WIDTH = 860
 DIAGRAM_WIDTH = 480
 MARGIN = 16
 
-# The data of a report, as `scenarios/src/html_report` writes it. Times are in microseconds.
+# The data of a report, as `scenarios/src/report/html_report` writes it. Times are in microseconds.
 Run = dict[str, Any]
 # For each name in the report's style sheet, its colour in the light and in the dark theme.
 Palette = dict[str, tuple[str, str]]

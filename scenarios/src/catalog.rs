@@ -3,6 +3,10 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
+use squall_runner::measures::lack_of_program;
+use squall_runner::rules::SquallRules;
+use squall_runner::run::rehearsal::Rehearsal;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
@@ -13,11 +17,7 @@ use crate::generate::{
     power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm,
     swarm,
 };
-use crate::measures::lack_of_program;
 use crate::report::recording::Recording;
-use crate::rules::SquallRules;
-use crate::run::rehearsal::Rehearsal;
-use crate::run::worker_pool::StopSignal;
 
 /// A built-in scenario.
 #[derive(Clone, Copy, Debug)]

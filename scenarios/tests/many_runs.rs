@@ -10,9 +10,6 @@ use squall_scenarios::catalog::{find_source, load};
 use squall_scenarios::{RunOptions, play};
 use squall_sim::{Process, SimHost, World, WorldOptions, run};
 
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 static TURN: Mutex<()> = Mutex::new(());
 
 fn turn() -> MutexGuard<'static, ()> {

@@ -1,6 +1,5 @@
 //! The server as a library. [`Embedded`] runs it on a thread of the calling program, and [`start`] on any
-//! `squall_net::Host`. The code is that of `squall-driver`, which the simulator uses without building backups and object
-//! stores.
+//! `squall_net::Host`. The code is that of `squall-driver`, which the simulator uses too.
 #![forbid(unsafe_code)]
 
 mod embedded;

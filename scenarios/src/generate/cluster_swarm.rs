@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_runner::nodes::roles::slots_of_shard;
 use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, RecoveryPhase, Scenario,
     Setting,
@@ -20,7 +21,6 @@ use super::swarm::{
     mixed_command_clients, pick, scenario_of_course, spread_over_databases, unspanned,
 };
 use super::templates::{self, ClusterDraft};
-use crate::nodes::roles::slots_of_shard;
 
 const FAULTS_MAX: u64 = 8;
 const ORDERS_MAX: u64 = 4;

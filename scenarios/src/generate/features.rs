@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_runner::nodes::roles::slots_of_shard;
 use squall_scenario_format::file::{Bound, ClientGroup, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, Span, WorkKind, WorkSpec, slot_of};
@@ -12,7 +13,6 @@ use squall_sim::{Fault, Span, WorkKind, WorkSpec, slot_of};
 use super::cluster_swarm::send_once;
 use super::lasting::set;
 use super::swarm::{expect_zero, family_of, pick, unspanned};
-use crate::nodes::roles::slots_of_shard;
 
 /// No other clients use this database.
 const WHOLE_DATABASE: u32 = 2;

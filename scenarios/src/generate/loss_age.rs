@@ -3,11 +3,11 @@
 //! Asynchronous replication may lose the last writes before a fault, so most scenarios cannot expect that none is lost. But
 //! a write that has had seconds to reach the disks and the replicas has to survive.
 
+use squall_runner::measures::subject::Subject;
 use squall_scenario_format::file::{Bound, Expectation, Order, Scenario};
 use squall_sim::{DiskFault, Fault};
 
 use super::swarm::unspanned;
-use crate::measures::subject::Subject;
 
 /// The age of the oldest write that may be lost with a sync or a snapshot each second. A write that just misses one
 /// waits a second for the next, which gets another second to finish. The third second is for replicas that lag.

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_runner::nodes::roles::slots_of_shard;
 use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting,
 };
@@ -19,7 +20,6 @@ use super::correlated::lost_window_limit;
 use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, links, pick};
 use super::templates::ClusterDraft;
-use crate::nodes::roles::slots_of_shard;
 
 /// When the operator saves, where nothing else does.
 const SAVED_MS: u64 = 5_000;

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
+use squall_runner::nodes::roles::slots_of_shard;
 use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, Scenario, Setting,
 };
@@ -14,7 +15,6 @@ use squall_sim::{Span, WorkKind, WorkSpec};
 use super::cluster_swarm::scenario_of;
 use super::swarm::{expect_zero, family_of, links, pick};
 use super::templates::ClusterDraft;
-use crate::nodes::roles::slots_of_shard;
 
 /// The clients have their indexes and some keys by then.
 const FIRST_ORDER_MS: u64 = 1_000;

@@ -16,18 +16,20 @@ use squall_analysis::anomalies::Tallies;
 use squall_clock::Nanos;
 use squall_driver::Probes;
 use squall_guest::HaltKind;
+use squall_runner::excuses::Excuses;
+use squall_runner::measures::harm::Harm;
+use squall_runner::measures::judged_share::decisive_tallies;
+use squall_runner::run::detail::Detail;
+use squall_runner::run::replay::{ReplayCheck, Replayed};
+use squall_runner::run::simulation::RunOptions;
+use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 
 pub use self::scheduler::{SeedRange, SeedScheduler};
 pub use self::summary::{Finding, HuntSummary, Occurrences};
 use crate::catalog::Source;
-use crate::excuses::Excuses;
-use crate::measures::harm::Harm;
-use crate::measures::judged_share::decisive_tallies;
+use crate::play::play;
+use crate::report::NothingTested;
 use crate::report::coverage::Coverage;
-use crate::report::{Detail, NothingTested};
-use crate::run::play::{RunOptions, play};
-use crate::run::replay::{ReplayCheck, Replayed};
-use crate::run::worker_pool::{StopSignal, run_parallel};
 
 /// The result of one seed.
 #[derive(Clone, Debug, Default)]

@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_runner::run::seeds::{Seeds, Shard};
+
 use super::SeedResult;
 use crate::generate::swarm;
-use crate::run::seeds::{Seeds, Shard};
 
 /// One of this many seeds is a new variant of a promising family.
 const REVISIT_EVERY: u64 = 4;

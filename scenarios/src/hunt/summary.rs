@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use squall_analysis::anomalies::{Tallies, Tally};
 use squall_clock::Nanos;
 use squall_driver::Probe;
+use squall_runner::excuses::ExcuseTotals;
+use squall_runner::measures::judged_share::{shortfall, too_little_judged};
 
 use super::SeedResult;
 use crate::catalog::Source;
-use crate::excuses::ExcuseTotals;
 use crate::generate::own_setup::has_replica;
-use crate::measures::judged_share::{shortfall, too_little_judged};
 use crate::report::NothingTested;
 use crate::report::json::tallies_json;
 

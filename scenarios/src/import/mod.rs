@@ -15,11 +15,11 @@ mod variables;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
+use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::ProgramSpec;
 use toml::Spanned;
 
-use crate::rules::SquallRules;
 pub use requests::LoadOptions;
 
 /// What `squall new` looks for, in this order.

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use squall_runner::nodes::binary::find_on_path;
 use squall_scenario_format::programs::{ProgramSpec, Readiness, shell_word};
 
 use super::{Service, Stack};
-use crate::nodes::binary::find_on_path;
 
 const IMAGES: [&str; 5] = ["postgres", "postgresql", "postgis", "pgvector", "timescaledb"];
 const INIT_FOLDER: &str = "/docker-entrypoint-initdb.d";

@@ -3,10 +3,10 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use squall_runner::nodes::binary::find_on_path;
 use squall_scenario_format::programs::{ProgramSpec, Readiness, shell_word};
 
 use super::{Service, Stack, base_name};
-use crate::nodes::binary::find_on_path;
 
 /// Where a machine has its named volumes.
 pub(super) const VOLUMES: &str = "/var/tmp/squall-volumes";

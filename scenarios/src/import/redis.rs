@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use squall_driver::CONFIG_READER;
+use squall_runner::programs::url_login;
 use squall_scenario_format::access::{DEFAULT_PORT, NEEDED_COMMANDS, TLS_PATHS, config_word, config_words};
 use squall_scenario_format::file::{ClusterFormation, ClusterSpec, Compatible, NodeSpec, Setting};
 use squall_scenario_format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
@@ -11,7 +12,6 @@ use toml::Spanned;
 
 use super::variables::expand;
 use super::{Service, Stack, base_name, read_text};
-use crate::programs::url_login;
 
 const IMAGES: &str = "redis valkey redis-stack redis-stack-server redis-sentinel valkey-sentinel redis-cluster valkey-cluster \
     valkey-bundle redismod redisearch rejson keydb dragonfly squall";

@@ -2,11 +2,10 @@
 
 use std::path::Path;
 
+use squall_runner::nodes::binary::find_on_path;
 use squall_scenario_format::programs::{LoadSpec, ProgramSpec};
 
 use super::{Service, Stack, programs};
-use crate::load;
-use crate::nodes::binary::find_on_path;
 
 /// The name of the program.
 const LOAD: &str = "load";
@@ -50,7 +49,7 @@ pub(super) fn add_load(stack: &mut Stack, services: &[Service], options: &LoadOp
     let usual_file = USUAL_FILES.into_iter().find(|name| Path::new(name).is_file()).map(str::to_owned);
     let mut spec = LoadSpec::new(to.clone(), options.file.clone().or(usual_file));
     spec.host.clone_from(&options.host);
-    match (load::read(&spec), &spec.file) {
+    match (squall_http_load::read(&spec), &spec.file) {
         (Ok(found), Some(file)) => {
             let count = found.requests.len();
             stack.note(

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+use squall_runner::nodes::invariants::VIOLATION;
+
 use super::Bug;
-use crate::nodes::invariants::VIOLATION;
 
 /// A run with a bug may take this many times as long as the same run without it.
 const SLOWDOWN_MAX: u32 = 3;

@@ -4,9 +4,10 @@
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
+use squall_runner::run::bootstrap::BUS_PORT_OFFSET;
+
 use super::network::is_free;
 use super::server::ServerAddress;
-use crate::run::bootstrap::BUS_PORT_OFFSET;
 
 /// What the user has asked for.
 #[derive(Clone, Copy, Debug, Default)]

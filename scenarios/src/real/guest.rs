@@ -11,14 +11,14 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process_group};
 use squall_analysis::traffic::SharedTraffic;
 use squall_clock::{Mono, Nanos};
+use squall_runner::programs::environment;
+use squall_runner::run::program::{Guest, ProgramEnd, ProgramRun};
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{PROGRAM, ProgramSpec};
 use squall_sim::{MachineId, Testbed};
 
 use super::services::RealServices;
 use super::world::RealWorld;
-use crate::programs::environment;
-use crate::run::program::{Guest, ProgramEnd, ProgramRun};
 
 /// What works beside the scenario's clients.
 #[derive(Clone, Debug)]

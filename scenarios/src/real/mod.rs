@@ -27,22 +27,23 @@ use std::{fmt, io};
 use squall_clock::Nanos;
 use squall_net::real::RealHost;
 use squall_net::{Address, Host};
+use squall_runner::nodes::node_client::{NodeClient, TIMEOUT};
+use squall_runner::nodes::poller::poll_state;
+use squall_runner::nodes::sampler::{Samples, sample_periodically};
+use squall_runner::run::bootstrap::{NodesConfFormat, first_files};
+use squall_runner::run::detail::Detail;
+use squall_runner::run::processes::ReachedProbes;
+use squall_runner::run::program::Guest;
+use squall_runner::run::run_record::RunRecord;
+use squall_runner::run::runner::Runner;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenario_format::file::{NodeSpec, Scenario};
 use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::{Process, Program, Run, Testbed, TestbedHost, TraceSummary};
 
 use crate::generate::threads;
-use crate::nodes::node_client::{NodeClient, TIMEOUT};
-use crate::nodes::poller::poll_state;
-use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::report::html_report::page_data;
-use crate::report::{Detail, Report, jepsen};
-use crate::run::bootstrap::{NodesConfFormat, first_files};
-use crate::run::processes::ReachedProbes;
-use crate::run::program::Guest;
-use crate::run::run_record::RunRecord;
-use crate::run::runner::Runner;
-use crate::run::worker_pool::StopSignal;
+use crate::report::{Report, jepsen};
 use addresses::Addresses;
 use guest::{PlacedProgram, RealGuest, place_guests};
 use host::RealMachine;
@@ -50,8 +51,8 @@ use process::{KillOnDrop, Processes};
 use services::RealServices;
 use world::{RealWorld, RealWorldOptions};
 
-pub use crate::nodes::binary::ServerProgram;
 pub use guest::GuestProgram;
+pub use squall_runner::nodes::binary::ServerProgram;
 pub use unsupported::UnsupportedFault;
 
 pub struct RealOptions<'a> {

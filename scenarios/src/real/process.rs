@@ -12,8 +12,8 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::rc::Rc;
 
-use crate::nodes::binary::find_on_path;
 use rustix::process::{Pid, Signal, kill_process};
+use squall_runner::nodes::binary::find_on_path;
 use squall_sim::MachineId;
 
 /// The running processes; a clone refers to the same list.

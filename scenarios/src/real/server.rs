@@ -6,11 +6,10 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use squall_net::Address;
+use squall_runner::run::bootstrap::BUS_PORT_OFFSET;
 use squall_scenario_format::access::DEFAULT_PORT;
 use squall_scenario_format::file::{NodeSpec, Scenario};
 use squall_scenario_format::sentinel_group::SentinelGroup;
-
-use crate::run::bootstrap::BUS_PORT_OFFSET;
 
 pub(super) const CONFIG_FILE: &str = "server.conf";
 /// The file whose presence makes the process a sentinel.

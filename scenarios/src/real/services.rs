@@ -7,6 +7,10 @@ use std::rc::Rc;
 
 use squall_analysis::observed_run::CompletedOrder;
 use squall_net::Address;
+use squall_runner::nodes::roles::RoleDirectory;
+use squall_runner::programs::Services;
+use squall_runner::programs::endpoint::{Endpoint, Purpose};
+use squall_runner::programs::sentinel::Sentinel;
 use squall_scenario_format::file::Scenario;
 use squall_sim::{MachineStatus, Testbed};
 use tokio::net::{TcpListener, TcpStream};
@@ -15,10 +19,6 @@ use super::host::RealMachine;
 use super::network::{connect_through, listen};
 use super::proxy::close_by_reset;
 use super::world::RealWorld;
-use crate::nodes::roles::RoleDirectory;
-use crate::programs::Services;
-use crate::programs::endpoint::{Endpoint, Purpose};
-use crate::programs::sentinel::Sentinel;
 
 #[derive(Clone, Default)]
 pub(super) struct RealServices {

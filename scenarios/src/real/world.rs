@@ -18,6 +18,7 @@ use squall_analysis::traffic::connection_log::ConnectionLog;
 use squall_clock::{Mono, Nanos};
 use squall_net::real::RealHost;
 use squall_net::{Address, Host};
+use squall_runner::nodes::binary::ServerProgram;
 use squall_scenario_format::programs::PROGRAM;
 use squall_sim::{
     BusFault, BusMessage, ConnectionId, DiskFault, LinkChange, LinkSettings, MachineId, MachineStatus,
@@ -31,7 +32,6 @@ use super::host::RealMachine;
 use super::network::{self, Connection};
 use super::process::{Processes, log_tail};
 use super::server::ServerAddress;
-use crate::nodes::binary::ServerProgram;
 
 /// A handle to the testbed; a clone is a handle to the same one.
 #[derive(Clone)]

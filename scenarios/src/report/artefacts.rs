@@ -8,15 +8,16 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use squall_guest::HaltKind;
+use squall_runner::rules::SquallRules;
+use squall_runner::run::simulation::RunOptions;
 use squall_scenario_format::file::Scenario;
 use squall_sim::junit::{NamedCase, Status, render_named};
 
 use crate::catalog::LoadedScenario;
+use crate::play::play;
 use crate::report::Report;
 use crate::report::html_report::to_page;
 use crate::report::recording::VERSION;
-use crate::rules::SquallRules;
-use crate::run::play::{RunOptions, play};
 
 /// The result of one seed.
 #[derive(Clone, Debug)]

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::Mono;
-
-use crate::run::run_record::RunRecord;
+use squall_runner::run::run_record::RunRecord;
 
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {

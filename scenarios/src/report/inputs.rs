@@ -8,9 +8,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use squall_runner::guests::project::{inherited_variables, results_in};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
-
-use crate::guests::project::{inherited_variables, results_in};
 
 const NAMED_MAX: usize = 5;
 const FILE_BYTES_MAX: u64 = 1 << 30;

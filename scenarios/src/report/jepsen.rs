@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
 use squall_clock::{Mono, Nanos};
+use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::file::Scenario;
 use squall_sim::{Action, Answer, ListAccess, Operation, Outcome, WorkKind};
-
-use crate::run::run_record::RunRecord;
 
 /// The models of Jepsen that workloads are exported for.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -4,11 +4,11 @@ use serde_json::{Value, json};
 use squall_analysis::anomalies::Tallies;
 use squall_driver::Probe;
 use squall_guest::HaltKind;
+use squall_runner::run::replay::Replayed;
 use squall_scenario_format::amount::Amount;
 
 use super::{Failure, Report, WallTime};
 use crate::report::recording::VERSION;
-use crate::run::replay::Replayed;
 
 impl Report {
     pub fn to_json(&self, wall: Option<WallTime>) -> Value {

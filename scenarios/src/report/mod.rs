@@ -41,46 +41,22 @@ use squall_scenario_format::programs::shell_word;
 use squall_sim::checkers::{Divergence, ImpossibleOffset};
 use squall_sim::{Fault, OpId, Operation, Run, Span};
 
-use crate::measures::harm::{Harm, list_harm};
-use crate::measures::judged_share::{decisive_tallies, shortfall};
-use crate::measures::lag::Lag;
-use crate::measures::{LAG_MEASURES, MEASURES, Measures, lack_of_program, measure_by_name};
-use crate::nodes::binary::ServerProgram;
-use crate::run::program::{ProgramEnd, ProgramRun};
-use crate::run::replay::Replayed;
-use crate::run::run_record::{FaultKind, RunRecord};
 use coverage::Coverage;
+use squall_runner::measures::harm::{Harm, list_harm};
+use squall_runner::measures::judged_share::{decisive_tallies, shortfall};
+use squall_runner::measures::lag::Lag;
+use squall_runner::measures::{LAG_MEASURES, MEASURES, Measures, lack_of_program, measure_by_name};
+use squall_runner::nodes::binary::ServerProgram;
+use squall_runner::run::detail::Detail;
+use squall_runner::run::program::{ProgramEnd, ProgramRun};
+use squall_runner::run::replay::Replayed;
+use squall_runner::run::run_record::{FaultKind, RunRecord};
 use summary::LagTable;
 use transactions::TransactionFindings;
 pub use untested::NothingTested;
 
 /// Programs that need all operations can read the data of the HTML report.
 const PROOF_SHOWN_MAX: usize = 20;
-
-/// What a report contains.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Detail {
-    #[default]
-    Full,
-    /// All measures, but no trace.
-    Measures,
-    /// The verdict, and the measures of what clients and programs have suffered.
-    Anomalies,
-    /// Only whether the run failed, and why. Other measures are not computed.
-    Verdict,
-}
-
-impl Detail {
-    /// Whether the report has the measure with this name.
-    pub(crate) fn includes(self, scenario: &Scenario, measure: &str) -> bool {
-        match self {
-            Detail::Full | Detail::Measures => true,
-            _ if scenario.expects(measure) => true,
-            Detail::Anomalies => measure_by_name(measure).is_some_and(|measure| measure.is_anomaly),
-            Detail::Verdict => false,
-        }
-    }
-}
 
 /// The result of a run.
 #[derive(Clone, Debug)]

@@ -5,10 +5,10 @@ use std::fmt;
 use serde_json::{Value, json};
 use squall_analysis::anomalies::Anomaly;
 use squall_clock::Mono;
+use squall_runner::run::program::ProgramEnd;
 use squall_scenario_format::programs::last_line;
 
 use super::Report;
-use crate::run::program::ProgramEnd;
 
 /// The figures of a program: the measure, its words, and whether it is harm.
 const FIGURES: [(&str, &str, bool); 19] = [

@@ -8,8 +8,9 @@ use serde_json::Value;
 use squall_sim::page::embedded_data;
 pub use squall_version::VERSION;
 
+use squall_runner::run::seeds::Seeds;
+
 use crate::report::inputs::changes;
-use crate::run::seeds::Seeds;
 
 /// A recorded run, or the runs of a comparison of variants.
 #[derive(Clone, Debug)]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use squall_runner::measures::MEASURES;
 use squall_scenario_format::amount::Amount;
 
 use super::Report;
 use super::programs::is_outage;
-use crate::measures::MEASURES;
 
 impl Report {
     /// The anomalies of programs that are not among the failures: each measure, with one case of it in words.

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use squall_runner::measures::MEASURES;
 use squall_scenario_format::amount::Amount;
 
-use crate::measures::MEASURES;
 use crate::report::Report;
 
 /// The values of all measures, by measure, in the order of the seeds.

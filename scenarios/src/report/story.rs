@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
+use squall_runner::measures::Measures;
+use squall_runner::nodes::sampler::StateSample;
+use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_sim::{Fault, InjectedFault, Operation};
-
-use crate::measures::Measures;
-use crate::nodes::sampler::StateSample;
-use crate::run::run_record::RunRecord;
 
 /// A paragraph tells this many events of each kind, and counts the others.
 const TOLD_MAX: usize = 3;

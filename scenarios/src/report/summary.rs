@@ -3,13 +3,13 @@
 use std::fmt::{self, Write};
 
 use squall_clock::Nanos;
+use squall_runner::measures::Measures;
+use squall_runner::run::replay::Replayed;
 use squall_scenario_format::amount::{Amount, Seconds};
 use squall_scenario_format::file::{Compatible, Observe};
 
 use super::Report;
 use super::transactions::TransactionFindings;
-use crate::measures::Measures;
-use crate::run::replay::Replayed;
 
 /// Rows that consist of counts: the label, and each measure with its words.
 const COUNTED: &[(&str, &[(&str, &str)])] = &[

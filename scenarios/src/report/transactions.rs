@@ -5,11 +5,10 @@ use std::fmt;
 
 use serde_json::{Value, json};
 use squall_clock::Nanos;
+use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Seconds;
 use squall_sim::checkers::{TransactionAnomaly, TransactionReport};
 use squall_sim::{OpId, Outcome};
-
-use crate::run::run_record::RunRecord;
 
 /// The findings of the checker of transactions, in words.
 #[derive(Clone, Debug)]

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use squall_analysis::traffic::{Command, HTTP};
 use squall_clock::Mono;
+use squall_runner::measures::{Measures, measure_by_name};
+use squall_runner::run::program::{ProgramEnd, ProgramRun};
+use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
-
-use crate::measures::{Measures, measure_by_name};
-use crate::run::program::{ProgramEnd, ProgramRun};
-use crate::run::run_record::RunRecord;
 
 /// The lowest statuses of HTTP that blame the request, and the server.
 const FIRST_CLIENT_ERROR: u16 = 400;

@@ -3,16 +3,16 @@
 use std::fmt::{self, Write};
 
 use serde_json::json;
+use squall_runner::measures::{Measure, key_measures, measure_by_name};
+use squall_runner::run::seeds::Seeds;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Compatible;
 use squall_sim::page::{embed_data, escaped};
 
 use crate::catalog::LoadedScenario;
-use crate::measures::{Measure, key_measures, measure_by_name};
 use crate::report::recording::VERSION;
 use crate::report::seed_figures::{SeedFigures, median_and_range, spread};
 use crate::report::text_table::aligned;
-use crate::run::seeds::Seeds;
 use crate::study::page::page_head;
 
 pub struct VariantTable<'a> {

@@ -17,6 +17,11 @@ use std::fmt;
 
 use squall_clock::Nanos;
 use squall_guest::Halt;
+use squall_runner::rules::SquallRules;
+use squall_runner::run::replay::{ReplayCheck, Replayed};
+use squall_runner::run::run_record::FaultKind;
+use squall_runner::run::simulation::RunOptions;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenario_format::backups::BackupJob;
 use squall_scenario_format::file::{ClientGroup, Order, Scenario};
 use squall_sim::experiment::remove_parts;
@@ -24,12 +29,8 @@ use squall_sim::{LinkSettings, RunFailure, Size, Span};
 use toml::Spanned;
 
 use self::fewer::{prune_zones, smaller_clusters, without_node};
+use crate::play::play;
 use crate::report::Report;
-use crate::rules::SquallRules;
-use crate::run::play::{RunOptions, play};
-use crate::run::replay::{ReplayCheck, Replayed};
-use crate::run::run_record::FaultKind;
-use crate::run::worker_pool::StopSignal;
 
 /// The size of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

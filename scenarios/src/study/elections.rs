@@ -3,9 +3,9 @@
 
 use std::borrow::Cow;
 
+use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 
-use crate::rules::SquallRules;
 use crate::study::{Experiment, Point, Sweep};
 
 /// The parameters of the base scenario.

@@ -6,9 +6,9 @@ use std::ops::Range;
 use plotters::coord::Shift;
 use plotters::coord::ranged1d::{DefaultFormatting, KeyPointHint, Ranged};
 use plotters::prelude::*;
+use squall_runner::measures::statistics::Estimate;
 
 use super::{StudyResults, Sweep};
-use crate::measures::statistics::Estimate;
 
 /// Colours that remain distinct for colour-blind people.
 const SERIES: &[RGBColor] = &[

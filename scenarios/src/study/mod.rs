@@ -26,16 +26,18 @@ use std::path::Path;
 use squall_analysis::anomalies::Tally;
 use squall_clock::Nanos;
 use squall_cluster_sim::gossip_cost::ClusterSetup;
+use squall_runner::measures::judged_share::{concerns, shortfall, too_little_judged};
+use squall_runner::measures::statistics::Estimate;
+use squall_runner::run::detail::Detail;
+use squall_runner::run::simulation::RunOptions;
+use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 use squall_scenario_format::file::Scenario;
 use squall_sim::RunFailure;
 
 use crate::catalog::Source;
-use crate::measures::judged_share::{concerns, shortfall, too_little_judged};
-use crate::measures::statistics::Estimate;
+use crate::play::play;
 use crate::report::text_table::aligned;
-use crate::report::{Detail, NothingTested, Report};
-use crate::run::play::{RunOptions, play};
-use crate::run::worker_pool::{StopSignal, run_parallel};
+use crate::report::{NothingTested, Report};
 
 pub(crate) use gossip_cost::GossipMeasurement;
 pub use own_file::{Variation, plan_of_file};

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use squall_runner::measures::{MEASURES, current_name, key_measures, measure_by_name};
+use squall_runner::rules::SquallRules;
 use squall_scenario_format::amount::Unit;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::measure_table::MeasureRules;
@@ -15,8 +17,6 @@ use toml::{Table, Value};
 
 use super::{Experiment, Extraction, Point, StudyOutcome, StudyPlan, Sweep};
 use crate::catalog::{LoadedScenario, Source};
-use crate::measures::{MEASURES, current_name, key_measures, measure_by_name};
-use crate::rules::SquallRules;
 
 /// A parameter and its values: `links.latency=1ms,10ms`.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
+use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 
-use crate::rules::SquallRules;
 use crate::study::{
     Experiment, Outcome, Point, Study, StudyOutcome, Sweep, elections, gossip_cost, overload,
     price_of_safety, staleness,

@@ -1,8 +1,8 @@
 //! `[[backup]]` and `backup-swarm`: the check restores something, and judges it.
 
+use squall_runner::run::run_record::BackupVerdict;
+use squall_runner::run::simulation::record;
 use squall_scenarios::generate::backup_swarm;
-use squall_scenarios::run::play::record;
-use squall_scenarios::run::run_record::BackupVerdict;
 use squall_scenarios::{RunOptions, Scenario, SquallRules};
 
 fn verdict_of(scenario: &Scenario, seed: u64) -> BackupVerdict {

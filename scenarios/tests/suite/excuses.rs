@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
-use squall_scenarios::excuses::Excuse;
+use squall_runner::excuses::Excuse;
 use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 
 /// The site fra evicts the key `victim`. Then the operator tells its client that the keys in `prolonged` were made persistent.

@@ -1,12 +1,12 @@
 //! The two ways to read the state of a node.
 
 use squall_clock::Nanos;
+use squall_runner::nodes::node_client::{NodeClient, TIMEOUT, query_states};
+use squall_runner::nodes::node_state::NodeInspector;
+use squall_runner::nodes::sampler::Samples;
+use squall_runner::run::operator::run_on_machine;
+use squall_runner::run::runner::Runner;
 use squall_scenarios::catalog::load;
-use squall_scenarios::nodes::node_client::{NodeClient, TIMEOUT, query_states};
-use squall_scenarios::nodes::node_state::NodeInspector;
-use squall_scenarios::nodes::sampler::Samples;
-use squall_scenarios::run::operator::run_on_machine;
-use squall_scenarios::run::runner::Runner;
 use squall_sim::checkers::find_divergences;
 use squall_sim::{World, WorldOptions, run};
 

@@ -4,13 +4,13 @@ use std::slice::from_ref;
 use std::sync::Arc;
 
 use squall_clock::Mono;
+use squall_runner::measures::cluster_checks::moved_slots;
+use squall_runner::nodes::convergence::{agree_on_primary, agree_on_views};
+use squall_runner::nodes::node_state::NodeState;
+use squall_runner::nodes::roles::slots_of_shard;
+use squall_runner::run::bootstrap::{line, members};
 use squall_scenario_format::file::{ClusterFormation, ClusterSpec};
 use squall_scenario_format::roles::{GROUP, Role, RoleKind};
-use squall_scenarios::measures::cluster_checks::moved_slots;
-use squall_scenarios::nodes::convergence::{agree_on_primary, agree_on_views};
-use squall_scenarios::nodes::node_state::NodeState;
-use squall_scenarios::nodes::roles::slots_of_shard;
-use squall_scenarios::run::bootstrap::{line, members};
 use squall_sim::checkers::{ClusterView, ObservedView};
 
 #[test]

@@ -1,6 +1,6 @@
 //! Configuration files on the simulated disk, and the verdict on writes that the operator has given up.
 
-use squall_scenarios::excuses::Excuse;
+use squall_runner::excuses::Excuse;
 use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 
 /// Plays the orders one after the other. A client appends ten times a second at the primary `a`, whose replica is `b`.

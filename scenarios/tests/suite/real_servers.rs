@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use squall_scenarios::nodes::binary::name_of;
+use squall_runner::nodes::binary::name_of;
 use squall_scenarios::real::unsupported::unsupported_fault;
 use squall_sim::FaultPlan;
 

@@ -2,10 +2,10 @@
 
 use squall_clock::Nanos;
 use squall_driver::{Probe, Probes};
+use squall_runner::run::seeds::{Seeds, Shard};
+use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 use squall_scenarios::generate::swarm;
 use squall_scenarios::hunt::{HuntSummary, SeedRange, SeedResult, SeedScheduler};
-use squall_scenarios::run::seeds::{Seeds, Shard};
-use squall_scenarios::run::worker_pool::{StopSignal, run_parallel};
 
 #[test]
 fn shards_cover_a_range_without_overlap() {

@@ -1,6 +1,6 @@
 //! Failing scenarios are reduced to what matters.
 
-use squall_scenarios::run::worker_pool::StopSignal;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::shrink::{Shrunk, Unshrinkable, failure_of, shrink};
 use squall_scenarios::{Scenario, SquallRules};
 

@@ -1,13 +1,13 @@
 //! Figures of a run and of several seeds.
 
 use squall_clock::{Mono, Nanos};
+use squall_runner::measures::lag::Lag;
+use squall_runner::measures::statistics::{Estimate, quantile};
+use squall_runner::nodes::node_state::NodeState;
+use squall_runner::nodes::sampler::StateSample;
+use squall_runner::run::run_record::RunRecord;
 use squall_scenarios::Amount;
-use squall_scenarios::measures::lag::Lag;
-use squall_scenarios::measures::statistics::{Estimate, quantile};
-use squall_scenarios::nodes::node_state::NodeState;
-use squall_scenarios::nodes::sampler::StateSample;
 use squall_scenarios::report::seed_figures::median_and_range;
-use squall_scenarios::run::run_record::RunRecord;
 
 fn sample(second: u64, node: &str, is_primary: bool, offset: u64) -> StateSample {
     let state = NodeState { is_primary, offset, replid: "h".to_owned(), ..Default::default() };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use squall_scenarios::run::worker_pool::StopSignal;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::study::own_file::{Axis, set};
 use squall_scenarios::study::{Experiment, STUDIES, Variation, conduct, find};
 use squall_scenarios::{Scenario, SquallRules};

@@ -202,7 +202,8 @@ fn what_only_linux_has_is_in_one_module_with_a_fallback() {
 }
 
 /// The simulator, and the crates that may use it.
-const SIMULATED: &[&str] = &["sim", "guest", "suite", "scenario-format", "analysis", "scenarios"];
+const SIMULATED: &[&str] =
+    &["sim", "guest", "suite", "scenario-format", "analysis", "http-load", "runner", "scenarios"];
 
 /// The crates that each crate may use, as the table of `docs/architecture.md` has them.
 fn allowed_crates() -> BTreeMap<&'static str, Vec<&'static str>> {
@@ -252,9 +253,14 @@ const PARTS_OF_ENGINE: &[&str] = &["context", "node_control", "tasks"];
 /// The modules of these crates can be read one after the other, as no two of them depend on each other.
 #[test]
 fn the_modules_of_commands_node_and_scenarios_form_no_circle() {
-    for folder in
-        [COMMANDS, "engine/node/src/", "scenarios/src/", "scenarios/format/src/", "scenarios/analysis/src/"]
-    {
+    for folder in [
+        COMMANDS,
+        "engine/node/src/",
+        "scenarios/src/",
+        "scenarios/format/src/",
+        "scenarios/analysis/src/",
+        "scenarios/runner/src/",
+    ] {
         let modules = modules_in_circles(imports_by_module(folder));
         assert!(modules.is_empty(), "these modules depend on each other: {modules:?}");
     }

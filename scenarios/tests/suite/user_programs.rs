@@ -3,7 +3,7 @@
 use squall_analysis::traffic::SharedTraffic;
 use squall_analysis::traffic::connection_log::ConnectionLog;
 use squall_clock::Mono;
-use squall_scenarios::run::cause::cause;
+use squall_runner::run::cause::cause;
 
 /// Each command with its reply. The bytes pass one by one, and a space in `replies` ends a line.
 fn paired(commands: &[&str], replies: &str) -> Vec<String> {

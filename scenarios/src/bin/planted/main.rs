@@ -22,10 +22,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
+use squall_runner::run::seeds::Seeds;
 use squall_scenarios::catalog::{GENERATED_SCENARIOS, GROUP_SWARM, SITE_SWARM, find_source};
 use squall_scenarios::planted::PlantedBug;
 use squall_scenarios::planted::score::{BugResult, Outcome, Score, time_limit};
-use squall_scenarios::run::seeds::Seeds;
 use squall_sim::Span;
 
 use mutant_build::{MutantBuild, TimedRun};

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
-use squall_scenarios::run::breakpoint::StoppedMachine;
-use squall_scenarios::run::inspection::{Inspection, Moment};
+use squall_runner::run::breakpoint::StoppedMachine;
+use squall_runner::run::inspection::{Inspection, Moment};
 use squall_sim::MachineStatus;
 
 use crate::additions::GuestArguments;

@@ -131,11 +131,6 @@ enum Command {
     Serve(ServeArguments),
 }
 
-/// A hunt runs thousands of worlds, each on a thread of its own. With the C library's allocator, fragmentation
-/// triples the memory of the process within minutes; with this one it stays constant.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 const EXIT_FAILED: u8 = 1;
 const EXIT_INVALID: u8 = 2;
 const EXIT_PANICKED: u8 = 3;

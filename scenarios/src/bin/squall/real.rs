@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::catalog::LoadedScenario;
 use squall_scenarios::real::addresses::{Addresses, FirstAddress, PortRange};
 use squall_scenarios::real::compare::{Column, Comparison};
@@ -12,7 +13,6 @@ use squall_scenarios::real::{GuestProgram, RealError, RealOptions, ServerProgram
 use squall_scenarios::report::artefacts::{
     FinishedRun, prepare_output, write_history, write_junit, write_page,
 };
-use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::{Report, RunOptions, play};
 
 use crate::additions::zone_and_command;

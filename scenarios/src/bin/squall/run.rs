@@ -9,15 +9,15 @@ use std::time::Instant;
 
 use clap::Args;
 use squall_clock::Nanos;
+use squall_runner::excuses::ExcuseTotals;
+use squall_runner::run::seeds::{Seeds, Shard};
+use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, LoadedScenario, Source, find_source};
-use squall_scenarios::excuses::ExcuseTotals;
 use squall_scenarios::report::artefacts::{
     FinishedRun, prepare_output, save_run, write_history, write_junit, write_page,
 };
 use squall_scenarios::report::jepsen::clients_left_out;
 use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
-use squall_scenarios::run::seeds::{Seeds, Shard};
-use squall_scenarios::run::worker_pool::{StopSignal, run_parallel};
 use squall_scenarios::{
     Detail, ReplayCheck, Replayed, Report, RunOptions, Scenario, SeedFigures, WallTime, play,
 };

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::report::artefacts::prepare_output;
-use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::shrink::{ScenarioSize, Unshrinkable, shrink};
 
 use crate::additions::{GuestArguments, exit_status};

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenario_format::programs::Additions;
 use squall_scenarios::catalog::{Source, load};
 use squall_scenarios::report::artefacts::prepare_output;
-use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::study::{STUDIES, StudyPlan, Variation, conduct, find, plan_of_file};
 
 use crate::additions::GuestArguments;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use squall_runner::suite_world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::report::recording::VERSION;
-use squall_scenarios::suite_world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 use squall_scenarios::{HaltKind, Scenario};
 use squall_sim::Span;
 use squall_suite::accepted::{Accepted, DEFAULT_FILE};

@@ -23,6 +23,7 @@ mod slot_moves;
 mod topology;
 
 use squall_clock::Nanos;
+use squall_runner::run::rehearsal::{DURATION_OF_TESTS, Rehearsal, has_test};
 use squall_scenario_format::file::Scenario;
 use squall_sim::random::{chance, seeded_rng};
 use squall_sim::{Fault, Span};
@@ -31,7 +32,6 @@ use self::plan::Plan;
 use self::topology::{Leadership, ReplicaSet, replica_sets};
 use super::busy;
 use super::swarm::{family_of, pick, unspanned};
-use crate::run::rehearsal::{DURATION_OF_TESTS, Rehearsal, has_test};
 
 /// The share of the seeds whose main episode is a failover, if the set-up has a replica.
 const FAILOVER_SHARE: f64 = 0.85;

@@ -2,13 +2,13 @@
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Nanos;
+use squall_runner::run::rehearsal::{Rehearsal, RehearsedCommand};
 use squall_scenario_format::file::{OperatorStep, Order, Scenario};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Span};
 
 use super::topology::ReplicaSet;
 use crate::generate::swarm::pick;
-use crate::run::rehearsal::{Rehearsal, RehearsedCommand};
 
 /// A service first has to show how it normally works, so the first fault comes between these two times.
 const WARM_UP_MS: [u64; 2] = [2_000, 5_000];

@@ -2,12 +2,11 @@
 
 use std::ops::RangeInclusive;
 
+use squall_runner::nodes::roles::slots_of_shard;
+use squall_runner::run::rehearsal::Rehearsal;
 use squall_scenario_format::file::{ClusterSpec, Scenario, Setting, SiteSpec};
 use squall_scenario_format::sentinel_group::{DOWN_AFTER_MS, SentinelGroup};
 use toml::Spanned;
-
-use crate::nodes::roles::slots_of_shard;
-use crate::run::rehearsal::Rehearsal;
 
 /// The defaults of `cluster-node-timeout` and `group-timeout`.
 const NODE_TIMEOUT_MS: u64 = 15_000;

@@ -5,17 +5,17 @@ mod states;
 
 use serde_json::{Value, json};
 use squall_clock::Mono;
+use squall_runner::measures::MEASURES;
+use squall_runner::run::program::ProgramRun;
+use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_sim::page::{OperationTable, TimelineView, render};
 use squall_sim::{OpId, Run};
 
-use crate::measures::MEASURES;
 use crate::report::Report;
 use crate::report::recording::VERSION;
 use crate::report::transactions::TransactionFindings;
-use crate::run::program::ProgramRun;
-use crate::run::run_record::RunRecord;
 use states::{SENTINEL_LEGEND, states_of, states_of_sentinel};
 
 /// The data of the page, in addition to that of the report.

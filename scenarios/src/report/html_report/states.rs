@@ -2,12 +2,11 @@
 //! from the status of its process.
 
 use squall_clock::Mono;
+use squall_runner::nodes::node_state::NodeState;
+use squall_runner::nodes::sampler::StateSample;
+use squall_runner::run::run_record::RunRecord;
 use squall_sim::Run;
 use squall_sim::page::{StateSpan, TimelineView};
-
-use crate::nodes::node_state::NodeState;
-use crate::nodes::sampler::StateSample;
-use crate::run::run_record::RunRecord;
 
 pub(super) fn states_of(node: &str, run: &Run<RunRecord>, view: TimelineView<'_>) -> Vec<StateSpan> {
     let mut changes = Vec::new();

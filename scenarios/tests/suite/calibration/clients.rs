@@ -1,7 +1,7 @@
 //! Calibrations of what clients see.
 
 use squall_clock::Mono;
-use squall_scenarios::run::run_record::RunRecord;
+use squall_runner::run::run_record::RunRecord;
 use squall_sim::{Action, Answer, History, ListAccess, Outcome};
 
 use super::{Calibration, lasting, millis};

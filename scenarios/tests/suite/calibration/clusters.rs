@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use squall_clock::Nanos;
-use squall_scenarios::run::run_record::RunRecord;
+use squall_runner::run::run_record::RunRecord;
 use squall_sim::checkers::ClusterView;
 use squall_sim::{Vote, slot_of};
 

@@ -1,7 +1,7 @@
 //! Calibrations of liveness, and of the order within pipelines.
 
 use squall_clock::Nanos;
-use squall_scenarios::run::run_record::RunRecord;
+use squall_runner::run::run_record::RunRecord;
 use squall_sim::Outcome;
 
 use super::{Calibration, lasting, millis};

@@ -13,8 +13,8 @@ mod servers;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
-use squall_scenarios::run::play::record;
-use squall_scenarios::run::run_record::RunRecord;
+use squall_runner::run::run_record::RunRecord;
+use squall_runner::run::simulation::record;
 use squall_scenarios::{MEASURES, Measures, RunOptions, Scenario, SquallRules};
 use squall_testkit::in_parallel;
 

@@ -1,6 +1,6 @@
 //! Calibrations of replication, memory and sites.
 
-use squall_scenarios::run::run_record::RunRecord;
+use squall_runner::run::run_record::RunRecord;
 use squall_sim::Action;
 
 use super::{Calibration, lasting, millis};

@@ -3,11 +3,11 @@
 use std::io;
 use std::path::Path;
 
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::Replayed;
 use squall_scenarios::catalog::{LoadedScenario, Source};
 use squall_scenarios::hunt::{HuntSummary, SeedResult};
 use squall_scenarios::report::artefacts::{FinishedRun, save_run};
-use squall_scenarios::run::worker_pool::StopSignal;
 use squall_scenarios::shrink::{ShrinkGoal, shrink_towards};
 
 /// Shrinking takes its time from the hunt, so it ends after this many runs. `squall shrink` can go on from there.

@@ -12,12 +12,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use squall_runner::run::seeds::{Seeds, Shard};
+use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::Replayed;
 use squall_scenarios::catalog::Source;
 use squall_scenarios::hunt::{HuntSignals, HuntSummary, SeedRange, hunt};
 use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json};
-use squall_scenarios::run::seeds::{Seeds, Shard};
-use squall_scenarios::run::worker_pool::StopSignal;
 use squall_sim::Span;
 use squall_sim::junit::render_named;
 

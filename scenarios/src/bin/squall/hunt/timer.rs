@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use squall_scenarios::run::worker_pool::StopSignal;
+use squall_runner::run::worker_pool::StopSignal;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The unit of CPU time in `/proc`.

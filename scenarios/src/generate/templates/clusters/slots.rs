@@ -1,13 +1,13 @@
 //! Templates in which slots change their owner while clients use them.
 
 use rand_chacha::ChaCha8Rng;
+use squall_runner::nodes::roles::slots_of_shard;
 use squall_sim::random::below;
 use squall_sim::{Fault, LinkChange, Rate, Size, Span, Workload, WorkloadKind};
 
 use super::super::{attempt, client_group, coin_flip};
 use super::{ClusterDraft, appending, command, fail_over_to};
 use crate::generate::swarm::{expect_zero, pick};
-use crate::nodes::roles::slots_of_shard;
 
 /// Slots with much data are migrated atomically over a slow link, with writes and perhaps a failover meanwhile. Every
 /// acknowledged write is present exactly once.

@@ -1,0 +1,709 @@
+//! The measures of a run, one row each. `squall measures`, the summary and the expectations of a scenario use this
+//! table.
+
+mod allowances;
+pub(crate) mod checked_run;
+pub mod cluster_checks;
+mod definition;
+mod expectations;
+pub(crate) mod failover;
+pub mod harm;
+pub mod judged_share;
+pub mod lag;
+pub(crate) mod latency;
+mod liveness;
+pub(crate) mod losses;
+mod managed_checks;
+pub mod statistics;
+pub mod subject;
+mod values;
+
+use squall_analysis::outage::Outage;
+use squall_clock::Nanos;
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Scenario;
+use squall_scenario_format::measure_table::MeasureRules;
+use squall_sim::checkers::{Linearizability, TransactionAnomaly};
+use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, WRONG_RESULT};
+
+use self::definition::{measure, of_programs};
+use self::failover::failover;
+use self::latency::Latencies;
+use self::subject::Subject;
+use crate::excuses::Excuse;
+
+pub use definition::Measure;
+pub use expectations::lack_of_program;
+pub use values::Measures;
+
+/// The measures that need the exact times of replication offsets.
+pub const LAG_MEASURES: [&str; 4] = ["lag-p50", "lag-p99", "peak-lag", "peak-lag-bytes"];
+
+/// Unlike other harm, a silent consumer fails even a run that is not strict, unless the scenario bounds this measure.
+pub(crate) const SILENT_CONSUMERS: &str = "silent-consumers";
+
+/// All measures. Each needs a calibration in `tests/suite/calibration`.
+///
+/// A value fails a run if it breaks an `[[expect]]`. Without one, a value above zero does so if its row says
+/// `must_be_zero`, or if it says `finding` and the scenario is strict. `harm` and `anomaly` only decide what reports
+/// and hunts mention. The fields of [`Measure`] explain the other methods, and `Report::new` has the further causes of
+/// a failure.
+pub const MEASURES: &[Measure] = &[
+    measure("acknowledged-writes", "writes that a node acknowledged", |run| {
+        run.operations(|operation| operation.is_write() && operation.is_acknowledged())
+    })
+    .of(Subject::CLIENTS)
+    .and_of_programs(),
+    measure("refused-operations", "operations that no node served", |run| run.operations(is_refused))
+        .with_proof(|run| run.ids(is_refused))
+        .counted("a lock that another client holds is an answer")
+        .of(Subject::CLIENTS),
+    measure(
+        "unknown-operations",
+        "operations without a reply, which may or may not have been applied",
+        |run| run.operations(|operation| matches!(operation.outcome, Outcome::Unknown(_))),
+    )
+    .with_proof(|run| run.ids(|operation| matches!(operation.outcome, Outcome::Unknown(_))))
+    .of(Subject::CLIENTS),
+    measure("lost-writes", "acknowledged appends and increments that are missing at the end", |run| {
+        count(run.lost().count)
+    })
+    .with_proof(|run| run.lost().operations.clone())
+    .of(Subject::KEPT_WRITES)
+    .and_of_programs()
+    .at_the_end()
+    .harm("writes lost")
+    .out_of("acknowledged-writes"),
+    measure(
+        "lost-window",
+        "the time between the acknowledgements of the first and the last lost write",
+        |run| Amount::Time(run.lost().window.map_or(Nanos::ZERO, |(first, last)| last.since(first))),
+    )
+    .in_time()
+    .with_proof(|run| {
+        run.lost().operations.first().into_iter().chain(run.lost().operations.last()).copied().collect()
+    })
+    .of(Subject::KEPT_WRITES)
+    .and_of_programs()
+    .at_the_end(),
+    measure(
+        "oldest-lost-write",
+        "the longest time for which a lost write had been acknowledged before anything went wrong",
+        |run| Amount::Time(run.lost().oldest.map_or(Nanos::ZERO, |(age, _)| age)),
+    )
+    .in_time()
+    .counted("from the acknowledgement to the next fault or forced change of the primary")
+    .with_proof(|run| run.lost().oldest.iter().map(|(_, write)| *write).collect())
+    .of(Subject::KEPT_WRITES)
+    .at_the_end(),
+    measure(
+        "resurrected-writes",
+        "writes that are present although they were refused, or more often than sent",
+        |run| {
+            let given = run.deliveries().resurrected.len() + run.pubsub().resurrected.len();
+            let written = run.losses().resurrected.len() + run.losses().duplicated.len();
+            count((given + written) as u64 + run.losses().increments_excess)
+        },
+    )
+    .with_proof(|run| {
+        let written = run.losses().resurrected.iter().chain(&run.losses().duplicated);
+        written.chain(&run.deliveries().resurrected).chain(&run.pubsub().resurrected).copied().collect()
+    })
+    .formerly("risen-writes")
+    .must_be_zero("writes are present although they were refused, or more often than sent"),
+    measure("reads", "reads of registers that were answered", |run| count(run.reads().reads))
+        .of(Subject::REGISTER_READS)
+        .and_of_programs(),
+    measure(
+        "stale-reads",
+        "reads whose value an acknowledged write had overwritten before the read began",
+        |run| count(run.reads().stale.len() as u64),
+    )
+    .with_proof(|run| run.reads().stale.iter().map(|(id, _)| *id).collect())
+    .of(Subject::REGISTER_READS)
+    .and_of_programs()
+    .harm("stale reads")
+    .out_of("reads"),
+    measure("stalest-read", "the age of the stalest read: the time since its value was overwritten", |run| {
+        Amount::Time(run.reads().oldest())
+    })
+    .in_time()
+    .with_proof(|run| {
+        let mut stale = run.reads().stale.clone();
+        stale.sort_by_key(|(_, age)| std::cmp::Reverse(*age));
+        stale.into_iter().map(|(id, _)| id).collect()
+    })
+    .of(Subject::REGISTER_READS)
+    .and_of_programs(),
+    measure(
+        "withdrawn-reads",
+        "reads of counters that showed increments which were taken back later",
+        |run| count(run.withdrawn_reads().len() as u64),
+    )
+    .with_proof(|run| run.withdrawn_reads().clone())
+    .anomaly()
+    .of(Subject::COUNTER_READS),
+    measure(
+        "non-monotonic-reads",
+        "reads that returned an older value than an earlier read of the same client",
+        |run| count(run.sessions().non_monotonic.len() as u64),
+    )
+    .with_proof(|run| run.sessions().non_monotonic.clone())
+    .formerly("backward-reads")
+    .anomaly()
+    .of(Subject::REGISTER_READS),
+    measure(
+        "read-your-writes-violations",
+        "reads that returned an older value than the same client had written",
+        |run| count(run.sessions().missing_own_write.len() as u64),
+    )
+    .with_proof(|run| run.sessions().missing_own_write.clone())
+    .formerly("blind-reads")
+    .anomaly()
+    .of(Subject::REGISTER_READS),
+    measure(
+        "atomicity-violations",
+        "half-applied transactions or scripts, seen by a read or left at the end",
+        |run| count(run.atomicity().count()),
+    )
+    .with_proof(|run| run.atomicity().observed.clone())
+    .formerly("torn-transactions")
+    .must_be_zero("transactions or scripts were seen half applied")
+    .of(Subject::PAIRS),
+    measure(
+        "dependency-cycles",
+        "groups of transactions that depend on each other in a circle, so that no serial order explains them",
+        |run| count(run.transactions().cycles.len() as u64),
+    )
+    .with_proof(|run| transactions_of(&run.transactions().cycles))
+    .of(Subject::LIST_TRANSACTIONS)
+    .harm("dependency cycles")
+    .finding(),
+    measure(
+        "transaction-anomalies",
+        "aborted, intermediate, inconsistent and incompatible reads of lists, and doubled or lost appends",
+        |run| count(run.transactions().anomalies.len() as u64),
+    )
+    .with_proof(|run| transactions_of(&run.transactions().anomalies))
+    .of(Subject::LIST_TRANSACTIONS)
+    .at_the_end()
+    .harm("violations of isolation or durability")
+    .finding(),
+    measure("acknowledged-jobs", "elements that queues and streams accepted", |run| {
+        run.operations(|operation| is_job(operation) && operation.is_acknowledged())
+    })
+    .of(Subject::QUEUES)
+    .and_of_programs(),
+    measure("deliveries", "elements of queues and streams that were delivered to a client", |run| {
+        count(run.deliveries().delivered)
+    })
+    .of(Subject::QUEUES)
+    .and_of_programs(),
+    measure(
+        "missing-deliveries",
+        "acknowledged elements that were neither delivered nor are still queued",
+        |run| count(run.deliveries().missing.len() as u64),
+    )
+    .with_proof(|run| run.deliveries().missing.clone())
+    .of(Subject::QUEUES)
+    .and_of_programs()
+    .at_the_end()
+    .harm("jobs lost")
+    .finding()
+    .out_of("acknowledged-jobs"),
+    measure("repeated-deliveries", "elements that were popped more often than they were put", |run| {
+        count(run.deliveries().repeated.len() as u64)
+    })
+    .with_proof(|run| run.deliveries().repeated.clone())
+    .of(Subject::POPS)
+    .and_of_programs()
+    .harm("jobs popped twice"),
+    measure(
+        "repeated-claims",
+        "elements that were claimed again after another client had claimed them",
+        |run| count(run.deliveries().claimed_again),
+    )
+    .of(Subject::CLAIMS)
+    .and_of_programs()
+    .harm("jobs claimed twice"),
+    measure("received-messages", "messages that subscribers received", |run| count(run.pubsub().received))
+        .formerly("heard-messages")
+        .of(Subject::CHANNELS),
+    measure("repeated-messages", "messages that a subscriber received twice over one connection", |run| {
+        count(run.pubsub().repeated.len() as u64)
+    })
+    .with_proof(|run| run.pubsub().repeated.clone())
+    .must_be_zero("messages were received twice over one connection")
+    .of(Subject::CHANNELS),
+    measure(
+        "reordered-messages",
+        "messages received after one that was published later at the same node",
+        |run| count(run.pubsub().reordered.len() as u64),
+    )
+    .with_proof(|run| run.pubsub().reordered.clone())
+    .must_be_zero("messages were received after later ones of the same node")
+    .of(Subject::CHANNELS),
+    measure(
+        "missed-messages",
+        "messages that a subscriber did not receive in spite of its subscription",
+        |run| count(run.pubsub().missed.len() as u64),
+    )
+    .with_proof(|run| run.pubsub().missed.clone())
+    .of(Subject::CHANNELS)
+    .harm("messages missed"),
+    measure(
+        "missed-after-recovery",
+        "those of them that were published when the nodes had recovered",
+        |run| count(run.missed_after_recovery().len() as u64),
+    )
+    .with_proof(|run| run.missed_after_recovery())
+    .of(Subject::CHANNELS),
+    measure("denied-operations", "operations that got NOPERM or WRONGPASS", |run| {
+        count(run.denied().len() as u64)
+    })
+    .with_proof(|run| run.denied())
+    .of(Subject::Users),
+    measure(
+        "longest-subscription-gap",
+        "the longest time that a subscriber had no subscription, between two of them",
+        |run| Amount::Time(run.pubsub().longest_gap),
+    )
+    .in_time()
+    .formerly("longest-deafness")
+    .of(Subject::CHANNELS),
+    measure("acquired-locks", "times that a client acquired a lock", |run| {
+        count(run.record.lock_holds.len() as u64)
+    })
+    .of(Subject::LOCKS)
+    .and_of_programs(),
+    measure(
+        "mutual-exclusion-violations",
+        "times that a client acquired a lock while another client held it",
+        |run| count(run.lock_overlaps().len() as u64),
+    )
+    .formerly("shared-locks")
+    .of(Subject::LOCKS)
+    .and_of_programs()
+    .harm("locks held twice")
+    .finding(),
+    measure("longest-lock-overlap", "the longest time that two clients held one lock", |run| {
+        Amount::Time(run.lock_overlaps().iter().map(|shared| shared.length).max().unwrap_or_default())
+    })
+    .in_time()
+    .formerly("longest-shared-lock")
+    .of(Subject::LOCKS)
+    .and_of_programs(),
+    measure("fenced-writes", "writes of a lock's holder that the resource refused for their token", |run| {
+        count(run.fencing().fenced.len() as u64)
+    })
+    .with_proof(|run| run.fencing().fenced.clone())
+    .of(Subject::TOKENS),
+    measure(
+        "fencing-violations",
+        "holders of a lock between whose writes the resource accepted another holder's",
+        |run| count(run.fencing().violations.len() as u64),
+    )
+    .with_proof(|run| run.fencing().violations.clone())
+    .of(Subject::TOKENS)
+    .harm("holders not fenced"),
+    measure("admitted-requests", "requests that a rate limiter admitted", |run| {
+        count(run.rate_limits().admitted)
+    })
+    .of(Subject::LIMITS),
+    measure("rate-limit-violations", "requests that a rate limiter admitted beyond its limit", |run| {
+        count(run.rate_limits().excess.len() as u64)
+    })
+    .with_proof(|run| run.rate_limits().excess.clone())
+    .of(Subject::LIMITS)
+    .harm("requests over the limit"),
+    measure("non-linearizable-keys", "registers and counters whose history is not linearizable", |run| {
+        match run.keys(|verdict| matches!(verdict, Linearizability::Violated { .. })) {
+            // An undecided key may hide a violation, so it must not pass for none.
+            Amount::Count(0) if run.keys(is_undecided) != count(0) => Amount::Unknown,
+            violated => violated,
+        }
+    })
+    .with_proof(|run| run.linearizability().values().filter_map(first_unexplained).collect())
+    .formerly("violated-keys")
+    .anomaly()
+    .of(Subject::VALUES),
+    measure("undecided-keys", "registers and counters whose history took too long to check", |run| {
+        run.keys(is_undecided)
+    })
+    .of(Subject::VALUES),
+    measure(
+        "longest-outage",
+        "the longest time that a client waited to be served, from its first request in vain",
+        |run| time_or_never(run.outage().as_ref().map(Outage::length)),
+    )
+    .in_time()
+    .counted("from the first request that was not served")
+    .with_proof(|run| run.outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
+    .of(Subject::CLIENTS)
+    .and_of_programs(),
+    measure(
+        "longest-write-outage",
+        "the same for writes alone: a read that is served does not end it",
+        |run| time_or_never(run.write_outage().as_ref().map(Outage::length)),
+    )
+    .in_time()
+    .counted("from the first write that was not served")
+    .with_proof(|run| run.write_outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
+    .of(Subject::CLIENTS)
+    .and_of_programs(),
+    measure(
+        "reordered-requests",
+        "requests that took effect before an earlier one of their connection and key",
+        |run| count(run.reordered_requests().len() as u64),
+    )
+    .with_proof(|run| run.reordered_requests().clone())
+    .anomaly()
+    .of(Subject::Pipelines),
+    measure(
+        "late-replies",
+        "operations whose reply came late or never, although no fault was active",
+        |run| run.of_liveness(|found| count(found.late_replies.len() as u64)),
+    )
+    .counted("time in which a node was computing does not count")
+    .with_proof(|run| run.liveness().iter().flat_map(|found| found.late_replies.clone()).collect())
+    .of(Subject::Liveness)
+    .harm("replies late or missing"),
+    measure("unjudged-replies", "operations that had no bound for their reply, as during a fault", |run| {
+        run.of_liveness(|found| count(found.unjudged_replies))
+    })
+    .of(Subject::Liveness),
+    measure("needless-elections", "replicas that became primaries without a fault or an order", |run| {
+        run.of_liveness(|found| count(found.needless_elections))
+    })
+    .of(Subject::Liveness)
+    .harm("needless elections"),
+    measure(
+        "overload-after-trigger",
+        "how long the nodes stayed overloaded after the last fault or spike",
+        |run| run.of_liveness(|found| Amount::Time(found.overload_after_trigger)),
+    )
+    .in_time()
+    .of(Subject::Liveness),
+    measure(
+        "metastable-failures",
+        "1 if that overload never ended, under a load that the nodes had carried before",
+        |run| run.of_liveness(|found| count(found.is_metastable.into())),
+    )
+    .of(Subject::Liveness)
+    .harm("metastable failures")
+    .finding(),
+    of_programs("possibly-lost-writes", "acknowledged writes of programs whose fate could not be followed")
+        .harm("writes possibly lost"),
+    of_programs("doubled-writes", "writes of programs that a retry applied a second time")
+        .harm("writes doubled")
+        .finding(),
+    of_programs(
+        "possibly-doubled-writes",
+        "the same where the traffic leaves a doubt, as with a stream of equal INCRs",
+    ),
+    of_programs(
+        SILENT_CONSUMERS,
+        "programs that stopped listening to their queues, or to their channels, after a fault",
+    )
+    .harm("consumers silent"),
+    of_programs(
+        "stopped-loops",
+        "programs whose other periodic work ended at a fault, and goes on without faults",
+    )
+    .harm("loops stopped")
+    .finding(),
+    of_programs("stranded-jobs", "jobs that programs claimed, but neither finished nor got again")
+        .harm("jobs stranded")
+        .finding(),
+    of_programs("skipped-entries", "entries of streams that programs missed by reading from `$` again")
+        .harm("entries skipped")
+        .finding(),
+    of_programs("lost-updates", "writes of programs that overwrote an update which they had not read")
+        .harm("updates lost"),
+    of_programs(
+        "unended-outages",
+        "programs whose last attempts still failed, seconds after all faults and failovers",
+    )
+    .harm("programs not served at the end")
+    .finding(),
+    of_programs("failed-connections", "attempts of programs to connect that were refused or given up"),
+    of_programs(
+        "unjudged-traffic",
+        "connections, commands, queues and locks of programs that could not be judged",
+    ),
+    measure(
+        "failover",
+        "the time from the fault that hit a primary to the first write that its successor acknowledged",
+        |run| time_or_never(failover(run.record)),
+    )
+    .in_time()
+    .counted("from the fault that hit the primary; a planned hand-over does not count")
+    .of(Subject::CLIENTS),
+    measure(
+        "recovery",
+        "the time from the end of the last fault until all nodes agree, have caught up, and serve writes",
+        |run| time_or_never(run.record.recovery()),
+    )
+    .in_time()
+    .counted("from the end of the last fault"),
+    measure("promotions", "replicas that became primaries", |run| count(run.changes().promotions)),
+    measure("restarts", "processes that were started again", |run| count(run.record.restarts)),
+    measure("full-resyncs", "full resynchronisations, apart from the initial ones", |run| {
+        count(run.changes().full)
+    }),
+    measure("partial-resyncs", "successful partial resynchronisations", |run| count(run.changes().partial)),
+    measure("refused-partial-resyncs", "partial resynchronisations that were refused", |run| {
+        count(run.changes().refused)
+    }),
+    measure("interrupted-full-resyncs", "snapshots that a replica did not receive completely", |run| {
+        count(run.changes().interrupted)
+    }),
+    measure("lag-p50", "the median time from a write at a primary until a replica has applied it", |run| {
+        run.lag_quantile(0.5)
+    })
+    .in_time(),
+    measure("lag-p99", "the 99th percentile of that time", |run| run.lag_quantile(0.99)).in_time(),
+    measure("peak-lag", "the longest time that a replica lacked a write of its primary", |run| {
+        run.exact_lag(|lag| Amount::Time(lag.peak))
+    })
+    .in_time()
+    .counted("PINGs of an idle primary do not count"),
+    measure("peak-lag-bytes", "the most bytes that a replica was behind its primary", |run| {
+        run.exact_lag(|lag| Amount::Bytes(lag.peak_bytes))
+    })
+    .in_bytes(),
+    measure("latency-p50-before", "the median latency of operations before the first fault", |run| {
+        latency(&run.latencies().before, 0.5)
+    })
+    .in_time(),
+    measure("latency-p99-before", "the 99th percentile of latency before the first fault", |run| {
+        latency(&run.latencies().before, 0.99)
+    })
+    .in_time(),
+    measure("latency-p50-during", "the median latency until the last fault ended", |run| {
+        latency(&run.latencies().during, 0.5)
+    })
+    .in_time(),
+    measure("latency-p99-during", "the 99th percentile of latency until the last fault ended", |run| {
+        latency(&run.latencies().during, 0.99)
+    })
+    .in_time(),
+    measure("latency-p50-after", "the median latency after the last fault", |run| {
+        latency(&run.latencies().after, 0.5)
+    })
+    .in_time(),
+    measure("latency-p99-after", "the 99th percentile of latency after the last fault", |run| {
+        latency(&run.latencies().after, 0.99)
+    })
+    .in_time(),
+    measure("unfinished-orders", "orders that no node accepted, and those behind them", |run| {
+        count(run.record.unfinished_orders.len() as u64)
+    }),
+    measure("impossible-offsets", "offsets that decreased, or replicas ahead of their primary", |run| {
+        count(run.impossible_offsets().len() as u64)
+    }),
+    measure("peak-dataset", "the most memory of a node's dataset in any sample", |run| {
+        Amount::Bytes(run.memory().peak_dataset)
+    })
+    .in_bytes(),
+    measure("peak-backlog", "the longest replication backlog in any sample", |run| {
+        Amount::Bytes(run.memory().peak_backlog)
+    })
+    .in_bytes(),
+    measure(
+        "peak-buffers",
+        "the most memory of a node's buffers for replicas and clients in any sample",
+        |run| Amount::Bytes(run.memory().peak_buffers),
+    )
+    .in_bytes(),
+    measure("peak-bus-link", "the largest output buffer of a cluster bus link in any sample", |run| {
+        Amount::Bytes(run.memory().peak_bus_link)
+    })
+    .in_bytes()
+    .of(Subject::Cluster),
+    measure(
+        "memory-limit-violations",
+        "times that a node used more memory than its configuration allows",
+        |run| count(run.memory().violations.len() as u64),
+    )
+    .formerly("overgrown-memory"),
+    measure("votes", "votes for replicas in elections of a cluster", |run| count(run.cluster().votes))
+        .of(Subject::Cluster),
+    measure("epoch", "the current epoch of the cluster at the end", |run| {
+        run.cluster().final_membership.as_ref().map_or(Amount::Never, |rest| count(rest.epoch))
+    })
+    .of(Subject::Cluster)
+    .at_the_end(),
+    measure("moved-slots", "slots that belong to another shard than at the beginning", |run| {
+        count(run.cluster().moved_slots)
+    })
+    .of(Subject::Cluster)
+    .at_the_end(),
+    measure("owner-conflicts", "pairs of nodes that name different owners of a slot at the end", |run| {
+        count(run.cluster().owner_conflicts.len() as u64)
+    })
+    .of(Subject::Cluster)
+    .at_the_end(),
+    measure(
+        "epoch-conflicts",
+        "pairs of nodes that claimed a slot under the same configuration epoch",
+        |run| count(run.cluster().epoch_conflicts.len() as u64),
+    )
+    .of(Subject::Cluster),
+    measure("double-votes", "voters that voted for two candidates in one epoch", |run| {
+        count(run.cluster().double_votes.len() as u64)
+    })
+    .of(Subject::Cluster),
+    measure(
+        "replication-cycles",
+        "nodes that saw a cycle of replicas, or replicas of replicas at the end",
+        |run| count(run.cluster().cycles.len() as u64),
+    )
+    .formerly("cycles")
+    .of(Subject::Cluster),
+    measure("false-suspicions", "nodes that were suspected after the cluster had recovered", |run| {
+        count(run.cluster().false_suspicions.len() as u64)
+    })
+    .formerly("relapses")
+    .of(Subject::Cluster),
+    measure(
+        "unexpected-members",
+        "members of the cluster at the end with an ID that no node had at the beginning",
+        |run| count(run.cluster().unexpected_members),
+    )
+    .formerly("strangers")
+    .of(Subject::Cluster)
+    .at_the_end(),
+    measure("members", "nodes of the cluster at the end", |run| count(run.cluster().members))
+        .of(Subject::Cluster)
+        .at_the_end(),
+    measure("idle-primaries", "primaries without slots at the end", |run| {
+        count(run.cluster().idle_primaries)
+    })
+    .of(Subject::Cluster)
+    .at_the_end(),
+    measure("stray-keys", "keys at a primary in slots that it does not own, at the end", |run| {
+        count(run.record.stray_keys)
+    })
+    .of(Subject::Cluster)
+    .at_the_end(),
+    measure(
+        "broken-promises",
+        "operations that saw an effect before its cause, or data return or vanish",
+        |run| run.operations(has_found_broken_promise),
+    )
+    .of(Subject::PROMISES)
+    .must_be_zero("clients saw a state that no merging of their writes explains")
+    .with_proof(|run| run.ids(has_found_broken_promise)),
+    measure(
+        "wrong-query-results",
+        "queries whose result lacked an acknowledged write, or had a key twice",
+        |run| run.operations(has_wrong_result),
+    )
+    .of(Subject::QUERIES)
+    .harm("query results wrong")
+    .with_proof(|run| run.ids(has_wrong_result)),
+    measure("conflicts", "the most writes at one node that met another site's write", |run| {
+        count(run.most_of_sites(|site| site.conflicts))
+    })
+    .of(Subject::Sites),
+    measure("reconciled-keys", "keys of which a site has recorded that a write may be lost", |run| {
+        count(run.record.reconciled_keys)
+    })
+    .of(Subject::Sites),
+    measure("excused", "lost writes, split pairs and broken promises of such keys", |run| {
+        count(run.record.excuses.count(Excuse::ReconciledKey))
+    })
+    .of(Subject::Sites),
+    measure("site-copies", "the most datasets of other sites that replaced one node's", |run| {
+        count(run.most_of_sites(|site| site.copies))
+    })
+    .of(Subject::Sites),
+    measure(
+        "site-lag",
+        "the greatest age of a write that another site had not confirmed, of all samples",
+        |run| Amount::Time(Nanos::from_millis(run.most_of_sites(|site| site.lag_ms))),
+    )
+    .of(Subject::Sites)
+    .in_time(),
+    measure("site-log", "the largest log that a node kept for other sites in any sample", |run| {
+        Amount::Bytes(run.most_of_sites(|site| site.log_bytes))
+    })
+    .of(Subject::Sites)
+    .in_bytes(),
+    measure("site-memory", "the most that the log and the versions of a node took together", |run| {
+        Amount::Bytes(run.most_of_sites(|site| site.log_bytes + site.version_bytes))
+    })
+    .of(Subject::Sites)
+    .in_bytes(),
+    measure(
+        "diverging-nodes",
+        "pairs of nodes with different data at one offset of one replication ID",
+        |run| count(run.diverging_nodes()),
+    ),
+];
+
+/// The measures of the harm that the scenario's clients can suffer.
+fn harms_in(scenario: &Scenario) -> impl Iterator<Item = &'static Measure> {
+    MEASURES.iter().filter(|measure| measure.harm.is_some() && measure.is_in(scenario))
+}
+
+/// The measures that answer most questions about a failover of this scenario.
+pub fn key_measures(scenario: &Scenario) -> impl Iterator<Item = &'static Measure> {
+    let times = ["failover", "longest-outage", "recovery"].into_iter().filter_map(measure_by_name);
+    harms_in(scenario).chain(times.filter(|measure| measure.is_in(scenario)))
+}
+
+/// The current name of a measure that may be given by its old one.
+pub fn current_name(name: &str) -> &str {
+    MEASURES.iter().find(|measure| measure.old_name == Some(name)).map_or(name, |measure| measure.name)
+}
+
+pub fn measure_by_name(name: &str) -> Option<&'static Measure> {
+    MEASURES.iter().find(|measure| measure.name == name)
+}
+
+fn transactions_of(anomalies: &[TransactionAnomaly]) -> Vec<OpId> {
+    anomalies.iter().flat_map(|anomaly| anomaly.transactions.clone()).collect()
+}
+
+fn is_job(operation: &Operation) -> bool {
+    operation.action == Action::Put
+        || operation.action == Action::Append && operation.key.starts_with("stream:")
+}
+
+fn is_refused(operation: &Operation) -> bool {
+    matches!(operation.outcome, Outcome::Refused(_)) && !operation.is_served()
+}
+
+/// `Never` if no operation was served in that phase.
+fn latency(phase: &Latencies, q: f64) -> Amount {
+    time_or_never(phase.quantile(q))
+}
+
+fn is_undecided(verdict: &Linearizability) -> bool {
+    matches!(verdict, Linearizability::Undecided { .. })
+}
+
+fn first_unexplained(verdict: &Linearizability) -> Option<OpId> {
+    match verdict {
+        Linearizability::Violated { first_unexplained: stuck } => Some(*stuck),
+        _ => None,
+    }
+}
+
+fn count(number: u64) -> Amount {
+    Amount::Count(number)
+}
+
+fn time_or_never(time: Option<Nanos>) -> Amount {
+    time.map_or(Amount::Never, Amount::Time)
+}
+
+fn has_found_broken_promise(operation: &Operation) -> bool {
+    matches!(&operation.outcome, Outcome::Refused(reason) if reason.starts_with(BROKEN_PROMISE))
+}
+
+fn has_wrong_result(operation: &Operation) -> bool {
+    matches!(&operation.outcome, Outcome::Refused(reason) if reason.starts_with(WRONG_RESULT))
+}

@@ -1,0 +1,103 @@
+//! What a measure is about. A scenario without that subject gets zero whatever happens in it, so it may not expect
+//! anything of the measure, and reports do not show it.
+
+use squall_scenario_format::file::Scenario;
+use squall_sim::WorkKind::{
+    self, Counters, CrossSlotTransactions, FencedLocks, Queues, RateLimits, Registers, ReliableQueues,
+    Scripts, Streams, Transactions,
+};
+
+#[derive(Clone, Copy)]
+pub enum Subject {
+    Anything,
+    Cluster,
+    Sites,
+    /// Only the traffic of programs.
+    Programs,
+    /// Clients with `own_user`.
+    Users,
+    /// Clients with several operations on one connection.
+    Pipelines,
+    /// Nodes whose work takes time, or impatient clients.
+    Liveness,
+    /// Clients with one of these workloads.
+    Work(fn(WorkKind) -> bool),
+    /// The same, with a share of reads.
+    Reads(fn(WorkKind) -> bool),
+}
+
+fn counts(kind: WorkKind) -> bool {
+    matches!(kind, Counters | Transactions | CrossSlotTransactions | Scripts | WorkKind::CompareAndSwap)
+}
+
+impl Subject {
+    pub(crate) const CLIENTS: Subject = Subject::Work(|_| true);
+    pub const KEPT_WRITES: Subject = Subject::Work(|kind| {
+        kind.is_append_only() || counts(kind) || matches!(kind, Streams | WorkKind::ListAppend)
+    });
+    pub(crate) const REGISTER_READS: Subject = Subject::Reads(|kind| kind == Registers);
+    pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
+    pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
+    pub(crate) const PAIRS: Subject =
+        Subject::Work(|kind| matches!(kind, Transactions | CrossSlotTransactions | Scripts));
+    pub(crate) const LIST_TRANSACTIONS: Subject = Subject::Work(|kind| kind == WorkKind::ListAppend);
+    pub(crate) const QUEUES: Subject = Subject::Work(WorkKind::is_consumed);
+    pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
+    pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));
+    pub(crate) const CHANNELS: Subject = Subject::Work(WorkKind::is_pubsub);
+    pub(crate) const PROMISES: Subject = Subject::Work(|kind| {
+        matches!(
+            kind,
+            WorkKind::Promises
+                | WorkKind::Caches
+                | WorkKind::Sessions
+                | WorkKind::Namesakes
+                | WorkKind::Successors
+                | WorkKind::Members
+                | CrossSlotTransactions
+        )
+    });
+    pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkKind::Queries);
+    pub(crate) const LOCKS: Subject = Subject::Work(WorkKind::is_locking);
+    pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
+    pub(crate) const LIMITS: Subject = Subject::Work(|kind| kind == RateLimits);
+
+    /// Whether the nodes or the simulated clients have it.
+    pub fn is_in(self, scenario: &Scenario) -> bool {
+        let mut works = scenario.clients.iter().map(|group| &group.get_ref().work);
+        match self {
+            Subject::Anything => true,
+            Subject::Programs => false,
+            Subject::Sites => !scenario.sites.is_empty(),
+            Subject::Cluster => scenario.cluster.is_some(),
+            Subject::Users => works.any(|work| work.own_user),
+            Subject::Pipelines => works.any(|work| work.is_pipelined()),
+            Subject::Liveness => super::liveness::is_judged(scenario),
+            Subject::Work(fits) => works.any(|work| fits(work.kind)),
+            Subject::Reads(fits) => works.any(|work| fits(work.kind) && work.reads > 0.0),
+        }
+    }
+
+    /// What a scenario needs to have the subject.
+    pub(crate) fn requirement(self) -> String {
+        let clients = |fits: fn(WorkKind) -> bool| {
+            let kinds = WorkKind::ALL.iter().copied().filter(|kind| fits(*kind));
+            let names: Vec<&str> = kinds.map(|kind| kind.name_and_meaning().0).collect();
+            match names.len() == WorkKind::ALL.len() {
+                true => "[[clients]]".to_owned(),
+                false => format!("clients with one of the workloads {}", names.join(", ")),
+            }
+        };
+        match self {
+            Subject::Anything => "nothing".to_owned(),
+            Subject::Cluster => "a [cluster]".to_owned(),
+            Subject::Programs => "a [[program]]".to_owned(),
+            Subject::Sites => "a [[site]]".to_owned(),
+            Subject::Users => "clients with `own_user`".to_owned(),
+            Subject::Pipelines => "clients with `in_flight` and without `pool`".to_owned(),
+            Subject::Liveness => "`cpu_speed`, or impatient clients".to_owned(),
+            Subject::Work(fits) => clients(fits),
+            Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),
+        }
+    }
+}

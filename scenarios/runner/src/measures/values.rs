@@ -1,0 +1,222 @@
+//! The values of the measures in one run.
+
+use std::collections::BTreeMap;
+
+use squall_analysis::anomalies::{self, Anomaly, Findings};
+use squall_analysis::outage::Outage;
+use squall_clock::{Mono, Nanos};
+use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::{Bound, Expectation, Scenario};
+use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads, TransactionReport};
+use squall_sim::{Action, Answer, OpId, Outcome};
+
+use super::definition::machines_called;
+use super::{MEASURES, Measure, SILENT_CONSUMERS, allowances, measure_by_name};
+use crate::excuses::{Excuse, Excuses};
+use crate::measures::checked_run::CheckedRun;
+use crate::measures::cluster_checks::ClusterChecks;
+use crate::measures::lag::Lag;
+use crate::run::run_record::RunRecord;
+
+/// The values of all measures, and details for the summary.
+#[derive(Clone, Debug)]
+pub struct Measures {
+    /// Of the nodes and the simulated clients.
+    amounts: BTreeMap<&'static str, Amount>,
+    proofs: BTreeMap<&'static str, Vec<OpId>>,
+    /// The measures whose subject the scenario has.
+    applicable: Vec<&'static str>,
+    /// When the first and the last lost write were acknowledged, since the beginning.
+    pub lost_between: Option<(Nanos, Nanos)>,
+    pub outage: Option<Outage>,
+    pub lag: Lag,
+    /// The questions of liveness that the run leaves open.
+    pub unjudged_liveness: Vec<String>,
+    /// `None` unless a measure has needed the checker of transactions.
+    pub transactions: Option<TransactionReport>,
+    /// For each read of a register: the time since the last acknowledged write, and whether the read was stale.
+    pub reads_after_writes: Vec<(Nanos, bool)>,
+    pub divergences: Vec<Divergence>,
+    pub impossible_offsets: Vec<ImpossibleOffset>,
+    pub cluster: ClusterChecks,
+    pub findings: Findings,
+    /// The violations that any checker has let pass. They are counted whichever measures are wanted.
+    pub excuses: Excuses,
+    pub begin: Mono,
+}
+
+impl Measures {
+    /// Computes the invariants, and the measures for which `is_wanted` is true.
+    pub fn compute(scenario: &Scenario, record: &RunRecord, is_wanted: impl Fn(&str) -> bool) -> Measures {
+        let run = CheckedRun::new(scenario, record);
+        let is_wanted = |measure: &&Measure| {
+            let is_known = !measure.needs_final_state || record.final_data.is_some();
+            let is_of_programs = measure.covers_programs && !record.programs.is_empty();
+            let is_always_judged = measure.must_be_zero.is_some() || measure.is_finding;
+            is_known && (is_always_judged || is_of_programs || is_wanted(measure.name))
+        };
+        // A run that never began has no final data, so measures such as `lost-writes` are unknown. But its clients have
+        // not started, and cannot have been harmed. The verdict must not say that an unknown number of writes was lost.
+        let can_change = |measure: &Measure| measure.harm.is_none() || !record.never_began();
+        let applicable = MEASURES.iter().filter(|it| it.subject.is_in(scenario) && can_change(it));
+        let wanted = || MEASURES.iter().filter(is_wanted);
+        let amounts = wanted().map(|measure| (measure.name, (measure.compute)(&run))).collect();
+        let proofs = wanted().map(|measure| (measure.name, (measure.proof)(&run))).collect();
+        let since = |at: Mono| at.since(record.begin);
+        let findings = anomalies::find(scenario, &record.observed());
+        let mut excuses = allowances::excuses_of(&run);
+        for granted in [&record.excuses, &run.cluster().excuses] {
+            excuses.join(granted);
+        }
+        excuses.grant(Excuse::StandbyConsumer, findings.standby_consumers);
+        let liveness = run.liveness().clone().unwrap_or_default();
+        excuses.grant(Excuse::EarlyTimeout, liveness.early_timeouts);
+        excuses.grant(Excuse::Backpressure, liveness.held_writes);
+        excuses.grant(Excuse::StalledNode, liveness.elections_after_stalls);
+        Measures {
+            unjudged_liveness: liveness.not_judged,
+            amounts,
+            proofs,
+            findings,
+            excuses,
+            applicable: applicable.map(|measure| measure.name).collect(),
+            lost_between: run
+                .results
+                .lost
+                .get()
+                .and_then(|lost| lost.window)
+                .map(|(first, last)| (since(first), since(last))),
+            divergences: run.divergences().clone(),
+            impossible_offsets: run.impossible_offsets().clone(),
+            cluster: run.cluster().clone(),
+            begin: record.begin,
+            // These are in the summary only, for which all measures are computed.
+            reads_after_writes: run
+                .results
+                .reads
+                .get()
+                .map_or(Vec::new(), |reads| reads_after_writes(record, reads)),
+            outage: run.results.outage.into_inner().flatten(),
+            transactions: run.results.transactions.into_inner(),
+            lag: run.results.lag.into_inner().unwrap_or_default(),
+        }
+    }
+
+    /// The value of a measure; `Unknown` if it was not computed.
+    pub fn get(&self, name: &str) -> Amount {
+        // `Never` leaves the other amount as it is.
+        self.without_programs(name).together(self.of_programs(name, |_| true).unwrap_or(Amount::Never))
+    }
+
+    /// `None` if the measure is not about programs, or there are none.
+    fn of_programs(&self, name: &str, is_chosen: impl Fn(&str) -> bool) -> Option<Amount> {
+        self.findings.programs.first()?;
+        let measure = measure_by_name(name).filter(|measure| measure.covers_programs)?;
+        // With programs, such a measure is left uncomputed only if it needs the final data and that could not be read.
+        // Then it is unknown for the programs too. Otherwise the absence of findings means zero.
+        Some(match self.without_programs(name) {
+            Amount::Unknown => Amount::Unknown,
+            _ => self.findings.amount(name, is_chosen).unwrap_or(measure.unit.amount(0)),
+        })
+    }
+
+    /// The value that an expectation bounds, and its proof. A bound above zero that was chosen for simulated clients
+    /// says nothing about a program beside them.
+    pub fn bounded_by(&self, scenario: &Scenario, expectation: &Expectation) -> (Amount, Vec<OpId>) {
+        let name = &expectation.measure;
+        if let Some(program) = &expectation.program {
+            let machines = machines_called(scenario, program);
+            let is_chosen = |machine: &str| machines.iter().any(|it| it == machine);
+            return (
+                self.of_programs(name, is_chosen).unwrap_or(Amount::Unknown),
+                self.findings.proof(name, is_chosen),
+            );
+        }
+        // So programs count only for a limit of zero, however it is written, or if they alone can change the measure.
+        let is_zero =
+            |bound: &Bound| measure_by_name(name).is_some_and(|it| bound.number_in(it.unit) == Ok(0));
+        match self.applies_without_programs(name) && !expectation.at_most.as_ref().is_some_and(is_zero) {
+            true => (self.without_programs(name), self.proof(name).to_vec()),
+            false => (self.get(name), self.proof_with_programs(name)),
+        }
+    }
+
+    /// The silent consumers that no expectation allows for.
+    pub fn unexpected_silence(&self, scenario: &Scenario) -> Vec<&Anomaly> {
+        let bounds = || {
+            scenario
+                .expectations
+                .iter()
+                .map(toml::Spanned::get_ref)
+                .filter(|it| it.measure == SILENT_CONSUMERS)
+        };
+        let is_bounded = |machine| {
+            bounds().any(|it| {
+                it.program.as_ref().is_none_or(|name| machines_called(scenario, name).contains(machine))
+            })
+        };
+        let silent = self.findings.anomalies.iter().filter(|anomaly| anomaly.measure == SILENT_CONSUMERS);
+        silent.filter(|anomaly| !is_bounded(&self.findings.programs[anomaly.program].machine)).collect()
+    }
+
+    pub fn proof_with_programs(&self, name: &str) -> Vec<OpId> {
+        [self.proof(name), &self.findings.proof(name, |_| true)].concat()
+    }
+
+    pub fn without_programs(&self, name: &str) -> Amount {
+        self.amounts.get(name).copied().unwrap_or(Amount::Unknown)
+    }
+
+    /// Whether anything in the scenario can change the measure.
+    pub fn applies(&self, name: &str) -> bool {
+        let is_known = |amount| amount != Amount::Unknown;
+        self.applies_without_programs(name) || self.of_programs(name, |_| true).is_some_and(is_known)
+    }
+
+    pub fn applies_without_programs(&self, name: &str) -> bool {
+        self.applicable.contains(&name)
+    }
+
+    /// The harm that applications have suffered, or may have: `640 writes lost`.
+    pub fn harms(&self) -> Vec<String> {
+        let applicable = MEASURES.iter().filter(|measure| self.applies(measure.name));
+        let told = applicable.filter_map(|measure| match (self.get(measure.name), measure.harm?) {
+            (Amount::Count(0), _) => None,
+            (amount, what) => Some(amount.of(what)),
+        });
+        told.collect()
+    }
+
+    /// The operations that prove the value.
+    pub fn proof(&self, name: &str) -> &[OpId] {
+        self.proofs.get(name).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// All values by name, and again by the old name of renamed measures.
+    pub fn all(&self) -> impl Iterator<Item = (&'static str, Amount)> + '_ {
+        MEASURES.iter().flat_map(|measure| {
+            [Some(measure.name), measure.old_name]
+                .into_iter()
+                .flatten()
+                .map(|name| (name, self.get(measure.name)))
+        })
+    }
+}
+
+fn reads_after_writes(record: &RunRecord, reads: &StaleReads) -> Vec<(Nanos, bool)> {
+    let mut acknowledged: BTreeMap<&str, Vec<Mono>> = BTreeMap::new();
+    for write in
+        record.history.iter().filter(|write| write.action == Action::Write && write.is_acknowledged())
+    {
+        acknowledged.entry(&write.key).or_default().extend(write.completed);
+    }
+    acknowledged.values_mut().for_each(|times| times.sort_unstable());
+    let answered =
+        record.history.iter().filter(|read| matches!(read.outcome, Outcome::Done(Answer::Value(_))));
+    let delays = answered.filter_map(|read| {
+        let times = acknowledged.get(read.key.as_str())?;
+        let last = times[..times.partition_point(|at| *at < read.invoked)].last()?;
+        Some((read.invoked.since(*last), reads.stale.binary_search_by_key(&read.id, |(id, _)| *id).is_ok()))
+    });
+    delays.collect()
+}

@@ -1,0 +1,51 @@
+//! Plays a scenario in a simulated world, and makes the report of that run.
+
+use squall_runner::run::detail::Detail;
+use squall_runner::run::replay::{KeptTrace, ReplayCheck};
+use squall_runner::run::simulation::{RunOptions, add_run_without_faults, simulate};
+use squall_runner::run::trace_clock::with_scenario_clock;
+use squall_scenario_format::file::Scenario;
+use squall_sim::{RunFailure, TraceSink};
+
+use crate::report::html_report::page_data;
+use crate::report::inputs::fingerprints;
+use crate::report::{NothingTested, Report, jepsen};
+
+/// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
+pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<Report, RunFailure> {
+    let RunOptions { seed, html_report, history, detail, replay_check, .. } = options;
+    let keep = |next| {
+        KeptTrace::new(next).map_err(|error| RunFailure { message: format!("a temporary file: {error}") })
+    };
+    options.trace = options.trace.map(with_scenario_clock);
+    let kept = scenario.has_guests().then(|| keep(options.trace.take())).transpose()?;
+    options.trace = options.trace.or(kept.clone().map(|kept| Box::new(kept) as TraceSink));
+    let cancel = options.cancel.clone();
+    let mut run = simulate(scenario, options, None)?;
+    let mut report = Report::new(name, scenario, seed, &run, detail);
+    let findings = &report.measures.findings;
+    // Only a full report explains harm, so other runs pay for the comparison only if their verdict depends on it.
+    if findings.needs_comparison || detail == Detail::Full && findings.has_harm_to_compare {
+        let calm = RunOptions { cancel: cancel.clone(), ..RunOptions::verdict(seed) };
+        add_run_without_faults(scenario, calm, &mut run.outcome)?;
+        report = Report::new(name, scenario, seed, &run, detail);
+    }
+    report.page_data = html_report.then(|| page_data(scenario, &run, &report));
+    report.history = history.then(|| jepsen::history(scenario, &run.outcome));
+    let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
+    let files = run.outcome.guests.inputs.files.iter();
+    report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
+    // A run that was only judged too little has no failure that anybody would want to replay.
+    let has_failed = !report.passed() && report.nothing_tested != Some(NothingTested::TooLittleJudged);
+    if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && has_failed {
+        let again = keep(None)?;
+        let trace: TraceSink = Box::new(again.clone());
+        simulate(
+            scenario,
+            RunOptions { seed, detail, trace: Some(trace), cancel, ..RunOptions::default() },
+            None,
+        )?;
+        report.replayed = Some(kept.compare(&again, &run.outcome));
+    }
+    Ok(report)
+}
