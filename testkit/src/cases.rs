@@ -1,9 +1,51 @@
-//! Tests with many independent cases: playing a sample of them, and playing them on all cores.
+//! Tests that take long: leaving them out, playing a sample of their cases, and playing their cases on all cores.
 
 use std::sync::Mutex;
 use std::{env, panic, thread};
 
 use crate::omissions;
+
+/// The options of the test harness that are followed by a value.
+const OPTIONS_WITH_VALUES: [&str; 5] = ["--test-threads", "--skip", "--format", "--color", "--logfile"];
+
+/// Begins a test that takes several seconds. A plain `cargo test` ends the test here, and counts it among its omissions.
+///
+/// The test runs if `SQUALL_ALL_CASES` is set, as `.ci/run` does, or `SQUALL_LONG`, or if a filter has selected it. Each
+/// part of the product has to keep tests without this mark.
+#[macro_export]
+macro_rules! slow_test {
+    () => {
+        if $crate::leaves_out_slow_test() {
+            return;
+        }
+    };
+}
+
+/// The decision of [`slow_test!`].
+#[doc(hidden)]
+pub fn leaves_out_slow_test() -> bool {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    if plays_all_cases() || is_selected(&omissions::current_test(), &arguments) {
+        return false;
+    }
+    omissions::record_slow_test();
+    true
+}
+
+/// Whether the arguments of the test program ask for this test. The harness takes any part of a name as a filter.
+fn is_selected(test: &str, arguments: &[String]) -> bool {
+    let mut previous = "";
+    arguments.iter().any(|argument| {
+        // The 2 in `--test-threads 2` is no filter, although the name of a test may contain it.
+        let is_value = OPTIONS_WITH_VALUES.contains(&previous);
+        previous = argument;
+        !is_value && test.contains(argument.as_str())
+    })
+}
+
+fn plays_all_cases() -> bool {
+    env::var_os("SQUALL_ALL_CASES").is_some() || env::var_os("SQUALL_LONG").is_some()
+}
 
 /// Returns every `step`th case, beginning with the first, and notes for the end of the run that the others were left
 /// out. Returns all cases if `SQUALL_ALL_CASES` is set, as `.ci/run` does, or `SQUALL_LONG`.
@@ -11,7 +53,7 @@ use crate::omissions;
 /// For a matrix, choose a step that has no factor in common with the length of a row. The sample then has every column.
 pub fn sample<T>(step: usize, cases: impl IntoIterator<Item = T>) -> Vec<T> {
     let all: Vec<T> = cases.into_iter().collect();
-    if env::var_os("SQUALL_ALL_CASES").is_some() || env::var_os("SQUALL_LONG").is_some() {
+    if plays_all_cases() {
         return all;
     }
     let count = all.len();

@@ -31,6 +31,7 @@ const BOTH_REFUSE: &str = "both refuse";
 
 #[test]
 fn no_chain_is_accepted_that_openssl_refuses() {
+    squall_testkit::slow_test!();
     if Command::new("openssl").arg("version").output().is_err() {
         return squall_testkit::skip("openssl is not installed");
     }

@@ -6,6 +6,7 @@ use squall_oracle::server::ServerLocation;
 
 #[test]
 fn replies_equal_the_recorded_ones() {
+    squall_testkit::slow_test!();
     let folder =
         std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/recordings")).expect("the folder exists");
     let mut paths: Vec<_> = folder.map(|entry| entry.expect("it can be listed").path()).collect();

@@ -25,6 +25,7 @@ fn read(folder: &TempDir, name: &str) -> String {
 
 #[test]
 fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
+    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -46,6 +47,7 @@ fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
 
 #[test]
 fn a_hunt_names_what_it_could_not_judge_and_does_not_pass() {
+    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }

@@ -45,6 +45,7 @@ fn simulated(folder: &TempDir, command: &str) -> Vec<String> {
 
 #[test]
 fn every_modelled_call_has_the_result_that_the_real_kernel_gives() {
+    squall_testkit::slow_test!();
     if !has("cc --version") {
         return;
     }
@@ -75,6 +76,7 @@ fn every_modelled_call_has_the_result_that_the_real_kernel_gives() {
 
 #[test]
 fn the_calls_that_programs_do_without_fail() {
+    squall_testkit::slow_test!();
     let code = format!(
         "import ctypes as c; call = c.CDLL(None, use_errno=True).syscall; \
          print(sorted({{(call(n, -1, 0, 0, 0, 0, 0), c.get_errno()) for n in {:?}}}))",
@@ -97,6 +99,7 @@ fn states_after(kind: &str, rounds: u32, delay: u32) -> Value {
 
 #[test]
 fn a_power_loss_takes_what_is_not_synced_and_nothing_else() {
+    squall_testkit::slow_test!();
     if !has("python3 -c 'import sqlite3'") {
         return;
     }
@@ -138,6 +141,7 @@ fn a_power_loss_takes_what_is_not_synced_and_nothing_else() {
 
 #[test]
 fn postgresql_keeps_its_commits_through_a_power_loss_only_with_fsync() {
+    squall_testkit::slow_test!();
     if !has("ls /usr/lib/postgresql/*/bin/initdb") {
         return;
     }
@@ -168,6 +172,7 @@ fn a_real_server_loses_writes_with_its_power_unless_it_syncs_them() {
 
 #[test]
 fn waits_on_the_wall_clock_follow_its_jumps_and_its_drift() {
+    squall_testkit::slow_test!();
     if !has("cc --version") {
         return;
     }
@@ -186,6 +191,7 @@ fn waits_on_the_wall_clock_follow_its_jumps_and_its_drift() {
 
 #[test]
 fn datagrams_between_machines_meet_the_faults() {
+    squall_testkit::slow_test!();
     let run = format!("run = \"python3 -S {PROGRAMS}/udp.py\"");
     let scenario = [
         format!("[[program]]\n{run}\n[[program]]\nname = \"echo\"\nbackground = true\n{run}\n{NO_JITTER}"),
@@ -203,6 +209,7 @@ fn datagrams_between_machines_meet_the_faults() {
 
 #[test]
 fn mounts_inside_the_project_are_seen_and_take_writes_with_and_without_root() {
+    squall_testkit::slow_test!();
     let as_root = "unshare --map-root-user --mount";
     if !has(&format!("{as_root} unshare --map-user 7 --map-group 7 true")) {
         return;
@@ -223,6 +230,7 @@ fn mounts_inside_the_project_are_seen_and_take_writes_with_and_without_root() {
 
 #[test]
 fn a_file_that_has_appeared_is_named_and_changes_no_random_number() {
+    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -248,6 +256,7 @@ fn a_run_that_does_not_replay_says_that_the_processor_cannot_hide_rdrand() {
 
 #[test]
 fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
+    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -266,6 +275,7 @@ fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
 
 #[test]
 fn a_loop_of_instant_calls_lets_other_processes_run() {
+    squall_testkit::slow_test!();
     if has("python3 -V") {
         let spin = "import os\nwhile True:\n try: os.mkdir('lock'); break\n except OSError: pass";
         let script = format!("mkdir lock; (sleep 0.02; rmdir lock) & python3 -S -c \"{spin}\"; echo taken");

@@ -17,6 +17,7 @@ fn begun(members: usize, persistence: Persistence) -> World {
 
 #[test]
 fn a_killed_primary_is_replaced_within_a_second() {
+    squall_testkit::slow_test!();
     let mut slowest = 0;
     for seed in 0..50 {
         let mut world = World::new(seed, 3, Persistence::Always);
@@ -226,6 +227,7 @@ fn a_primary_that_removed_its_successor_follows_it() {
 /// Nobody stands in the founder's term (the world checks that a term has one primary).
 #[test]
 fn a_group_begins_with_one_primary_and_whole_members() {
+    squall_testkit::slow_test!();
     for seed in 0..100 {
         let mut world = World::new(seed, 3, Persistence::Always);
         // The others may have waited for as long as they wait for a primary.

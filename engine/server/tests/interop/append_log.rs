@@ -206,6 +206,7 @@ fn files_are_checked_without_a_server() {
 /// that was shut down takes its replicas back without a full synchronisation.
 #[test]
 fn a_restart_from_the_log_resumes_replication() {
+    squall_testkit::slow_test!();
     let mut primary = Server::squall(&[&ON[..], &["--repl-ping-replica-period", "1"]].concat());
     let address = ["--replicaof", "127.0.0.1", &primary.port().to_string()].map(str::to_owned);
     let settings: Vec<&str> = ON.iter().copied().chain(address.iter().map(String::as_str)).collect();

@@ -14,6 +14,7 @@ const FILLER_KEYS: usize = 200;
 
 #[test]
 fn data_survives_dumps_files_and_replication() {
+    squall_testkit::slow_test!();
     for_each(|case, _| {
         let mut mesh = Mesh::of(3, &[SETTINGS, &["--appendonly", "yes"]].concat());
         mesh.replica_of(B, A);
@@ -92,6 +93,7 @@ fn a_rewind_undoes_all_that_the_old_primary_changed() {
 /// later slot. The second half of the requests comes meanwhile.
 #[test]
 fn a_slot_migration_carries_all_that_changes_meanwhile() {
+    squall_testkit::slow_test!();
     for_sample(5, |case, _| {
         let stays = |request: &&Request| {
             row_of(request)
