@@ -374,7 +374,7 @@ impl Cluster {
     /// Sends on the link, if it is still open.
     pub(crate) fn send_on(&mut self, link: BusLink, header: &Header, body: &Body) {
         let bytes = encode(header, body);
-        debug_assert!(bytes.len() >= HEADER_BYTES);
+        assert!(bytes.len() >= HEADER_BYTES);
         self.transmit(link, body.kind(), bytes);
     }
 

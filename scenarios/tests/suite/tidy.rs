@@ -177,6 +177,26 @@ fn unsafe_code_lives_in_the_store_in_lua_and_in_one_file_of_the_tracer() {
     complain(open.map(|source| format!("{}: no `#![forbid(unsafe_code)]`", source.path)).collect());
 }
 
+/// The development build turns debug assertions off in most optimised crates, where one would never be checked.
+#[test]
+fn crates_without_debug_assertions_have_none() {
+    let manifest: toml::Table = include_str!("../../../Cargo.toml").parse().expect("the manifest is TOML");
+    let overrides = &manifest["profile"]["dev"]["package"];
+    let sources = sources();
+    let mut faults = Vec::new();
+    for package in &workspace().packages {
+        let setting = overrides.get(package.name.as_str()).and_then(|it| it.get("debug-assertions"));
+        if setting.and_then(toml::Value::as_bool) != Some(false) {
+            continue;
+        }
+        let folder = package.manifest_path.with_file_name("");
+        let own = sources.iter().filter(|source| root().join(&source.path).starts_with(&folder));
+        let asserting = own.filter(|source| source.text.contains("debug_assert"));
+        faults.extend(asserting.map(|source| format!("{}: use `assert!`", source.path)));
+    }
+    complain(faults);
+}
+
 const PLATFORM: &str = "net/src/real/platform/";
 /// Paths, calls and flags that macOS lacks.
 const LINUX_ONLY: &str = r#""/proc "/sys "/dev/log "/dev/shm target_os os::linux libc:: rustix::thread rustix::event
