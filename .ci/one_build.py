@@ -28,7 +28,7 @@ SELECTING_OPTIONS = {"-p", "--package", "--bin", "--test", "--example", "--featu
 SELECTING_FLAGS = {"--workspace", "--lib", "--bins", "--tests", "--all-targets", "--all-features"}
 # A variable or an assignment of these would give the commands of a script another profile.
 PROFILE_VARIABLE = re.compile(r"CARGO_INCREMENTAL|CARGO_PROFILE_DEV|CARGO_PROFILE_TEST|RUSTFLAGS")
-SCRIPTS_OF_THE_ONE_BUILD = [".ci/run", ".ci/quick", ".ci/weekly", ".ci/steps", ".ci/install", ".ci/instructions.py"]
+SCRIPTS_OF_THE_ONE_BUILD = ["run", "quick", "weekly", "occasional", "lint", "steps", "install", "instructions.py"]
 
 
 @dataclass(frozen=True)
@@ -133,8 +133,8 @@ def build_scripts_that_clippy_repeats() -> Iterator[str]:
 
 def scripts_with_another_profile() -> Iterator[str]:
     for script in SCRIPTS_OF_THE_ONE_BUILD:
-        if variable := PROFILE_VARIABLE.search((ROOT / script).read_text(encoding="utf-8")):
-            yield f"{script}: {variable[0]} would give it a build of its own"
+        if variable := PROFILE_VARIABLE.search((ROOT / ".ci" / script).read_text(encoding="utf-8")):
+            yield f".ci/{script}: {variable[0]} would give it a build of its own"
 
 
 def needless_or_missing_recompilations() -> Iterator[str]:
