@@ -18,24 +18,29 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The scripts install Debian's packages, and the test of the container image mounts file systems. Daemons that end need a reaper.
-    container: { image: "rust:1.95-bookworm", options: --privileged --init }
+    container: { image: "rust:1.95.0-bookworm", options: --privileged --init }
     env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
-        with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
-      # Debian 12 has Node.js 18, and ioredis needs 20.
-      - uses: actions/setup-node@v4
-        with: { node-version: 20 }
-      - name: Trust the checkout, which belongs to the runner's user
-        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - name: Allow user namespaces, for the tests of guests without root
-        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - run: apt-get update && apt-get install -y procps python3-pip python3-venv && rustup component add clippy rustfmt
+        # `.ci/occasional` looks at the commits of the push or the pull request.
+        with: { fetch-depth: 0 }
+      - uses: ./.github/actions/prepare
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /usr/local/cargo/registry
+            target/debug
+          key: libraries-x86-64-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*', '.github/workflows/ci.yml') }}
+          restore-keys: libraries-x86-64-
       - run: .ci/run
+        env:
+          SQUALL_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
       - run: .ci/traces target/debug/squall --all --seeds 1..1 --jobs 2 > target/traces
       - uses: actions/upload-artifact@v4
         with: { name: traces-x86-64, path: target/traces }
+      # The files of a checkout are newer than any cached build, so cargo compiles the project's own crates again anyway.
+      - name: Keep only the libraries for the cache
+        run: cargo clean --workspace
 
   # These runners get no other servers to compare with. `cargo test` ends with a list of what it has skipped.
   platforms:
@@ -44,6 +49,7 @@ jobs:
       matrix: { runner: [ubuntu-24.04-arm, macos-15] }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
+    env: { SQUALL_ALL_CASES: "1" }
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -51,6 +57,13 @@ jobs:
       - uses: actions/setup-node@v4
         with: { node-version: 20 }
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cargo/registry
+            target/debug
+          key: libraries-${{ matrix.runner }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*', '.github/workflows/ci.yml') }}
+          restore-keys: libraries-${{ matrix.runner }}-
       - run: pip install pytest redis
       - run: cargo test --locked --no-run
       - run: .ci/language-packages target/debug
@@ -65,6 +78,8 @@ jobs:
           cargo test --locked --no-fail-fast --test backup --test cluster --test commands --test group --test node
           --test planner --test replication --test resp --test search --test sentinel --test sim --test site --test store
           --test suite --test skipped
+      - name: Keep only the libraries for the cache
+        run: cargo clean --workspace
 
   equal-traces:
     needs: [ci, platforms]

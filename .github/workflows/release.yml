@@ -9,6 +9,18 @@ permissions:
   contents: write
 
 jobs:
+  # These include the checks that CI runs only when their own files have changed.
+  checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    permissions: { contents: read }
+    container: { image: "rust:1.95.0-bookworm", options: --privileged --init }
+    env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/prepare
+      - run: .ci/run --all
+
   macos:
     runs-on: macos-15
     steps:
@@ -22,9 +34,9 @@ jobs:
         with: { name: macos-programs, path: target/programs }
 
   files:
-    needs: macos
+    needs: [checks, macos]
     # If the programs for macOS fail their test, the workflow fails, but the files for Linux are still released.
-    if: ${{ !cancelled() }}
+    if: ${{ !cancelled() && needs.checks.result == 'success' }}
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
