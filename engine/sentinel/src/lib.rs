@@ -11,7 +11,8 @@
 //! - `empty_primary`: a primary that has restarted without its data; `outdated_primary`: with older data;
 //!   `restored_primary`: from a backup;
 //! - `failover`: the steps of a failover, and the choice of the replica; `reconfiguration`: servers with a wrong role;
-//! - `clients`, `users`, `commands`: clients of this sentinel; `events`: what they, the log and scripts are told;
+//! - `clients`, `users`, `command_table`, `commands`: clients of this sentinel;
+//! - `events`: what they, the log and scripts are told;
 //! - `scripts`: the queue of scripts.
 //!
 //! How to call it: after any call, poll effects until there are none, then wait for input, or until `poll_timeout`.
@@ -24,6 +25,7 @@
 #![forbid(unsafe_code)]
 
 mod clients;
+mod command_table;
 mod commands;
 mod config;
 mod core;

@@ -1,17 +1,10 @@
 //! Users of this sentinel: `requirepass` and `user` lines. Rules about keys mean nothing here, since there are none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_base::password_hash;
 
-/// Commands by category, for rules such as `+@connection`.
-const CATEGORIES: &[(&str, &[&str])] = &[
-    ("connection", &["auth", "client", "command", "hello", "ping", "quit", "reset"]),
-    ("pubsub", &["subscribe", "unsubscribe", "psubscribe", "punsubscribe", "publish"]),
-    ("admin", &["acl", "sentinel", "shutdown"]),
-    ("dangerous", &["acl", "sentinel", "shutdown", "info", "role"]),
-    ("fast", &["auth", "hello", "ping", "publish", "quit", "reset", "role"]),
-];
+use crate::command_table::{Category, ROWS, Row};
 
 #[derive(Clone, Debug)]
 pub(crate) struct User {
@@ -19,8 +12,8 @@ pub(crate) struct User {
     needs_no_password: bool,
     /// SHA-256, in hexadecimal digits.
     passwords: Vec<String>,
-    /// The latest rule that names a command decides: whether it is allowed.
-    commands: Vec<(String, bool)>,
+    /// The names of the commands and subcommands that the user may execute.
+    commands: BTreeSet<&'static str>,
 }
 
 pub(crate) struct Users(BTreeMap<Vec<u8>, User>);
@@ -31,12 +24,12 @@ impl User {
             is_enabled: true,
             needs_no_password: true,
             passwords: Vec::new(),
-            commands: vec![("*".to_owned(), true)],
+            commands: ROWS.iter().map(|row| row.name).collect(),
         }
     }
 
     fn without_permissions() -> User {
-        User { is_enabled: false, needs_no_password: false, passwords: Vec::new(), commands: Vec::new() }
+        User { is_enabled: false, needs_no_password: false, passwords: Vec::new(), commands: BTreeSet::new() }
     }
 
     fn apply(&mut self, bytes: &[u8]) -> Result<(), String> {
@@ -54,8 +47,8 @@ impl User {
                 self.passwords.clear();
             }
             ("reset", _) => *self = User::without_permissions(),
-            ("allcommands" | "+@all", _) => self.commands = vec![("*".to_owned(), true)],
-            ("nocommands" | "-@all", _) => self.commands.clear(),
+            ("allcommands", _) => self.set_commands("@all", true),
+            ("nocommands", _) => self.set_commands("@all", false),
             (
                 "allkeys" | "resetkeys" | "allchannels" | "resetchannels" | "sanitize-payload"
                 | "clearselectors",
@@ -65,7 +58,7 @@ impl User {
             | (_, "~" | "%" | "&") => {}
             (_, ">") => self.add_password(password_hash(&bytes[1..])),
             (_, "#") if rest.len() == 64 => self.add_password(rest.to_ascii_lowercase()),
-            (_, "+" | "-") => self.set_commands(rest, mark == "+")?,
+            (_, "+" | "-") => self.set_commands(rest, mark == "+"),
             _ => return Err(format!("'{rule}' is no rule that a sentinel knows")),
         }
         Ok(())
@@ -76,24 +69,26 @@ impl User {
         self.passwords.push(hash);
     }
 
-    fn set_commands(&mut self, name: &str, is_allowed: bool) -> Result<(), String> {
+    /// Allows or forbids a category, a command with all its subcommands, or one subcommand. Commands and categories
+    /// that only servers have change nothing.
+    fn set_commands(&mut self, name: &str, is_allowed: bool) {
         let name = name.to_ascii_lowercase();
-        let Some(category) = name.strip_prefix('@') else {
-            self.commands.push((name, is_allowed));
-            return Ok(());
+        let is_named = |row: &&Row| match name.strip_prefix('@') {
+            Some("all") => true,
+            Some(category) => Category::named(category).is_some_and(|named| row.categories.contains(&named)),
+            None => row.name == name || row.command() == name,
         };
-        let found = CATEGORIES.iter().find(|(known, _)| *known == category);
-        // Categories of commands that a sentinel does not have change nothing.
-        let commands = found.map_or(&[] as &[&str], |(_, commands)| commands);
-        self.commands.extend(commands.iter().map(|command| ((*command).to_owned(), is_allowed)));
-        Ok(())
+        for row in ROWS.iter().filter(is_named) {
+            if is_allowed {
+                self.commands.insert(row.name);
+            } else {
+                self.commands.remove(row.name);
+            }
+        }
     }
 
-    /// Whether the user may execute a command. `subcommand` may be empty.
-    pub fn may_execute(&self, command: &str, subcommand: &str) -> bool {
-        let whole = format!("{command}|{subcommand}");
-        let names = |rule: &&(String, bool)| rule.0 == "*" || rule.0 == command || rule.0 == whole;
-        self.commands.iter().rev().find(names).is_some_and(|(_, is_allowed)| *is_allowed)
+    pub fn may_execute(&self, row: &Row) -> bool {
+        self.commands.contains(row.name)
     }
 }
 
@@ -143,8 +138,9 @@ mod tests {
         let lines = line(b"app on >secret ~* &* -@all +@connection +sentinel|get-master-addr-by-name");
         let users = Users::new("", &lines).expect("the rules are known");
         let user = users.get(b"app").expect("it was added");
-        assert!(user.may_execute("ping", "") && user.may_execute("sentinel", "get-master-addr-by-name"));
-        assert!(!user.may_execute("sentinel", "failover") && !user.may_execute("shutdown", ""));
+        let may_execute = |name| user.may_execute(Row::named(name).expect("a sentinel has it"));
+        assert!(may_execute("ping") && may_execute("sentinel|get-master-addr-by-name"));
+        assert!(!may_execute("sentinel|failover") && !may_execute("shutdown"));
         assert!(users.credentials_match(b"app", b"secret") && !users.credentials_match(b"app", b"other"));
         assert!(Users::new("", &line(b"app ?")).is_err());
     }

@@ -13,6 +13,7 @@ use squall_base::{LogLevel, is_local};
 use squall_resp::{Limits, Output, Parsed, Protocol, Reply};
 
 use crate::clients::bytes_of;
+use crate::command_table::{ROWS, Row};
 use crate::effect::{ConnectionId, Effect};
 use crate::hello::{self, CHANNEL, Hello};
 use crate::sentinel::Sentinel;
@@ -85,26 +86,21 @@ impl Sentinel {
     fn execute(&mut self, client: ConnectionId, bytes: &[Vec<u8>]) {
         let texts: Vec<_> = bytes.iter().map(|word| String::from_utf8_lossy(word)).collect();
         let words: Vec<&str> = texts.iter().map(AsRef::as_ref).collect();
-        let name = words[0].to_ascii_lowercase();
-        let subcommand = words.get(1).map(|word| word.to_ascii_lowercase()).unwrap_or_default();
-        let has_subcommands = ["sentinel", "client", "acl", "command"].contains(&name.as_str());
+        let row = find_row(&words);
+        let name = row.as_ref().map_or("NULL", |row| row.name);
         self.core.clients.commands += 1;
         let now = self.core.now.mono;
         let Some(session) = self.core.clients.sessions.get_mut(&client) else { return };
         session.active_at = now;
-        session.last_command = if has_subcommands && !subcommand.is_empty() {
-            format!("{name}|{subcommand}")
-        } else {
-            name.clone()
-        };
+        name.clone_into(&mut session.last_command);
         let protocol = session.protocol;
         let user = session.user.clone();
         // Only a vote has to be on disk before the answer leaves.
-        let is_vote = name == "sentinel" && subcommand == "is-master-down-by-addr";
+        let is_vote = matches!(name, "sentinel|is-master-down-by-addr" | "sentinel|is-primary-down-by-addr");
         let mut output = Output::new();
-        let allowed = self.check_user(user.as_deref(), &name, &subcommand, has_subcommands);
+        let allowed = self.admit(user.as_deref(), row);
         let call = Call { client, words: &words, bytes, reply: Reply::new(&mut output, protocol) };
-        let outcome = allowed.and_then(|()| self.dispatch(&name, &subcommand, call));
+        let outcome = allowed.and_then(|row| self.dispatch(row, call));
         if let Err(message) = outcome {
             output.clear();
             Reply::new(&mut output, protocol).error(&message);
@@ -117,37 +113,28 @@ impl Sentinel {
         }
     }
 
-    fn check_user(
-        &self,
-        user: Option<&[u8]>,
-        name: &str,
-        subcommand: &str,
-        has_subcommands: bool,
-    ) -> Outcome {
-        if ["auth", "hello", "quit", "reset"].contains(&name) {
-            return Ok(());
+    /// Returns the row of a request that the user may execute. A client that has not logged in does not even learn
+    /// which commands exist.
+    fn admit(&self, user: Option<&[u8]>, row: Result<&'static Row, String>) -> Result<&'static Row, String> {
+        if row.as_ref().is_ok_and(|row| ["auth", "hello", "quit", "reset"].contains(&row.name)) {
+            return row;
         }
         let Some(user) = user else { return Err("NOAUTH Authentication required.".to_owned()) };
+        let row = row?;
         let rules = self.core.clients.users.get(user);
-        if rules.is_some_and(|rules| rules.may_execute(name, subcommand)) {
-            return Ok(());
+        if rules.is_some_and(|rules| rules.may_execute(row)) {
+            return Ok(row);
         }
-        let command = if has_subcommands { format!("{name}|{subcommand}") } else { name.to_owned() };
         let user = String::from_utf8_lossy(user);
-        Err(format!("NOPERM User {user} has no permissions to run the '{command}' command"))
+        Err(format!("NOPERM User {user} has no permissions to run the '{}' command", row.name))
     }
 
-    fn dispatch(&mut self, name: &str, subcommand: &str, mut call: Call<'_>) -> Outcome {
-        let count = call.words.len();
-        let is_long_enough = match name {
-            "auth" | "subscribe" | "psubscribe" | "client" | "sentinel" | "acl" => count >= 2,
-            "publish" => count == 3,
-            "role" => count == 1,
-            _ => true,
-        };
-        if !is_long_enough {
-            return Err(wrong_arity(name));
+    fn dispatch(&mut self, row: &Row, mut call: Call<'_>) -> Outcome {
+        if !row.accepts(call.words.len()) {
+            return Err(wrong_arity(row.name));
         }
+        let name = row.command();
+        let subcommand = row.subcommand();
         match name {
             "ping" => self.ping(call),
             "sentinel" => self.sentinel_command(subcommand, call),
@@ -172,12 +159,13 @@ impl Sentinel {
                 Ok(())
             }
             "command" => {
+                let commands = || ROWS.iter().filter(|row| row.subcommand().is_empty());
                 match subcommand {
-                    "count" => call.reply.integer(COMMANDS.len() as i64),
+                    "count" => call.reply.integer(commands().count() as i64),
                     "docs" => call.reply.map(0),
                     "list" => {
-                        call.reply.array(COMMANDS.len());
-                        COMMANDS.iter().for_each(|name| call.reply.bulk_str(name));
+                        call.reply.array(commands().count());
+                        commands().for_each(|row| call.reply.bulk_str(row.name));
                     }
                     _ => call.reply.array(0),
                 }
@@ -229,25 +217,14 @@ impl Sentinel {
     }
 }
 
-const COMMANDS: &[&str] = &[
-    "acl",
-    "auth",
-    "client",
-    "command",
-    "hello",
-    "info",
-    "ping",
-    "psubscribe",
-    "publish",
-    "punsubscribe",
-    "quit",
-    "reset",
-    "role",
-    "sentinel",
-    "shutdown",
-    "subscribe",
-    "unsubscribe",
-];
+/// The row of the request's command or subcommand. The error is the reply to a request that has none.
+fn find_row(words: &[&str]) -> Result<&'static Row, String> {
+    let command = Row::named(&words[0].to_ascii_lowercase()).filter(|row| row.subcommand().is_empty());
+    let command = command.ok_or_else(|| unknown_command(words))?;
+    let Some(subcommand) = words.get(1).filter(|_| command.has_subcommands()) else { return Ok(command) };
+    let name = format!("{}|{}", command.name, subcommand.to_ascii_lowercase());
+    Row::named(&name).ok_or_else(|| unknown_subcommand(words))
+}
 
 /// The options of a server's SHUTDOWN, none of which means anything here.
 fn is_shutdown_option(word: &str) -> bool {
@@ -261,4 +238,8 @@ fn wrong_arity(name: &str) -> String {
 fn unknown_command(words: &[&str]) -> String {
     let arguments: Vec<String> = words[1..].iter().take(8).map(|word| format!("'{word}' ")).collect();
     format!("ERR unknown command '{}', with args beginning with: {}", words[0], arguments.concat())
+}
+
+fn unknown_subcommand(words: &[&str]) -> String {
+    format!("ERR unknown subcommand '{}'. Try {} HELP.", words[1], words[0].to_ascii_uppercase())
 }

@@ -3,7 +3,7 @@
 use squall_base::{Address, LogLevel, glob_match};
 
 use super::status::{primary_fields, replica_fields, sentinel_fields, write_fields};
-use super::{Call, Outcome, wrong_arity};
+use super::{Call, Outcome};
 use crate::config::{GroupConfig, SetError, Settings, is_group_name};
 use crate::core::Crash;
 use crate::failover::FailoverKind;
@@ -13,44 +13,9 @@ use crate::sentinel::Sentinel;
 
 const NO_GROUP: &str = "ERR No such master with that name";
 
-/// Subcommands with the fewest and the most arguments after their name.
-const SUBCOMMANDS: &[(&str, usize, usize)] = &[
-    ("ckquorum", 1, 1),
-    ("config", 2, usize::MAX),
-    ("debug", 0, usize::MAX),
-    ("failover", 1, 2),
-    ("flushconfig", 0, 0),
-    ("get-master-addr-by-name", 1, 1),
-    ("get-primary-addr-by-name", 1, 1),
-    ("help", 0, 0),
-    ("info-cache", 1, usize::MAX),
-    ("is-master-down-by-addr", 4, 4),
-    ("is-primary-down-by-addr", 4, 4),
-    ("master", 1, 1),
-    ("masters", 0, 0),
-    ("monitor", 4, 4),
-    ("myid", 0, 0),
-    ("pending-scripts", 0, 0),
-    ("primaries", 0, 0),
-    ("primary", 1, 1),
-    ("remove", 1, 1),
-    ("replicas", 1, 1),
-    ("reset", 1, 1),
-    ("sentinels", 1, 1),
-    ("set", 3, usize::MAX),
-    ("simulate-failure", 0, usize::MAX),
-    ("slaves", 1, 1),
-];
-
 impl Sentinel {
     pub(super) fn sentinel_command(&mut self, subcommand: &str, mut call: Call<'_>) -> Outcome {
-        let Some((_, min, max)) = SUBCOMMANDS.iter().find(|(name, ..)| *name == subcommand) else {
-            return Err(format!("ERR unknown subcommand '{}'. Try SENTINEL HELP.", call.words[1]));
-        };
         let words = &call.words[2..];
-        if words.len() < *min || words.len() > *max {
-            return Err(wrong_arity(&format!("sentinel|{subcommand}")));
-        }
         let core = &self.core;
         match subcommand {
             "masters" | "primaries" => {

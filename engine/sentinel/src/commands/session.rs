@@ -2,7 +2,7 @@
 
 use squall_resp::Protocol;
 
-use super::{Call, Outcome, REDIS_VERSION, wrong_arity};
+use super::{Call, Outcome, REDIS_VERSION, unknown_subcommand};
 use crate::clients::Session;
 use crate::effect::ConnectionId;
 use crate::sentinel::Sentinel;
@@ -106,8 +106,8 @@ impl Sentinel {
     pub(super) fn client_command(&mut self, subcommand: &str, mut call: Call<'_>) -> Outcome {
         let now = self.core.now.mono;
         let id = call.client;
-        match (subcommand, call.words.len()) {
-            ("setname", 3) => {
+        match subcommand {
+            "setname" => {
                 if call.words[2].bytes().any(|byte| !(b'!'..=b'~').contains(&byte)) {
                     let text = "ERR Client names cannot contain spaces, newlines or special characters.";
                     return Err(text.to_owned());
@@ -115,17 +115,17 @@ impl Sentinel {
                 call.words[2].clone_into(&mut self.session(id).name);
                 call.reply.ok();
             }
-            ("getname", 2) => match self.session(id).name.as_str() {
+            "getname" => match self.session(id).name.as_str() {
                 "" => call.reply.null(),
                 name => call.reply.bulk_str(name),
             },
-            ("id", 2) => call.reply.integer(id.0 as i64),
-            ("setinfo", 4) | ("no-evict" | "no-touch", 3) => call.reply.ok(),
-            ("info", 2) => {
+            "id" => call.reply.integer(id.0 as i64),
+            "setinfo" | "no-evict" | "no-touch" => call.reply.ok(),
+            "info" => {
                 let line = client_line(id, &self.core.clients.sessions[&id], now);
                 call.reply.verbatim("txt", &line);
             }
-            ("list", _) => {
+            "list" => {
                 let lines: String = self
                     .core
                     .clients
@@ -135,11 +135,8 @@ impl Sentinel {
                     .collect();
                 call.reply.verbatim("txt", &lines);
             }
-            ("kill", _) => return self.kill_clients(call),
-            ("setname" | "getname" | "id" | "setinfo" | "info", _) => {
-                return Err(wrong_arity(&format!("client|{subcommand}")));
-            }
-            _ => return Err(format!("ERR unknown subcommand '{}'. Try CLIENT HELP.", call.words[1])),
+            "kill" => return self.kill_clients(call),
+            _ => return Err(unknown_subcommand(call.words)),
         }
         Ok(())
     }

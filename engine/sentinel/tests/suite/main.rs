@@ -2,5 +2,6 @@
 
 mod configuration;
 mod failovers;
+mod users;
 mod votes;
 mod world;

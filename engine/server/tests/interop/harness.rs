@@ -34,7 +34,7 @@ impl Program {
         installed(path_text(&self.path()))
     }
 
-    fn path(self) -> PathBuf {
+    pub fn path(self) -> PathBuf {
         match self {
             Program::Squall => std::env::var_os("SQUALL_SERVER")
                 .map_or_else(|| PathBuf::from(env!("CARGO_BIN_EXE_squall-server")), PathBuf::from),

@@ -25,11 +25,18 @@ struct Sentinel {
 
 impl Sentinel {
     fn start(program: Program, primary: u16, quorum: usize) -> Sentinel {
-        let (port, directory) = (free_port(), tempfile::tempdir().expect("a directory"));
-        let text = format!(
-            "port {port}\nbind 127.0.0.1\nsentinel monitor mymaster 127.0.0.1 {primary} {quorum}\n\
+        let lines = format!(
+            "sentinel monitor mymaster 127.0.0.1 {primary} {quorum}\n\
              sentinel down-after-milliseconds mymaster 1000\nsentinel failover-timeout mymaster 10000\n"
         );
+        Sentinel::configured(program, &lines)
+    }
+
+    /// Starts a sentinel with these lines in its file.
+    fn configured(program: Program, lines: &str) -> Sentinel {
+        let port = free_port();
+        let directory = tempfile::tempdir().expect("a directory");
+        let text = format!("port {port}\nbind 127.0.0.1\n{lines}");
         let file = directory.path().join("sentinel.conf");
         std::fs::write(&file, text).expect("written");
         let process = Sentinel::spawn(program, path_text(&file));
@@ -41,11 +48,7 @@ impl Sentinel {
     }
 
     fn spawn(program: Program, file: &str) -> Child {
-        let mut command = match program {
-            Program::Squall => Command::new(SQUALL),
-            _ => Command::new("redis-server"),
-        };
-        command
+        Command::new(program.path())
             .args([file, "--sentinel"])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -220,4 +223,83 @@ fn a_sentinel_shows_certificates_that_were_renewed() {
         ping(&mut client);
         shown_certificate(&client) == renewed
     });
+}
+
+/// The items of a reply that is a list of names.
+fn names(reply: Value) -> Vec<String> {
+    let Value::Array(items) = reply else { panic!("{reply:?} is no list") };
+    let name = |item: Value| match item {
+        Value::Bulk(name) => String::from_utf8_lossy(&name).into_owned(),
+        other => panic!("{other:?} is no name"),
+    };
+    items.into_iter().map(name).collect()
+}
+
+/// Sends a command or subcommand as `user`, and returns the error if there is one. The request has a valid number of
+/// arguments, because Redis checks that first, but they are chosen so that it changes nothing.
+fn error_of(sentinel: &Sentinel, user: &str, name: &str, arity: i64) -> String {
+    let mut request: Vec<&str> = name.split('|').collect();
+    let is_shutdown = name == "shutdown";
+    request.resize(arity.unsigned_abs() as usize + usize::from(is_shutdown), "nonsense");
+    let mut client = Client::connect(sentinel.port);
+    client.done(&["AUTH", user, "any"]);
+    match client.ask(&request) {
+        Value::Error(error) => error,
+        _ => String::new(),
+    }
+}
+
+/// Each command and subcommand of a real sentinel, with its arity. A command that needs a subcommand is left out.
+fn commands_of(client: &mut Client) -> Vec<(String, i64)> {
+    let mut commands = Vec::new();
+    let Value::Array(mut rows) = client.ask(&["COMMAND"]) else { panic!("COMMAND returns a list") };
+    while let Some(row) = rows.pop() {
+        let Value::Array(fields) = row else { panic!("{row:?} describes no command") };
+        let [Value::Bulk(name), Value::Integer(arity), .., Value::Array(subcommands)] = &fields[..] else {
+            panic!("{fields:?} describes no command")
+        };
+        if subcommands.is_empty() || *arity == -1 {
+            commands.push((String::from_utf8_lossy(name).into_owned(), *arity));
+        }
+        rows.extend(subcommands.iter().cloned());
+    }
+    commands
+}
+
+#[test]
+fn each_category_allows_and_forbids_the_same_commands_as_at_a_real_sentinel() {
+    for program in [Program::Redis, Program::NewestRedis, Program::Valkey] {
+        if !program.is_installed() {
+            squall_testkit::skip(&format!("no {}", program.path().display()));
+            continue;
+        }
+        let plain = Sentinel::configured(program, "");
+        let mut client = Client::connect(plain.port);
+        // Each user is named after its last rule.
+        let mut users = Vec::new();
+        let mut lines = String::new();
+        for category in names(client.ask(&["ACL", "CAT"])) {
+            for (base, sign) in [("-@all", '+'), ("+@all", '-')] {
+                let rule = format!("{sign}@{category}");
+                lines += &format!("user {rule} on nopass &* {base} {rule}\n");
+                users.push(rule);
+            }
+        }
+        let theirs = Sentinel::configured(program, &lines);
+        let ours = Sentinel::configured(Program::Squall, &lines);
+        let mut compared = 0;
+        for (name, arity) in commands_of(&mut client) {
+            // Squall's sentinel lacks some subcommands of ACL and CLIENT, so nobody can execute them.
+            if error_of(&ours, "default", &name, arity).starts_with("ERR unknown subcommand") {
+                assert!(name.starts_with("acl|") || name.starts_with("client|"), "{name} is missing");
+                continue;
+            }
+            for user in &users {
+                let is_refused = |sentinel| error_of(sentinel, user, &name, arity).starts_with("NOPERM");
+                assert_eq!(is_refused(&ours), is_refused(&theirs), "{name} with {user}, beside {program:?}");
+            }
+            compared += 1;
+        }
+        assert!(compared >= 45, "only {compared} commands of {program:?} were compared");
+    }
 }
