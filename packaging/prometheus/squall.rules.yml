@@ -117,6 +117,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no primary of its group"
           description: "Writes are refused until a majority of the members answers. `squall-server status` names those that are missing."
+      - alert: SquallGroupStalled
+        expr: squall_group_stalled == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The group of {{ $labels.instance }} commits no writes"
+          description: "Requests are refused until a majority of the members stores writes again. `squall-server status` names those that do not."
       - alert: SquallGroupMemberMissing
         expr: squall_group_members_online < squall_group_members and on (instance) redis_instance_info{role="master"}
         for: 5m

@@ -170,6 +170,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "no-space-found-only-at-close",
     "full-disk-at-a-replica",
     "full-disk-in-a-group",
+    "group-primary-with-a-hanging-disk",
     "full-disk-at-a-site",
     "full-disk-in-a-cluster",
     "garbage-tail-blocks-start",

@@ -375,12 +375,10 @@ impl Engine {
         by.check(|hold| self.is_held(hold))
     }
 
-    /// Whether requests for a primary may run here. In a group they may still have to wait for the lease.
+    /// Whether requests for a primary may run here. In a group they may still wait for the lease, or be refused.
     #[inline]
     pub fn serves_as_primary(&self) -> bool {
-        self.data.role == Role::Primary
-            && !self.data.loading
-            && matches!(self.node_status.group, None | Some(GroupService::Serves | GroupService::Waits))
+        self.data.role == Role::Primary && !self.data.loading && self.node_status.leads_shard()
     }
 
     /// Whether requests for some slots are postponed.

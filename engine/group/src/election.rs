@@ -62,7 +62,8 @@ impl Group {
     pub(crate) fn stand_for_election(&mut self, reason: VoteReason) {
         let me = self.me();
         let now = self.now;
-        if !self.may_be_elected() || self.hindrances.cannot_lead {
+        // A member with a stalled log could acknowledge no write, so the group would have to replace it again.
+        if !self.may_be_elected() || self.hindrances.cannot_lead || self.has_stalled_log() {
             self.promise.election_deadline = now + self.options.timeout;
             self.step_down();
             return self.notice_removal();

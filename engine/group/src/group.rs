@@ -14,6 +14,7 @@ use crate::lease::Promise;
 use crate::membership::Membership;
 use crate::message::MemberReport;
 use crate::primary::PrimaryState;
+use crate::progress::Progress;
 use crate::recovery::SurvivingLog;
 use crate::status::Contact;
 use crate::storage::Storage;
@@ -67,6 +68,8 @@ pub enum Service {
     Serves,
     /// The member is the primary, but has no lease at the moment or is handing over: requests wait.
     Waits,
+    /// The member is the primary, but it or a majority stores nothing: requests are refused.
+    Stalled,
     /// This member is not the primary.
     Replica,
 }
@@ -99,6 +102,8 @@ pub struct Group {
     pub(crate) pre_vote_answers: BTreeMap<Address, (Term, LogEnd)>,
     /// The end of what is known to be committed, in this member's own stream.
     pub(crate) committed: u64,
+    /// For how long `committed` has stood still under the current primary.
+    pub(crate) commit_progress: Progress,
     /// A random number that tells this process from earlier and later ones at the same address.
     pub(crate) process: u64,
     /// The sender of the message that is being handled, with its address, if this member knows it.
@@ -182,6 +187,7 @@ impl Group {
             failed_elections: 0,
             pre_vote_answers: BTreeMap::new(),
             committed: 0,
+            commit_progress: Progress::default(),
             process,
             sender: None,
             reported_membership: None,
@@ -460,7 +466,10 @@ impl Group {
     /// Whether a request that arrived before `now` may be executed.
     pub fn service(&self, now: Mono) -> Service {
         match &self.role {
-            Role::Primary(primary) => primary.service(now),
+            Role::Primary(primary) => match primary.service(now) {
+                Service::Serves if self.has_stalled_commit() || self.has_stalled_log() => Service::Stalled,
+                service => service,
+            },
             Role::Founding(_) | Role::Replica(_) | Role::Candidate(_) => Service::Replica,
         }
     }
@@ -586,6 +595,7 @@ impl Group {
         if was_primary || followed.is_some() {
             self.events.push_back(GroupEvent::Detach);
         }
+        self.commit_progress = Progress::default();
         self.role = Role::Replica(Replica::of(None));
     }
 

@@ -1,7 +1,10 @@
-//! Members that take part in the protocol, but cannot serve clients because of a long script or `CLIENT PAUSE`.
+//! Members that take part in the protocol, but cannot serve clients because of a long script, `CLIENT PAUSE` or
+//! a disk that hangs.
 //!
 //! Such a member still votes, and learns who the primary is. A hindrance only makes it stand later or drop a message.
 //! The protocol has to tolerate both anyway, so no hindrance can cause a stale read or a lost write.
+
+use squall_clock::Nanos;
 
 use crate::Group;
 
@@ -15,6 +18,8 @@ pub struct Hindrances {
     /// A script has run for longer than `group-busy-timeout`, so the member helps to make no lease. If the group
     /// depends on this member, its primary then steps down. An endless script would otherwise block it for good.
     pub is_overdue: bool,
+    /// For how long the member's append-only file has been waiting for one operation of its disk.
+    pub log_wait: Nanos,
 }
 
 impl Group {

@@ -106,6 +106,7 @@ impl Group {
                 self.committed = committed;
                 self.failed_elections = 0;
             }
+            self.commit_progress.observe(self.committed, self.end.offset, self.heartbeat_period(), self.now);
             self.check_readmission();
         }
         // A primary whose lease rested on this member would keep its role, although it could commit nothing.

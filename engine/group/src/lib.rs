@@ -39,7 +39,8 @@
 //! Raft assumes that storage is never lost. A group does not: `readmission` brings a short member back, and
 //! `recovery` chooses a primary when too many are short. `membership` adds and removes members. `stored` and
 //! `storage` keep `group.conf`, the file with a member's term and vote. `busy` keeps long commands from
-//! causing elections, and `hindrances` keeps a member that cannot serve from blocking its group.
+//! causing elections, and `hindrances` keeps a member that cannot serve from blocking its group. `progress`
+//! finds members that answer but store nothing.
 //!
 //! The examples in the comments have three members A, B and C, unless they say otherwise. Numbered events
 //! show what would happen *without* the rule beside which they stand.
@@ -61,6 +62,7 @@ mod members;
 mod membership;
 mod message;
 mod primary;
+mod progress;
 mod readmission;
 mod record;
 mod recovery;

@@ -7,7 +7,7 @@
 
 use std::str::FromStr;
 
-use crate::{Address, GroupId, LogEnd, MemberId, MemberList, Past, Term};
+use crate::{Address, GroupId, LogEnd, MemberId, MemberList, MemberState, Past, Term};
 
 /// A message with what is known of its sender.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
@@ -87,7 +87,7 @@ pub struct MemberReport {
     pub id: MemberId,
     /// How far the member has the stream.
     pub offset: u64,
-    pub has_vote: bool,
+    pub state: MemberState,
 }
 
 /// Why a member stands for election.
@@ -215,7 +215,12 @@ impl Message {
             Message::Outdated { term } => words("OUTDATED", &[&term.0]),
             Message::Heartbeat { term, round, committed, timeout_ms, reports } => {
                 let report = |report: &MemberReport| {
-                    format!("{}:{}:{}", report.id.0, report.offset, u8::from(report.has_vote))
+                    let state = match report.state {
+                        MemberState::Online => "1",
+                        MemberState::Stalled => "stalled",
+                        MemberState::WithoutVote | MemberState::Silent | MemberState::Unknown => "0",
+                    };
+                    format!("{}:{}:{state}", report.id.0, report.offset)
                 };
                 let reports = reports.as_ref().map(|reports| reports.iter().map(report).collect::<Vec<_>>());
                 let mut words = words("BEAT", &[&term.0, round, committed, timeout_ms]);
@@ -296,12 +301,18 @@ impl Message {
 }
 
 /// Parses the reports of a heartbeat, such as `2:1000:1,3:900:0`: each member's number, its offset, and
-/// whether it votes.
+/// whether it votes or is `stalled`. Releases up to 0.4 take a stalled member for one without a vote.
 fn reports(text: &str) -> Option<Vec<MemberReport>> {
     let report = |text: &str| {
         let mut parts = text.splitn(3, ':');
         let id = MemberId(parts.next()?.parse().ok()?);
-        Some(MemberReport { id, offset: parts.next()?.parse().ok()?, has_vote: parts.next()? == "1" })
+        let offset = parts.next()?.parse().ok()?;
+        let state = match parts.next()? {
+            "1" => MemberState::Online,
+            "stalled" => MemberState::Stalled,
+            _ => MemberState::WithoutVote,
+        };
+        Some(MemberReport { id, offset, state })
     };
     text.split(',').filter(|text| !text.is_empty()).map(report).collect()
 }

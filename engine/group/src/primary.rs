@@ -12,7 +12,8 @@ use squall_clock::{Mono, Nanos};
 use crate::group::{Group, GroupEvent, Role, Service};
 use crate::lease::lease_duration;
 use crate::message::{Released, VoteReason};
-use crate::{Address, MemberId, MemberList, Message, Record, Term};
+use crate::progress::Progress;
+use crate::{Address, Member, MemberId, MemberList, Message, Record, Term};
 
 /// How many of the latest heartbeats are remembered. An answer to an older one makes no lease.
 const HEARTBEATS_REMEMBERED: usize = 32;
@@ -33,8 +34,14 @@ pub(crate) struct PrimaryState {
     pub(crate) last_record_end: u64,
     /// How far each whole member has acknowledged this term's stream (Raft's `matchIndex`).
     pub(crate) match_offsets: BTreeMap<MemberId, u64>,
+    /// For how long each of these offsets has stood still.
+    pub(crate) progress: BTreeMap<MemberId, Progress>,
+    /// The replicas that the log has called stalled.
+    pub(crate) logged_as_stalled: Vec<Member>,
+    /// Whether the log has said that this primary refuses requests.
+    pub(crate) has_logged_refusal: bool,
     /// The number of the latest heartbeat.
-    round: u64,
+    pub(crate) round: u64,
     pub(crate) next_heartbeat: Mono,
     /// The rounds of the latest heartbeats, and when each was sent.
     pub(crate) sent_heartbeats: VecDeque<(u64, Mono)>,
@@ -159,6 +166,7 @@ impl Group {
         let term = primary.term;
         let round = primary.round;
         let committed = self.committed;
+        self.watch_progress();
         let reports = Some(self.watch_members());
         let message = Message::Heartbeat { term, round, committed, timeout_ms: timeout.as_millis(), reports };
         for member in self.others() {
@@ -313,7 +321,10 @@ impl Group {
         if wanted.is_empty() {
             return Err("no other member has this address");
         }
-        let candidates = wanted.into_iter().filter(|member| !self.is_silent(&member.address));
+        // Requests wait during a handover, and a silent or stalled successor would never end it.
+        let is_online =
+            |member: &&Member| !self.is_silent(&member.address) && !self.is_stalled_replica(member.id);
+        let candidates = wanted.into_iter().filter(is_online);
         let held = candidates.filter_map(|member| Some((member, *primary.match_offsets.get(&member.id)?)));
         // Among members with equal offsets, the one that was heard from last is the most likely to be alive.
         let furthest = held.max_by_key(|(member, offset)| (*offset, self.spoke_at(&member.address)));
@@ -326,7 +337,7 @@ impl Group {
         Ok(deadline)
     }
 
-    /// Reports that this primary's disk takes no writes. It hands over to another member, whose disk may.
+    /// Reports that this primary's disk refuses writes or hangs. It hands over to another member, whose disk may work.
     pub fn resign(&mut self, now: Mono) {
         self.now = now;
         let Role::Primary(primary) = &mut self.role else { return };

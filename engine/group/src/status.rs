@@ -16,13 +16,15 @@ pub struct MemberStatus {
     pub offset: Option<u64>,
 }
 
-/// Whether a member answers the primary, and votes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Whether a member answers the primary, stores its stream, and votes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum MemberState {
-    /// The member answers the primary, and votes.
+    /// The member answers the primary, stores its stream, and votes.
     Online,
     /// The member answers, but is short.
     WithoutVote,
+    /// The member answers, but has stopped storing the stream.
+    Stalled,
     /// The member does not answer the primary.
     Silent,
     /// The reporting member knows no primary, or one whose heartbeats carry no reports.
@@ -47,10 +49,8 @@ impl Group {
         let primary = self.primary().map(|member| member.id);
         let status = |member: &Member| {
             let (state, offset) = match self.report_of(member) {
-                _ if member.id == me && self.is_short() => (MemberState::WithoutVote, Some(self.end.offset)),
-                _ if member.id == me => (MemberState::Online, Some(self.end.offset)),
-                Some(report) if report.has_vote => (MemberState::Online, Some(report.offset)),
-                Some(report) => (MemberState::WithoutVote, Some(report.offset)),
+                report if member.id == me => (self.own_state(report), Some(self.end.offset)),
+                Some(report) => (report.state, Some(report.offset)),
                 None if Some(member.id) == primary => (MemberState::Online, None),
                 None if primary.is_some() && (self.is_primary() || self.reports.is_some()) => {
                     (MemberState::Silent, None)
@@ -72,19 +72,39 @@ impl Group {
         self.is_removed
     }
 
+    /// This member's own state. Only the primary's `report` can tell that its acknowledgements have stopped.
+    fn own_state(&self, report: Option<MemberReport>) -> MemberState {
+        if self.is_short() {
+            MemberState::WithoutVote
+        } else if self.has_stalled_log() || report.is_some_and(|report| report.state == MemberState::Stalled)
+        {
+            MemberState::Stalled
+        } else {
+            MemberState::Online
+        }
+    }
+
     /// What is known of a member that answers: first-hand at the primary, and from its heartbeats at a
     /// replica.
     fn report_of(&self, member: &Member) -> Option<MemberReport> {
         match &self.role {
             Role::Primary(_) if member.id == self.me() => {
-                Some(MemberReport { id: member.id, offset: self.end.offset, has_vote: true })
+                let state = if self.has_stalled_log() { MemberState::Stalled } else { MemberState::Online };
+                Some(MemberReport { id: member.id, offset: self.end.offset, state })
             }
             Role::Primary(_) => {
                 let contact = self.contacts.get(&member.address)?;
                 if self.is_silent(&member.address) {
                     return None;
                 }
-                Some(MemberReport { id: member.id, offset: contact.offset, has_vote: !contact.is_short })
+                let state = if contact.is_short {
+                    MemberState::WithoutVote
+                } else if self.is_stalled_replica(member.id) {
+                    MemberState::Stalled
+                } else {
+                    MemberState::Online
+                };
+                Some(MemberReport { id: member.id, offset: contact.offset, state })
             }
             Role::Replica(Replica { primary: Some(_), .. }) => {
                 self.reports.as_ref()?.iter().find(|report| report.id == member.id).copied()

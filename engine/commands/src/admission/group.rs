@@ -59,6 +59,8 @@ impl GroupService {
         let refuse = |line: &'static str| Err(CommandError::line(line).into());
         match self {
             GroupService::Serves => {}
+            // `Engine::admit` refuses the request after routing, so that keys of other shards are still redirected.
+            GroupService::Stalled => {}
             GroupService::Removed => {
                 return refuse(
                     "MASTERDOWN This server is no member of its group any more. GROUP ADD at the primary takes it in again.",

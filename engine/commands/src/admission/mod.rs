@@ -18,6 +18,7 @@ use squall_site_data::site_slot;
 pub(crate) use self::group::fails_probation;
 use self::routing::Redirect;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
+use crate::node_status::GroupService;
 use crate::request::Request;
 use crate::table::{Call, Flag, Footprint, Preconditions, Row};
 use crate::{CommandError, CommandResult, Engine, Hold, Role, Session};
@@ -26,6 +27,9 @@ const MISCONF_SNAPSHOT: &str = "MISCONF Redis is configured to save RDB snapshot
 Commands that may modify the data set are disabled, because this instance is configured to report errors during \
 writes if RDB snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about \
 the RDB error.";
+
+const GROUP_STALLED: &str = "MASTERDOWN The group cannot commit writes, because its members do not store them. \
+GROUP MEMBERS says which.";
 
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 /// The error for a connection beyond `maxclients`.
@@ -63,6 +67,7 @@ impl Engine {
     /// Makes the checks one by one, in the order of Redis.
     pub(crate) fn admit(&mut self, request: &Request<'_>, session: &Session) -> Result<(), Admission> {
         let call = &request.call;
+        let mut needs_stalled_group = false;
         if let Some(service) = &self.node_status.group
             && !session.is_primary_link()
         {
@@ -77,12 +82,14 @@ impl Engine {
                 return Err(Admission::Wait(Hold::Script));
             }
             let uses_data = service.admit(request, session, self.routing.is_some())?;
+            needs_stalled_group = uses_data && *service == GroupService::Stalled;
             // An election takes several exchanges, each of which may have to wait for a break.
             if uses_data && self.takes_break(self.config.group_timeout_ms / 16) {
                 return Err(Admission::Wait(Hold::Break));
             }
-            self.must_await_commit |= uses_data;
-            if !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
+            // The refusal shows no data, and would never leave if it waited for a commit.
+            self.must_await_commit |= uses_data && !needs_stalled_group;
+            if !needs_stalled_group && !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
                 return Ok(());
             }
         }
@@ -118,6 +125,9 @@ impl Engine {
             if session.asking || call.row.command.flags.has(Flag::Asking) {
                 self.note_moved_key(call.row);
             }
+        }
+        if needs_stalled_group {
+            return Err(CommandError::line(GROUP_STALLED).into());
         }
         self.check_server_state(request, session)?;
         if self.data.is_held(Hold::Pause)

@@ -61,7 +61,9 @@ fn quorum(context: &mut Context<'_>) -> CommandResult {
     }
     let majority = members.len() / 2 + 1;
     // A primary of an earlier release does not say who answers it.
-    let usable = members.iter().filter(|member| member.state != MemberState::Silent).count();
+    let is_usable =
+        |member: &&GroupMember| !matches!(member.state, MemberState::Silent | MemberState::Stalled);
+    let usable = members.iter().filter(is_usable).count();
     if usable < majority {
         return Err(CommandError::line(format!(
             "NOQUORUM {usable} usable Sentinels. Not enough available Sentinels to reach the majority and authorize a \

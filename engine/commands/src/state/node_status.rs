@@ -72,6 +72,8 @@ pub enum GroupService {
     Serves,
     /// The primary has not heard from the others for a moment. Requests are postponed.
     Waits,
+    /// The primary cannot commit writes, because it or a majority of the members stores nothing. Requests are refused.
+    Stalled,
     /// Another member is the primary, if any is.
     Replica { primary: Option<(String, u16)> },
     /// The group has gone on without this server.
@@ -104,6 +106,8 @@ pub struct GroupView {
     pub joining: Vec<String>,
     /// Members without which there is no primary.
     pub awaited: Vec<String>,
+    /// Whether the group has a primary, but has stopped committing its writes.
+    pub is_stalled: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -124,6 +128,8 @@ pub enum MemberState {
     Online,
     /// It has no vote until it has all data.
     Syncing,
+    /// It answers the primary, but stores none of its writes.
+    Stalled,
     /// It does not answer the primary.
     Silent,
     /// This member knows no primary that could tell.
@@ -135,6 +141,7 @@ impl MemberState {
         match self {
             MemberState::Online => "online",
             MemberState::Syncing => "syncing",
+            MemberState::Stalled => "stalled",
             MemberState::Silent => "silent",
             MemberState::Unknown => "unknown",
         }

@@ -1,8 +1,8 @@
 //! Texts that outlive a process or cross the network.
 
 use squall_group::{
-    Address, Envelope, GroupId, Kept, LogEnd, MemberId, MemberList, MemberReport, Membership, Message, Past,
-    Record, Stored, Term,
+    Address, Envelope, GroupId, Kept, LogEnd, MemberId, MemberList, MemberReport, MemberState, Membership,
+    Message, Past, Record, Stored, Term,
 };
 
 fn list() -> MemberList {
@@ -75,8 +75,13 @@ fn messages_are_read_as_they_were_written() {
 /// The release before this one reads as many words of a heartbeat as it knows.
 #[test]
 fn a_heartbeat_says_more_at_its_end() {
-    let report = |id, has_vote| MemberReport { id: MemberId(id), offset: 70, has_vote };
-    for reports in [Some(vec![]), Some(vec![report(1, true), report(3, false)])] {
+    let report = |id, state| MemberReport { id: MemberId(id), offset: 70, state };
+    let members = vec![
+        report(1, MemberState::Online),
+        report(2, MemberState::Stalled),
+        report(3, MemberState::WithoutVote),
+    ];
+    for reports in [Some(vec![]), Some(members)] {
         let message =
             Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports };
         let envelope = Envelope { group: None, from: MemberId(1), address: None, is_short: false, message };

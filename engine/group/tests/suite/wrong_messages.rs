@@ -7,7 +7,8 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::Nanos;
 use squall_group::{
     Address, Envelope, Group, GroupEvent, GroupId, GroupOptions, Hello, Kept, LogEnd, Member, MemberId,
-    MemberList, MemberReport, Membership, Message, Past, Record, Released, Stored, Term, VoteReason,
+    MemberList, MemberReport, MemberState, Membership, Message, Past, Record, Released, Stored, Term,
+    VoteReason,
 };
 
 use crate::world::{Event, MILLISECOND, Persistence, SECOND, World};
@@ -101,7 +102,8 @@ impl Draw {
                 let reports = Some(vec![MemberReport {
                     id: self.id(),
                     offset: self.offset(),
-                    has_vote: self.below(2) == 0,
+                    state: [MemberState::Online, MemberState::WithoutVote, MemberState::Stalled]
+                        [self.below(3) as usize],
                 }]);
                 let (committed, timeout_ms) = (self.offset(), self.number(400));
                 Message::Heartbeat { term, round, committed, timeout_ms, reports }

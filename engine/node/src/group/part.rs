@@ -21,6 +21,7 @@ impl GroupPart {
         let service = match group.service(engine.data.now.mono) {
             Service::Serves => GroupService::Serves,
             Service::Waits => GroupService::Waits,
+            Service::Stalled => GroupService::Stalled,
             Service::Replica if group.is_removed() => GroupService::Removed,
             Service::Replica => {
                 // This runs in every turn, so the host is not cloned while the primary stays the same.
@@ -38,6 +39,10 @@ impl GroupPart {
 
     pub fn leads(&self) -> bool {
         self.running().is_some_and(|state| state.group.is_primary())
+    }
+
+    pub fn has_stalled_log(&self) -> bool {
+        self.running().is_some_and(|state| state.group.has_stalled_log())
     }
 
     /// Begins to read `group.conf`, if `group-members` is set. Meanwhile this member is a replica without a

@@ -30,6 +30,7 @@ impl GroupPart {
             state: match status.state {
                 squall_group::MemberState::Online => MemberState::Online,
                 squall_group::MemberState::WithoutVote => MemberState::Syncing,
+                squall_group::MemberState::Stalled => MemberState::Stalled,
                 squall_group::MemberState::Silent => MemberState::Silent,
                 squall_group::MemberState::Unknown => MemberState::Unknown,
             },
@@ -41,6 +42,7 @@ impl GroupPart {
             term: group.term().0,
             joining: texts(group.joining()),
             awaited: texts(group.awaited()),
+            is_stalled: group.has_stalled_commit() || group.is_primary() && group.has_stalled_log(),
         };
         let primary = view.members.iter().find(|member| member.is_primary);
         let primary = primary.map(|member| Address::new(&member.host, member.port));
@@ -61,6 +63,7 @@ pub(crate) fn info(engine: &Engine, text: &mut String) {
     let mut fields = InfoFields(text);
     let state = match service {
         GroupService::Removed => "removed",
+        _ if view.is_stalled => "stalled",
         _ if view.has_primary() => "ok",
         _ => "no-primary",
     };

@@ -392,9 +392,14 @@ fn expose_group(group: &GroupView, page: &mut Exposition) {
             "Whether a primary of the group is known.",
             u64::from(group.has_primary()),
         ),
+        (
+            "squall_group_stalled",
+            "Whether the group has a primary, but has stopped committing writes.",
+            u64::from(group.is_stalled),
+        ),
         ("squall_group_term", "The number of the group's last election.", group.term),
         ("squall_group_members", "Members of the group.", group.members.len() as u64),
-        ("squall_group_members_online", "Members that answer the primary and vote.", group.online() as u64),
+        ("squall_group_members_online", "Members that store writes and vote.", group.online() as u64),
     ];
     for (name, help, value) in figures {
         page.family(name, Kind::Gauge, help).sample(&[], value);

@@ -82,7 +82,7 @@ impl Subsystems {
         if group.poll_timeout().is_some_and(|due| due <= now) {
             group.timeout(now);
             // A primary whose disk takes no writes still sends heartbeats, so no election would replace it.
-            if engine.check_disk().is_err() {
+            if engine.check_disk().is_err() || group.has_stalled_log() {
                 group.resign(now);
             }
             self.group_state.publish(engine);
@@ -102,21 +102,36 @@ impl Subsystems {
             state.links.close_overdue(engine, &mut self.effects);
             self.effects.release_committed(state.group.committed());
         }
+        self.close_stalled_clients(engine);
         self.group_state.begin_turn(engine);
         self.inform_cluster(engine);
+    }
+
+    /// Closes the clients whose replies wait for a commit or a disk that has stalled. Their writes have been executed
+    /// and may still be committed, so an error could be false.
+    fn close_stalled_clients(&mut self, engine: &mut Engine) {
+        if self.group_state.running().is_some_and(|state| state.group.has_stalled_commit()) {
+            self.close_unanswered_clients(engine);
+        }
+        if self.group_state.has_stalled_log() {
+            let unlogged = self.effects.gate.log.take_clients();
+            self.close_without_reply(engine, unlogged);
+        }
     }
 
     /// Tells the protocol what keeps this member from serving, and stops a script that holds up a failover.
     fn review_hindrances(&mut self, engine: &mut Engine) {
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         let is_paused = engine.data.client_pause().is_some();
+        let log_wait = self.persistence.log.disk_wait();
         if !engine.scripts.is_suspended() {
-            return group.set_hindrances(Hindrances { is_paused, ..Hindrances::default() });
+            return group.set_hindrances(Hindrances { is_paused, log_wait, ..Hindrances::default() });
         }
         let script_ms = self.slow_script.duration(engine.data.now.mono).as_millis();
         let timeout_ms = engine.config.group_timeout_ms;
         group.set_hindrances(Hindrances {
             is_paused,
+            log_wait,
             cannot_lead: !engine.scripts.is_stoppable(engine.data.role),
             is_overdue: script_ms >= engine.config.group_busy_timeout_ms().max(timeout_ms),
         });

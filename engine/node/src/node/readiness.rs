@@ -50,6 +50,9 @@ impl Subsystems {
         if self.shutdown.is_some() {
             return Err("the server is shutting down");
         }
+        if self.persistence.log.hangs() {
+            return Err("the disk of the append-only file hangs");
+        }
         self.cluster_state.check_readiness(engine)?;
         check_group_readiness(engine)?;
         if self.site.is_some()
@@ -122,12 +125,17 @@ impl Subsystems {
 
 fn check_group_readiness(engine: &Engine) -> Result<(), &'static str> {
     let view = &engine.group_view;
+    let own_state = view.members.iter().find(|member| member.is_me).map(|member| member.state);
     match engine.node_status.group {
         None => Ok(()),
         Some(GroupService::Removed) => Err("this server was removed from its group"),
         Some(_) if !view.has_primary() => Err("the group has no primary"),
-        Some(_) if view.members.iter().any(|member| member.is_me && member.state == MemberState::Online) => {
-            Ok(())
+        Some(_) if view.is_stalled => {
+            Err("no majority of the group stores writes: GROUP MEMBERS says who does not")
+        }
+        Some(_) if own_state == Some(MemberState::Online) => Ok(()),
+        Some(_) if own_state == Some(MemberState::Stalled) => {
+            Err("this member stores none of its primary's writes")
         }
         Some(_) => Err("this member has no vote until it has all data"),
     }

@@ -232,7 +232,10 @@ impl Subsystems {
         has_written: bool,
     ) {
         let shown = self.persistence.shown_position(engine, has_written).map(|position| position.0);
-        let log = shown.filter(|position| self.effects.gate.log.is_before(*position));
+        // A member with a stalled log has to answer READY and INFO, which would wait with `appendfsync always`. Its
+        // reads lose nothing by that: they still wait for the commit, and so for the disks of a majority.
+        let needs_log = || has_written || !self.group_state.has_stalled_log();
+        let log = shown.filter(|position| self.effects.gate.log.is_before(*position) && needs_log());
         let commit = self.awaited_commit(engine, has_written);
         let written = has_written.then(|| (self.replication.offset(), self.persistence.log.position().0));
         self.proxy.queue_messages(engine, &mut self.effects);

@@ -265,7 +265,7 @@ fn a_member_at_a_port_with_tls_is_named_once() {
 // --- Members ---
 
 /// The fields of `GROUP MEMBERS`, a line for each member.
-fn members(mesh: &mut Mesh, at: usize) -> Vec<String> {
+pub fn members(mesh: &mut Mesh, at: usize) -> Vec<String> {
     let text = |value: &Value| match value {
         Value::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
         Value::Integer(number) => number.to_string(),

@@ -11,6 +11,7 @@ mod dataset_guard;
 mod decisions;
 mod drains;
 mod failover;
+mod group_disks;
 mod group_waits;
 mod groups;
 mod half_close;

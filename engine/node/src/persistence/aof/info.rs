@@ -43,5 +43,8 @@ impl AppendLog {
         fields.add("aof_buffer_length", self.pending_bytes());
         fields.add("aof_pending_bio_fsync", of_writer(|writer| u64::from(writer.sync_under_way())));
         fields.add("aof_delayed_fsync", of_writer(Writer::delayed_syncs));
+        if self.hangs() {
+            fields.add("aof_disk_hang_seconds", self.disk_wait().as_secs());
+        }
     }
 }

@@ -33,6 +33,7 @@
 mod annotation;
 mod cleanup;
 mod command_encoder;
+mod disk_wait;
 mod first_log;
 pub(super) mod flushes;
 mod import_log;
@@ -62,6 +63,7 @@ use crate::persistence::save::SaveTarget;
 use crate::probes::Probe;
 use cleanup::{Cleanup, Follower, IncrementSizes};
 pub(crate) use command_encoder::CommandEncoder;
+use disk_wait::DiskWait;
 pub use first_log::first_log;
 pub(crate) use import_log::{ImportLog, LogName};
 pub(crate) use load::{LoadStep, LogLoad, LogLoaded, Replayed};
@@ -93,6 +95,7 @@ pub(crate) struct AppendLog {
     /// The position of the failed append whose commands the engine has been told of.
     reported_stuck_at: Option<LogPosition>,
     unsynced_note: UnsyncedNote,
+    disk_wait: DiskWait,
     /// The manifest on disk names the current file.
     published: bool,
     /// The current value of `appendonly`.
@@ -152,6 +155,7 @@ impl AppendLog {
             writer: None,
             last_end: LogPosition::default(),
             reported_stuck_at: None,
+            disk_wait: DiskWait::default(),
             published: false,
             wanted: config.appendonly,
             failed_to_begin: false,

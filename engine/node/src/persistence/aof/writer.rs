@@ -334,6 +334,14 @@ impl Writer {
         self.end.0 - self.written.0 > STALLED_BYTES_MAX && began.any(|began| now.since(began) > SYNC_TIMEOUT)
     }
 
+    /// When the oldest disk operation began that later writes would have to wait for.
+    pub fn waits_since(&self, fsync: AppendFsync) -> Option<Mono> {
+        let append = if let Appending::Underway { began, .. } = self.appending { Some(began) } else { None };
+        // With `appendfsync no`, appends wait for a sync only on their way to the next file.
+        let needs_sync = fsync != AppendFsync::No || self.has_unfinished_file();
+        soonest([append, self.syncing.as_ref().filter(|_| needs_sync).map(|syncing| syncing.began)])
+    }
+
     /// Whether an append has failed twice, so that no client should wait for the next attempt.
     pub fn has_given_up(&self) -> bool {
         self.append_failure.as_ref().is_some_and(|failure| failure.has_retried)

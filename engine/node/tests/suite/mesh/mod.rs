@@ -8,7 +8,8 @@ use std::io::{ErrorKind, IoSlice};
 use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, Now};
 use squall_node::{
-    ClientId, Config, DiskDone, DiskRequest, Effect, LinkId, Node, NodeOptions, Observed, ProcessInfo,
+    ClientId, Config, DiskDone, DiskQueue, DiskRequest, Effect, LinkId, Node, NodeOptions, Observed,
+    ProcessInfo,
 };
 use squall_resp::{Value, decode, encode_command};
 
@@ -39,6 +40,8 @@ pub struct Server {
     pub isolated: bool,
     /// Disk operations wait.
     pub hold_disk: bool,
+    /// Only the syncs of the append-only file wait.
+    pub hold_syncs: bool,
     settings: Vec<String>,
     starts: u8,
     client: ClientId,
@@ -487,8 +490,11 @@ impl Mesh {
                 }
                 let server = &mut self.servers[at];
                 check_invariants(&server.node, &mut server.observed, self.now);
+                let may_run =
+                    |request: &DiskRequest| !server.hold_syncs || request.queue != DiskQueue::LogSync;
                 if !server.hold_disk
-                    && let Some(request) = server.pending.pop_front()
+                    && let Some(next) = server.pending.iter().position(may_run)
+                    && let Some(request) = server.pending.remove(next)
                 {
                     let result = server.disk.perform(request.op);
                     server.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
@@ -620,6 +626,7 @@ impl Server {
             deaf: false,
             isolated: false,
             hold_disk: false,
+            hold_syncs: false,
             settings,
             starts: seed,
             client,

@@ -205,7 +205,7 @@ impl Page {
         page.sites(info);
         page.cluster(Info(&replies.cluster));
         page.faults.extend(cluster_nodes::faults(&replies.nodes));
-        page.group(&replies.members, info.get("group_awaited"));
+        page.group(&replies.members, info);
         page.memory(info);
         page.sizing(info, replies.has_save_points);
         page.certificates(info);
@@ -320,7 +320,7 @@ impl Page {
         }
     }
 
-    fn group(&mut self, members: &[Vec<(String, String)>], awaited: &str) {
+    fn group(&mut self, members: &[Vec<(String, String)>], info: Info<'_>) {
         if members.is_empty() {
             return;
         }
@@ -337,13 +337,20 @@ impl Page {
             match state.as_str() {
                 "silent" => self.fault(format!("the member {address} does not answer")),
                 "syncing" => self.fault(format!("the member {address} has no vote until it has all data")),
+                "stalled" => self.fault(format!(
+                    "the member {address} stores no writes: see its log, and whether its disk is full or hangs"
+                )),
                 "awaited" => self.fault(format!("{address} was added to the group and has not joined yet")),
                 _ => {}
             }
             shown.push(format!("{address} {role}"));
         }
         self.line("group", &shown.join(", "));
+        if info.get("group_state") == "stalled" {
+            self.fault("the group refuses requests, because no majority of its members stores writes");
+        }
         if !members.iter().any(|member| field(member, "role") == "primary") {
+            let awaited = info.get("group_awaited");
             let missing = if awaited.is_empty() { "a majority of the members" } else { awaited };
             self.fault(format!("the group has no primary: it waits for {missing}"));
         }
@@ -415,8 +422,7 @@ impl Page {
             "last save",
             &format!("{}, {changes} changes since", at(info.number("rdb_last_save_time"))),
         );
-        let log = if info.get("aof_enabled") == "1" { "yes, the file has every write" } else { "no" };
-        self.line("appendonly", log);
+        self.append_only_file(info);
         match info.number("squall_last_backup_time") {
             0 => self.line("last backup", "none with --backup"),
             time => self.line("last backup", &at(time)),
@@ -435,6 +441,26 @@ impl Page {
             if info.get(field) == "err" {
                 self.fault(format!("{what}: see the log, and the room on the disk"));
             }
+        }
+    }
+
+    fn append_only_file(&mut self, info: Info<'_>) {
+        let hang_seconds = info.number("aof_disk_hang_seconds");
+        let state = if info.get("aof_enabled") != "1" {
+            "no"
+        } else if hang_seconds > 0 || info.get("aof_last_write_status") == "err" {
+            "yes, but the file may lack the latest writes"
+        } else if info.get("aof_pending_rewrite") == "1" {
+            "yes, but the file does not have the dataset yet"
+        } else {
+            "yes, the file has every write"
+        };
+        self.line("appendonly", state);
+        if hang_seconds > 0 {
+            let time = duration(hang_seconds);
+            self.fault(format!(
+                "the disk of the append-only file has not answered for {time}, so writes wait"
+            ));
         }
     }
 }
@@ -501,9 +527,25 @@ last backup    2026-12-20 12:00:00, 63 min ago
         let page = Page::of("a:1", &replies, 0, &TimeZone::UTC);
         assert!(page.text.contains("group          a:1 primary, b:2 replica\n"), "{}", page.text);
         assert_eq!(page.faults, ["the member b:2 does not answer"]);
+        let members = vec![member("a:1", "primary", "online"), member("b:2", "replica", "stalled")];
+        let replies =
+            Replies { info: format!("{WELL}group_state:stalled\r\n"), members, ..Replies::default() };
+        let faults = Page::of("a:1", &replies, 0, &TimeZone::UTC).faults;
+        assert!(
+            faults[0].contains("b:2 stores no writes") && faults[1].contains("refuses requests"),
+            "{faults:?}"
+        );
         let members = vec![member("a:1", "replica", "unknown")];
         let faults = Page::of("a:1", &Replies { members, ..Replies::default() }, 0, &TimeZone::UTC).faults;
         assert!(faults.len() == 1 && faults[0].contains("no primary"), "{faults:?}");
+    }
+
+    #[test]
+    fn a_file_that_fails_or_hangs_is_not_said_to_have_every_write() {
+        for value in ["aof_last_write_status:err", "aof_disk_hang_seconds:4", "aof_pending_rewrite:1"] {
+            let text = page(&WELL.replace("aof_last_write_status:ok", value), "").text;
+            assert!(text.contains("appendonly     yes, but"), "{text}");
+        }
     }
 
     #[test]
@@ -530,6 +572,7 @@ last backup    2026-12-20 12:00:00, 63 min ago
             ("loading:0", "site_peer0:name=fra,state=away", "the site fra is not connected"),
             ("loading:0", "redis_mode:sentinel\r\nmaster0:name=m,status=sdown", "the primary of m is down"),
             ("loading:0", "decisions_unsaved:1", "a restart would undo it"),
+            ("loading:0", "aof_disk_hang_seconds:45", "has not answered for 45 s"),
             ("loading:0", "loading:1", "still being loaded"),
             ("rdb_last_bgsave_status:ok", "rdb_last_bgsave_status:err", "the last snapshot failed"),
             ("aof_last_write_status:ok", "aof_last_write_status:err", "can't be written"),

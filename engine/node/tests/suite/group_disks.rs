@@ -1,0 +1,148 @@
+//! Groups whose members run and answer heartbeats, while their disks hang, are full or have lost data.
+
+use squall_resp::Value;
+
+use crate::groups::{group, logs, members, millis, primary};
+use crate::mesh::{A, B, C, Mesh, assert_in_step, seconds};
+
+fn logging_group(fsync: &str) -> Mesh {
+    group(&["--appendonly", "yes", "--appendfsync", fsync])
+}
+
+/// Sends a request over a new connection, and returns the reply.
+fn ask_anew(mesh: &mut Mesh, at: usize, words: &[&str]) -> String {
+    mesh.another_client(at);
+    mesh.text(at, words)
+}
+
+/// Sends a write, and asserts that its connection is closed without a reply after `group-busy-timeout`, and no sooner.
+#[track_caller]
+fn assert_write_is_given_up(mesh: &mut Mesh) {
+    mesh.send(A, &["SET", "unknown", "1"]);
+    let client = mesh.client(A);
+    mesh.run(seconds(5));
+    assert!(!mesh.servers[A].closed.contains(&client), "{}", logs(mesh));
+    mesh.run(seconds(6));
+    assert!(mesh.servers[A].closed.contains(&client), "{}", logs(mesh));
+    assert_eq!(mesh.reply(A), None);
+}
+
+#[test]
+fn a_primary_whose_syncs_hang_is_replaced_and_says_why() {
+    for fsync in ["everysec", "always"] {
+        let mut mesh = logging_group(fsync);
+        mesh.servers[A].hold_syncs = true;
+        if fsync == "everysec" {
+            // Writes wait only when a sync has been under way for two seconds.
+            assert_eq!(mesh.text(A, &["SET", "early", "1"]), "OK");
+            mesh.run(millis(3500));
+        }
+        assert_write_is_given_up(&mut mesh);
+        assert_eq!(ask_anew(&mut mesh, A, &["READY"]), "NOTREADY the disk of the append-only file hangs");
+        let next = primary(&mut mesh);
+        assert_ne!(next, A, "{}", logs(&mesh));
+        assert_eq!(mesh.text(next, &["INCR", "begun"]), "2");
+        mesh.run(seconds(11));
+        assert!(members(&mut mesh, next)[A].contains("stalled"), "{}", logs(&mesh));
+
+        mesh.servers[A].hold_syncs = false;
+        mesh.run(seconds(2));
+        assert_eq!(mesh.text(A, &["READY"]), "OK");
+        assert_eq!(mesh.info(next, "group_members_online"), "3");
+        assert_in_step(&mut mesh, &[A, B, C]);
+    }
+}
+
+#[test]
+fn a_member_whose_syncs_hang_does_not_stand_for_election() {
+    for (hanging, healthy) in [(B, C), (C, B)] {
+        let mut mesh = logging_group("always");
+        mesh.servers[hanging].hold_syncs = true;
+        assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
+        mesh.run(seconds(11));
+        mesh.isolate(A);
+        mesh.run(seconds(2));
+        assert_eq!(primary(&mut mesh), healthy, "{}", logs(&mesh));
+    }
+}
+
+#[test]
+fn a_primary_refuses_requests_while_no_majority_stores_writes() {
+    for is_full in [true, false] {
+        let mut mesh = logging_group("everysec");
+        let term = mesh.info(A, "group_term");
+        let set_broken = |mesh: &mut Mesh, at: usize, is_broken: bool| {
+            mesh.servers[at].disk.is_full = is_broken && is_full;
+            mesh.servers[at].hold_disk = is_broken && !is_full;
+        };
+        set_broken(&mut mesh, B, true);
+        set_broken(&mut mesh, C, true);
+        assert_write_is_given_up(&mut mesh);
+        for request in [&["SET", "refused", "1"][..], &["GET", "begun"]] {
+            let reply = ask_anew(&mut mesh, A, request);
+            assert!(reply.starts_with("MASTERDOWN The group cannot commit writes"), "{reply}");
+        }
+        assert!(mesh.text(A, &["READY"]).starts_with("NOTREADY no majority of the group stores writes"));
+        assert!(mesh.text(A, &["SENTINEL", "CKQUORUM", "mymaster"]).starts_with("NOQUORUM 1 usable"));
+        for at in [A, B] {
+            assert_eq!(mesh.info(at, "group_state"), "stalled");
+            assert_eq!(mesh.info(at, "group_members_online"), "1");
+        }
+        assert!(mesh.has_logged(A, "The member h:7001 answers, but stores no writes"));
+
+        set_broken(&mut mesh, C, false);
+        mesh.run(seconds(3));
+        assert_eq!(mesh.text(A, &["INCR", "begun"]), "2", "{}", logs(&mesh));
+        assert_eq!(mesh.text(A, &["EXISTS", "refused"]), "0");
+        assert_eq!(mesh.text(A, &["READY"]), "OK");
+        assert!(mesh.text(B, &["READY"]).starts_with("NOTREADY"));
+        assert_eq!(mesh.info(A, "group_term"), term, "an election would have changed nothing");
+    }
+}
+
+#[test]
+fn reads_get_an_error_when_all_disks_are_full() {
+    let mut mesh = logging_group("everysec");
+    for at in [A, B, C] {
+        mesh.servers[at].disk.is_full = true;
+    }
+    mesh.send(A, &["SET", "k", "v"]);
+    mesh.run(seconds(12));
+    let reply = ask_anew(&mut mesh, A, &["GET", "begun"]);
+    assert!(reply.starts_with("MASTERDOWN"), "{reply}");
+}
+
+#[test]
+fn slow_disks_that_make_progress_cause_neither_a_failover_nor_an_error() {
+    let mut mesh = logging_group("always");
+    let term = mesh.info(A, "group_term");
+    let hold_syncs = |mesh: &mut Mesh, holds: bool| {
+        mesh.servers.iter_mut().for_each(|server| server.hold_syncs = holds);
+    };
+    for count in 1..5 {
+        hold_syncs(&mut mesh, true);
+        mesh.send(A, &["INCR", "count"]);
+        mesh.run(seconds(8));
+        hold_syncs(&mut mesh, false);
+        mesh.run(millis(1));
+        assert_eq!(mesh.reply(A), Some(Value::Integer(count)), "{}", logs(&mesh));
+    }
+    assert_eq!(mesh.info(A, "group_term"), term);
+}
+
+#[test]
+fn a_plain_primary_says_that_its_disk_hangs() {
+    let mut mesh = Mesh::of(1, &["--appendonly", "yes"]);
+    mesh.servers[A].hold_syncs = true;
+    assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(A, &["READY"]), "OK");
+    mesh.run(seconds(4));
+    assert_eq!(mesh.text(A, &["READY"]), "NOTREADY the disk of the append-only file hangs");
+    assert_ne!(mesh.info(A, "aof_disk_hang_seconds"), "0");
+    assert!(mesh.has_logged(A, "The disk of the append-only file hangs"));
+    mesh.servers[A].hold_syncs = false;
+    mesh.run(seconds(1));
+    assert_eq!(mesh.text(A, &["READY"]), "OK");
+    assert!(mesh.has_logged(A, "answers again"));
+}
