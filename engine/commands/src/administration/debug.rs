@@ -102,6 +102,10 @@ fn debug(context: &mut Context<'_>) -> CommandResult {
             context.reply.ok();
             Ok(())
         }
+        // A member's replication id names the term in which its data ends, and elections compare that.
+        (b"change-repl-id", 2) if context.engine.node_status.group.is_some() => Err(CommandError::line(
+            "ERR The replication id of a group's member changes only with an election",
+        )),
         (b"change-repl-id", 2) => {
             context.node.debug_change_replication_id(context.engine);
             context.reply.ok();

@@ -547,3 +547,14 @@ fn members_that_have_not_synced_yet_do_not_replace_the_data_of_the_founder() {
         assert_eq!(mesh.text(B, &["GET", "k"]), "restored", "{}", logs(&mesh));
     }
 }
+
+#[test]
+fn a_member_refuses_to_change_its_replication_id() {
+    let mut mesh = group(&[]);
+    for at in [A, B, C] {
+        let reply = mesh.text(at, &["DEBUG", "CHANGE-REPL-ID"]);
+        assert!(reply.starts_with("ERR The replication id of a group's member"), "{reply}");
+    }
+    assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
+    assert_in_step(&mut mesh, &[A, B, C]);
+}
