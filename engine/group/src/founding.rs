@@ -283,6 +283,7 @@ impl Group {
             timeout_ms: self.options.timeout.as_millis(),
             kept: self.kept.clone(),
             ended_at: None,
+            held: None,
             founders: Vec::new(),
             recovers_in: None,
             records: vec![(record, 0, 0)],

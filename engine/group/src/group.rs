@@ -225,6 +225,8 @@ impl Group {
             // The data does not say where in the stream it ends, as after a rewrite of the append-only file
             // as commands. Its end compares below every other, so this member would vote for any candidate.
             _ if has_led_or_followed && self.end.term == Term(0) => false,
+            // The append-only file has been cut, or replaced by an older copy.
+            _ if stored.held.is_some_and(|held| self.end < held) => false,
             // The process ended in an orderly way. Data that ends earlier is an older copy, such as a backup.
             (_, Some(end)) => self.end >= end,
             // In the remaining cases the process crashed. It had synced all that it acknowledged.
@@ -251,6 +253,8 @@ impl Group {
         // The mark of an orderly end must not outlive this start. After a later crash it would vouch for data
         // that lacks everything acknowledged from now on.
         stored.ended_at = None;
+        // A short member may rightly go on with less than it had, if a recovery finds no better copy.
+        stored.held = stored.held.filter(|_| !stored.is_short);
         stored.kept = self.kept.clone();
         self.storage.mark_dirty();
         self.stored = Some(stored);
@@ -359,6 +363,23 @@ impl Group {
             }
         }
         self.start_store();
+        self.note_held_position();
+    }
+
+    /// Notes in `group.conf` how much committed data the append-only file has, so that the next process can tell
+    /// whether the file has been shortened. Uncommitted data is left out, since a member may rightly discard it.
+    fn note_held_position(&mut self) {
+        let offset = self.committed.min(self.durable_offset);
+        // Without an append-only file, any crash makes the member short.
+        let Some(stored) = self.stored.as_mut().filter(|stored| stored.kept != Kept::Nothing) else { return };
+        // `group.conf` may remember a record of a later term, which the log has lost in a crash.
+        let is_held = |(record, _, end): &&(Record, u64, u64)| record.term <= self.end.term && *end <= offset;
+        let Some((record, ..)) = stored.records.iter().rfind(is_held) else { return };
+        let held = Some(LogEnd { term: record.term, offset });
+        if offset > 0 && held > stored.held && self.storage.begin_note(self.now) {
+            stored.held = held;
+            self.events.push_back(GroupEvent::Store(stored.render()));
+        }
     }
 
     /// Reports what the current configuration keeps in a crash. `group.conf` notes it, so that the next
@@ -431,6 +452,8 @@ impl Group {
                 stored.id = member.id;
             }
             stored.records = records;
+            // After a recovery, the new dataset may lack what was committed before.
+            stored.held = stored.held.filter(|held| *held <= end);
         });
         self.start_store();
     }
@@ -438,7 +461,7 @@ impl Group {
     /// Reports that `group.conf` has been written, and sends the messages that waited for it.
     pub fn stored(&mut self, now: Mono) {
         self.now = now;
-        for (to, envelope) in self.storage.written() {
+        for (to, envelope) in self.storage.written(now) {
             self.events.push_back(GroupEvent::Send { to, envelope });
         }
         self.start_store();
@@ -516,9 +539,14 @@ impl Group {
         self.stored.as_ref().map_or(Term(0), |stored| stored.term)
     }
 
-    /// Whether every change of `group.conf` has reached the disk.
+    /// Whether every change of `group.conf` has reached the disk, apart from the note of the log's position.
     pub fn is_settled(&self) -> bool {
         self.storage.is_settled()
+    }
+
+    /// Whether `group.conf` is being written only for that note.
+    pub fn is_writing_note(&self) -> bool {
+        self.storage.is_writing_note
     }
 
     /// Whether this member may lack something that it has acknowledged. A server without a group counts as

@@ -43,6 +43,8 @@ pub struct Stored {
     /// The end of the member's data when it stopped in an orderly way. `None` while it runs, and after a
     /// crash.
     pub ended_at: Option<LogEnd>,
+    /// A committed position that the member's append-only file has had. Data that ends before it has been shortened.
+    pub held: Option<LogEnd>,
     /// The processes that have founded the group with this one. They have lost nothing, however late they
     /// join.
     pub founders: Vec<(MemberId, u64)>,
@@ -138,6 +140,10 @@ impl Stored {
         if let Some(end) = self.ended_at {
             writeln!(text, "stopped {} {}", end.term.0, end.offset).expect("writing to a string");
         }
+        // Releases up to 0.4 refuse unknown lines, but take this one for a comment.
+        if let Some(end) = self.held {
+            writeln!(text, "#held {} {}", end.term.0, end.offset).expect("writing to a string");
+        }
         for (id, process) in &self.founders {
             writeln!(text, "founder {} {process}", id.0).expect("writing to a string");
         }
@@ -166,12 +172,14 @@ impl FromStr for Stored {
             timeout_ms: 0,
             kept: Kept::Nothing,
             ended_at: None,
+            held: None,
             founders: Vec::new(),
             recovers_in: None,
             records: Vec::new(),
         };
         let mut has_ended = false;
-        for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let is_comment = |line: &str| line.starts_with('#') && !line.starts_with("#held ");
+        for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !is_comment(line)) {
             if line == "end" {
                 has_ended = true;
                 continue;
@@ -206,6 +214,7 @@ impl Stored {
                 self.kept = Kept::WhileMachineRuns(if boot == "-" { String::new() } else { boot.to_owned() });
             }
             "stopped" => self.ended_at = Some(LogEnd { term: Term(number()?), offset: number()? }),
+            "#held" => self.held = Some(LogEnd { term: Term(number()?), offset: number()? }),
             "founder" => self.founders.push((MemberId(u32::try_from(number()?).ok()?), number()?)),
             "recovers" => self.recovers_in = Some(Term(number()?)),
             "record" => {

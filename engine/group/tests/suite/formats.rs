@@ -23,6 +23,7 @@ fn group_conf_is_read_as_it_was_written() {
         timeout_ms: 400,
         kept: Kept::WhileMachineRuns("a-b-c".to_owned()),
         ended_at: Some(LogEnd { term: Term(8), offset: 1234 }),
+        held: Some(LogEnd { term: Term(8), offset: 1200 }),
         founders: vec![(MemberId(1), u64::MAX)],
         recovers_in: Some(Term(9)),
         records: vec![(record(1), 0, 90), (record(8), 1000, 1090)],

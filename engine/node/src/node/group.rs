@@ -5,7 +5,7 @@ use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest};
-use squall_group::{Address, Group, GroupEvent, Hindrances, Record, Stored, Term};
+use squall_group::{Address, Group, GroupEvent, Hindrances, Kept, Record, Stored, Term};
 use squall_resp::Reply;
 
 use super::subsystems::Subsystems;
@@ -59,6 +59,11 @@ impl Subsystems {
         let Some(mut saved) = reading.content.take() else { return };
         if let Some(saved) = &mut saved {
             saved.catch_up(group::parse_records(&engine.group_records));
+            // The earlier process has kept its promises in the append-only file. If that is gone or switched off, the
+            // data comes from a snapshot, which may lack any number of acknowledged writes.
+            if !self.persistence.has_loaded_log {
+                saved.kept = Kept::Nothing;
+            }
         }
         let position = self.replication.position().expect("a member counts offsets from its start on");
         let end = group::log_end(saved.as_ref().map(|saved| saved.group), position);

@@ -106,7 +106,7 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
     let group = &state.group;
     group.check_invariants(&mut observed.groups.borrow_mut())?;
     ensure(
-        !(group.is_settled() && state.file.is_busy()),
+        !(group.is_settled() && state.file.is_busy() && !group.is_writing_note()),
         "group.conf counts as durable only when it is written",
     )?;
     ensure(gate.is_before(group.committed() + 1), "no reply is released before its commit")?;

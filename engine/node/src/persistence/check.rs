@@ -5,6 +5,7 @@
 use bytes::{Buf, BytesMut};
 use squall_clock::Now;
 use squall_cluster::{Cluster, Options, SlotSet};
+use squall_group::Stored;
 use squall_replication::ReplId;
 use squall_store::access_clock::AccessClock;
 use squall_store::rdb::{LoadOptions, Loader, Loading, NO_DATASET_ID};
@@ -195,6 +196,15 @@ impl FileCheck {
 pub fn files_of_manifest(text: &[u8]) -> Result<Vec<String>, String> {
     let manifest = Manifest::parse(text).map_err(|error| error.to_string())?;
     Ok(manifest.files().map(|file| file.name.clone()).collect())
+}
+
+/// The name of the file in which a member of a group records its votes.
+pub const GROUP_CONF: &str = crate::group::FILE_NAME;
+
+/// Returns the text of `group.conf` for a member whose data is about to be cut. Such a member has no vote until it has
+/// caught up, or it could help to elect a primary that lacks acknowledged writes.
+pub fn group_conf_without_vote(text: &str) -> Result<String, String> {
+    Ok(Stored { is_short: true, ..text.parse()? }.render())
 }
 
 fn dataset() -> Content {

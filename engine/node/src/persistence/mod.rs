@@ -113,6 +113,8 @@ pub(crate) struct Persistence {
     delayed_load: Option<DelayedLoad>,
     /// The start has come as far as the data files.
     pub has_begun_loading: bool,
+    /// The dataset has come from the append-only file.
+    pub has_loaded_log: bool,
     /// This process has loaded a snapshot, or saved one.
     has_snapshot: bool,
     /// A full sync has replaced the dataset, and no snapshot has been saved since.
@@ -152,6 +154,7 @@ impl Persistence {
             loading_from: engine.data.now.mono,
             delayed_load: None,
             has_begun_loading: false,
+            has_loaded_log: false,
             has_snapshot: false,
             has_unsaved_dataset: false,
             has_started_with_log: engine.config.appendonly,
@@ -647,6 +650,8 @@ impl Persistence {
             }
             Some(LoadStep::ExecuteCommands) => Some(Outcome::LogCommands(load)),
             Some(LoadStep::Ended(LogLoaded::Complete(loaded))) => {
+                // The loader also reads `preload-file` and import logs, which are never published as the log.
+                self.has_loaded_log = self.log.is_published();
                 self.note_loaded(engine, effects, &loaded);
                 Some(Outcome::Loaded(Some(Box::new(loaded))))
             }

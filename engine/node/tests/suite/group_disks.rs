@@ -1,5 +1,8 @@
 //! Groups whose members run and answer heartbeats, while their disks hang, are full or have lost data.
 
+use std::collections::BTreeMap;
+
+use squall_clock::Nanos;
 use squall_resp::Value;
 
 use crate::groups::{group, logs, members, millis, primary};
@@ -145,4 +148,61 @@ fn a_plain_primary_says_that_its_disk_hangs() {
     mesh.run(seconds(1));
     assert_eq!(mesh.text(A, &["READY"]), "OK");
     assert!(mesh.has_logged(A, "answers again"));
+}
+
+const INCREMENT: &str = "appendonlydir/appendonly.aof.1.incr.aof";
+
+/// A and B commit a write without C, and `time_to_crash` later they fail. `damage` gets B's files, and the length that
+/// its log had before the write. Asserts that B does not elect C, so that the write survives.
+#[track_caller]
+fn assert_damaged_member_has_no_vote(
+    time_to_crash: Nanos,
+    settings: &[&str],
+    damage: impl FnOnce(&mut BTreeMap<String, Vec<u8>>, usize),
+) {
+    let mut mesh = logging_group("always");
+    assert_eq!(mesh.text(B, &["SAVE"]), "OK");
+    mesh.isolate(C);
+    let length = mesh.servers[B].disk.files[INCREMENT].len();
+    assert_eq!(mesh.text(A, &["SET", "acknowledged", "1"]), "OK");
+    mesh.run(time_to_crash);
+    mesh.isolate(A);
+    damage(&mut mesh.servers[B].disk.files, length);
+    mesh.restart(B, settings);
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(3));
+    assert_eq!(mesh.info(C, "group_state"), "no-primary", "{}", logs(&mesh));
+
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(3));
+    assert_eq!(ask_anew(&mut mesh, A, &["GET", "acknowledged"]), "1", "{}", logs(&mesh));
+    assert_eq!(mesh.text(B, &["READY"]), "OK");
+}
+
+#[test]
+fn a_member_whose_log_was_cut_has_no_vote() {
+    assert_damaged_member_has_no_vote(millis(1200), &[], |files, length| {
+        files.get_mut(INCREMENT).unwrap().truncate(length);
+    });
+}
+
+#[test]
+fn a_member_that_loads_a_snapshot_in_place_of_its_log_has_no_vote() {
+    assert_damaged_member_has_no_vote(Nanos::ZERO, &[], |files, _| {
+        files.retain(|name, _| !name.starts_with("appendonlydir"));
+    });
+    assert_damaged_member_has_no_vote(Nanos::ZERO, &["--appendonly", "no"], |_, _| {});
+}
+
+#[test]
+fn a_member_with_its_whole_log_keeps_its_vote_through_a_crash() {
+    let mut mesh = logging_group("always");
+    assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
+    mesh.run(seconds(2));
+    mesh.isolate(A);
+    mesh.restart(B, &[]);
+    mesh.restart(C, &[]);
+    mesh.run(seconds(2));
+    let next = primary(&mut mesh);
+    assert_eq!(mesh.text(next, &["GET", "k"]), "v");
 }

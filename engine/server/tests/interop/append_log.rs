@@ -202,6 +202,26 @@ fn files_are_checked_without_a_server() {
     drop(directory);
 }
 
+/// The cut may take writes that the member has acknowledged, however few bytes it takes.
+#[test]
+fn a_repair_of_the_log_takes_the_vote_of_a_groups_member() {
+    let mut members = Server::start_group(3, &["--appendonly", "yes", "--group-timeout", "3000"]);
+    let member = members.pop().expect("there are three");
+    let group_conf = member.file("group.conf");
+    let has_line = |line: &str| fs::read_to_string(&group_conf).is_ok_and(|text| text.contains(line));
+    eventually("the member has its vote", || has_line("\nshort 0\n"));
+    let directory = member.directory();
+    let increment = member.file("appendonlydir/appendonly.aof.1.incr.aof");
+    drop(member);
+    let whole = fs::read(&increment).expect("the log");
+    fs::write(&increment, [&whole[..], b"*2\r\n$3\r\nDE"].concat()).expect("a file");
+    let output =
+        run(env!("CARGO_BIN_EXE_squall-server"), &["--check-aof", "--fix", path_text(&increment)], b"");
+    assert!(output.status.success());
+    assert!(has_line("\nshort 1\n"));
+    drop(directory);
+}
+
 /// The log states the replication offset, PINGs included. After a kill a replica continues where it was, and a primary
 /// that was shut down takes its replicas back without a full synchronisation.
 #[test]

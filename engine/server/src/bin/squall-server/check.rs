@@ -1,13 +1,16 @@
 //! `squall-server --check-rdb FILE` and `--check-aof [--fix] FILE|MANIFEST`: whether a server could load these files.
-//! `--fix` cuts off a damaged end of the last file, and keeps what it cuts off beside it. In a directory with
-//! shards, the usual name stands for that file of each shard.
+//! `--fix` cuts off a damaged end of the last file, and keeps what it cuts off beside it. A member of a
+//! group loses its vote by that. In a directory with shards,
+//! the usual name stands for that file of each shard.
 #![allow(clippy::disallowed_methods, reason = "files are checked without a host")]
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use squall_node::check::{FileCheck, FileKind, FileReport, files_of_manifest};
+use squall_node::check::{
+    FileCheck, FileKind, FileReport, GROUP_CONF, files_of_manifest, group_conf_without_vote,
+};
 use squall_node::resharding::Layout;
 
 use crate::log;
@@ -69,6 +72,7 @@ fn check_dataset(task: &Task) -> Result<bool, String> {
         if !task.fix {
             return Ok(false);
         }
+        take_vote_away(path).map_err(complain)?;
         let kept = cut(path, &report).map_err(complain)?;
         let cut_bytes = report.size_bytes - report.whole_bytes;
         let told = format!("{}: cut off {cut_bytes} bytes, kept in {}", path.display(), kept.display());
@@ -125,6 +129,28 @@ fn told(path: &Path, report: &FileReport) -> String {
 
 fn is_empty(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|facts| facts.len() == 0)
+}
+
+/// Takes the vote of the group's member to which this file of a log belongs, if there is one. That has to be durable
+/// before the cut: the member itself notices only a cut that reaches further back than its last second.
+fn take_vote_away(log_file: &Path) -> io::Result<()> {
+    let log_file = std::path::absolute(log_file)?;
+    // The files of a log lie in `appenddirname`, which lies in the server's directory.
+    let resolved = fs::canonicalize(&log_file)?;
+    let mut directories = [&log_file, &resolved].into_iter().filter_map(|file| file.ancestors().nth(2));
+    let Some(directory) = directories.find(|directory| directory.join(GROUP_CONF).exists()) else {
+        return Ok(());
+    };
+    let path = directory.join(GROUP_CONF);
+    let text = group_conf_without_vote(&fs::read_to_string(&path)?);
+    let text = text.map_err(|reason| io::Error::other(format!("{}: {reason}", path.display())))?;
+    // The file is overwritten in place, so that it keeps its owner. Only one digit of it changes.
+    let mut file = OpenOptions::new().write(true).open(&path)?;
+    file.write_all(text.as_bytes())?;
+    file.set_len(text.len() as u64)?;
+    file.sync_all()?;
+    log::say_plainly(&format!("{}: this member has no vote until it has caught up", path.display()));
+    Ok(())
 }
 
 /// Copies the end of the file to another file, then cuts it off. Both are durable.
