@@ -46,7 +46,7 @@ impl Group {
             // A primary that has stepped down is still in its term, but nobody should wait for it.
             Role::Replica(replica) if leads && replica.primary == Some(from) => {
                 // The promise grows too, or one member that does not hear the primary would get this one's vote.
-                self.promise.until = self.promise.until.max(self.now + self.options.timeout);
+                self.promise.until = self.promise.until.max(self.now + self.promise_duration());
                 self.promise.election_deadline = self.promise.until + self.jitter();
             }
             // All replicas apply a slow write at the same time, so none of them answers heartbeats.

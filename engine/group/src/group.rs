@@ -242,14 +242,14 @@ impl Group {
             self.warning("This member may have lost writes: it has no vote until it has the primary's data");
             stored.is_short = true;
         }
-        // Promises are not stored, so assume that the former process gave one just before it ended, under its
-        // own `group-timeout` if that was longer. Otherwise:
+        // Promises are not stored, so assume that the former process gave one just before it ended, for
+        // as long as `group.conf` says. Otherwise:
         // 1. B answers a heartbeat, and A's lease rests on that promise.
         // 2. B restarts at once and elects C, which commits a write.
         // 3. A, whose lease still runs, answers a read with the old value.
-        let until = self.now + self.options.timeout.max(Nanos::from_millis(stored.timeout_ms));
+        stored.timeout_ms = stored.timeout_ms.max(self.options.timeout.as_millis());
+        let until = self.now + Nanos::from_millis(stored.timeout_ms);
         self.promise = Promise::after_start(until);
-        stored.timeout_ms = self.options.timeout.as_millis();
         // The mark of an orderly end must not outlive this start. After a later crash it would vouch for data
         // that lacks everything acknowledged from now on.
         stored.ended_at = None;

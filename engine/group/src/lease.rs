@@ -13,6 +13,9 @@ use crate::group::{Group, GroupEvent, Replica, Role};
 use crate::message::{Released, VoteReason};
 use crate::{MemberId, Message, Term};
 
+/// The largest value of `group-timeout`.
+const TIMEOUT_MAX: Nanos = Nanos::from_secs(60);
+
 /// A member's latest promise to a primary, and the election timer that follows it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Promise {
@@ -80,18 +83,25 @@ impl Group {
             self.notice(format!("The primary of term {} is {}", term.0, address));
             self.events.push_back(GroupEvent::Follow(address));
         }
-        // The primary computes its lease from its own `group-timeout`. If that is the longer one, the lease
-        // would outlast this member's promise. So a member with another value does not answer at all.
+        // No configuration allows such a value. A promise for that long would keep the group from electing anybody.
+        if timeout > TIMEOUT_MAX {
+            return;
+        }
+        // The primary computes its lease from its own `group-timeout`. If that is the longer one, a promise for this
+        // member's would end before the lease. So the values may differ, as they do while they are being changed.
+        let duration = timeout.max(self.options.timeout);
+        if duration != self.promise_duration() {
+            self.update_stored(|stored| stored.timeout_ms = duration.as_millis());
+            self.start_store();
+        }
         if timeout != self.options.timeout {
             let theirs = timeout.as_millis();
             let ours = self.options.timeout.as_millis();
-            // The primary is alive all the same, so there is no reason for an election.
-            self.promise.election_deadline = self.now + self.options.timeout + self.jitter();
-            return self.warn_once(format!(
-                "group-timeout is {ours} here and {theirs} at the primary, which cannot count on this member"
+            self.warn_once(format!(
+                "group-timeout is {ours} here and {theirs} at the primary: the longer one counts"
             ));
         }
-        let until = self.now + self.options.timeout;
+        let until = self.now + duration;
         let election_deadline = until + self.jitter();
         self.promise = Promise { until, election_deadline, last: Some(Released { term, round }) };
         // Heartbeats and the stream use different connections. The committed offset says nothing about this
@@ -113,8 +123,20 @@ impl Group {
         if self.hindrances.is_overdue {
             return;
         }
-        self.send(from, Message::HeartbeatReply { term, round });
+        let reply = Message::HeartbeatReply { term, round };
+        if duration > self.options.timeout {
+            // Only `group.conf` tells the next process of a promise that is longer than its own `group-timeout`.
+            // Without it, that process would vote while the lease still runs.
+            self.send_when_stored(from, reply);
+        } else {
+            self.send(from, reply);
+        }
         self.repeat_ack();
+    }
+
+    /// For how long this member's promises last.
+    pub(crate) fn promise_duration(&self) -> Nanos {
+        self.stored.as_ref().map_or(self.options.timeout, |stored| Nanos::from_millis(stored.timeout_ms))
     }
 
     /// Starts an election if the primary has been silent until the deadline.

@@ -36,8 +36,8 @@ pub struct Stored {
     pub vote: Option<MemberId>,
     /// Whether this member may lack something that it has acknowledged.
     pub is_short: bool,
-    /// The `group-timeout` under which the process gives promises. The next process waits that long before it
-    /// votes.
+    /// The duration of the member's promises: its own `group-timeout` or its primary's, whichever is longer. The next
+    /// process waits that long before it votes.
     pub timeout_ms: u64,
     pub kept: Kept,
     /// The end of the member's data when it stopped in an orderly way. `None` while it runs, and after a

@@ -558,3 +558,38 @@ fn a_member_refuses_to_change_its_replication_id() {
     assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
     assert_in_step(&mut mesh, &[A, B, C]);
 }
+
+#[test]
+fn group_timeout_can_be_changed_by_a_rolling_restart() {
+    for timeout in ["3000", "100"] {
+        let mut mesh = group(&["--appendonly", "yes", "--appendfsync", "always"]);
+        for at in [B, C, A] {
+            mesh.restart(at, &["--group-timeout", timeout]);
+            mesh.run(seconds(5));
+            let leader = primary(&mut mesh);
+            assert_eq!(mesh.text(leader, &["SET", "k", "v"]), "OK", "{}", logs(&mesh));
+        }
+        assert_eq!(mesh.info(A, "group_term"), "2", "only the primary's restart causes an election");
+    }
+}
+
+/// The primary serves reads for as long as its own `group-timeout` says.
+#[test]
+fn a_member_keeps_a_promise_for_the_longer_timeout_of_its_primary_even_through_restarts() {
+    let mut mesh = group(&["--appendonly", "yes", "--appendfsync", "always", "--group-timeout", "3000"]);
+    let restart_replicas = |mesh: &mut Mesh| {
+        mesh.restart(B, &["--group-timeout", "100"]);
+        mesh.restart(C, &["--group-timeout", "100"]);
+    };
+    restart_replicas(&mut mesh);
+    mesh.run(seconds(5));
+    mesh.isolate(A);
+    mesh.run(seconds(1));
+    restart_replicas(&mut mesh);
+    restart_replicas(&mut mesh);
+    mesh.run(seconds(1));
+    assert_eq!(mesh.text(A, &["GET", "begun"]), "1");
+    assert_eq!(mesh.info(B, "group_term"), "1", "{}", logs(&mesh));
+    mesh.run(seconds(3));
+    assert_ne!(primary(&mut mesh), A);
+}
