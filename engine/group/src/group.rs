@@ -484,6 +484,15 @@ impl Group {
         self.events.pop_front()
     }
 
+    /// Takes the record of a [`GroupEvent::Write`] that the last call has caused, ahead of all other events. The server
+    /// can then write it at once, and let the reply to an operator wait for its commit.
+    pub fn poll_record(&mut self) -> Option<Record> {
+        match self.events.pop_back_if(|event| matches!(event, GroupEvent::Write(_)))? {
+            GroupEvent::Write(record) => Some(record),
+            _ => None,
+        }
+    }
+
     // --- Status ---
 
     /// Whether a request that arrived before `now` may be executed.

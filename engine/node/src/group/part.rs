@@ -7,7 +7,7 @@ use squall_commands::node_control::GroupChange;
 use squall_commands::node_status::GroupService;
 use squall_commands::session::Peer;
 use squall_commands::{CommandError, CommandResult, Engine, Session};
-use squall_group::{Address, Envelope, GroupEvent, Message, Service};
+use squall_group::{Address, Envelope, GroupEvent, Message, Record, Service};
 use squall_resp::{Args, Reply};
 
 use super::{GroupFile, GroupPart, GroupState, record_text};
@@ -108,15 +108,20 @@ impl GroupPart {
         self.is_configured() && !self.leads()
     }
 
-    /// `GROUP ADD` and `GROUP REMOVE`.
-    pub fn change_members(&mut self, engine: &Engine, change: GroupChange) -> CommandResult {
+    /// `GROUP ADD` and `GROUP REMOVE`. Returns the record that has to be written, if the list of members changes.
+    pub fn change_members(
+        &mut self,
+        engine: &Engine,
+        change: GroupChange,
+    ) -> Result<Option<Record>, CommandError> {
         let now = engine.data.now.mono;
         let state = self.for_command()?;
         let result = match change {
             GroupChange::Add(host, port) => state.group.add(Address { host, port }, now),
             GroupChange::Remove(host, port) => state.group.remove(&Address { host, port }, now),
         };
-        result.map_err(|reason| CommandError::line(format!("ERR {reason}")))
+        result.map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
+        Ok(state.group.poll_record())
     }
 
     /// `REPLCONF GROUP`: takes a message of another member, and answers with the list of members. Returns whether

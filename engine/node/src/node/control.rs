@@ -61,7 +61,7 @@ impl ReplicationControl for Subsystems {
     }
 
     fn change_group(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult {
-        self.group_state.change_members(engine, change)
+        self.change_members(engine, change)
     }
 
     fn sites(

@@ -3,6 +3,7 @@
 
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
+use squall_commands::node_control::GroupChange;
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest};
 use squall_group::{Address, Group, GroupEvent, Hindrances, Kept, Record, Stored, Term};
@@ -280,6 +281,16 @@ impl Subsystems {
     }
 
     // --- Orders ---
+
+    /// Executes GROUP ADD or GROUP REMOVE. The reply to a new list of members waits for its commit, like that to a
+    /// write. Otherwise a primary without a majority would confirm a removal that its successor never learns of.
+    pub fn change_members(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult {
+        if let Some(record) = self.group_state.change_members(engine, change)? {
+            self.write_record(engine, record);
+            engine.must_await_commit = true;
+        }
+        Ok(())
+    }
 
     /// Executes FAILOVER in a group: another member becomes the primary, and no request is lost.
     pub fn fail_over_group(

@@ -593,3 +593,14 @@ fn a_member_keeps_a_promise_for_the_longer_timeout_of_its_primary_even_through_r
     mesh.run(seconds(3));
     assert_ne!(primary(&mut mesh), A);
 }
+
+#[test]
+fn a_removal_is_confirmed_only_when_it_is_committed() {
+    let mut mesh = group(&[]);
+    mesh.isolate(A);
+    assert_eq!(mesh.try_call(A, &["GROUP", "REMOVE", "h:7002"]), None);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.reply(A), None);
+    assert!(mesh.servers[A].closed.contains(&mesh.client(A)));
+    assert_eq!(members(&mut mesh, B).len(), 3);
+}

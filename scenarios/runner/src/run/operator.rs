@@ -32,6 +32,8 @@ const HAND_OVER_TIMEOUT_MS: &str = "5000";
 /// The reply to a shared setting waits a second for a silent server. With the usual timeout of a second, the operator
 /// would give up just before each reply, for as long as any server is silent.
 const PROXY_ORDER_TIMEOUT: Nanos = Nanos::from_secs(3);
+/// The time that GROUP REMOVE gets to reach its node before the next order begins.
+const REMOVAL_HEAD_START: Nanos = Nanos::from_millis(10);
 /// If a step is not over after this time, the operator looks whether a server asks for help.
 const OVERDUE_AFTER: Nanos = Nanos::from_secs(6);
 
@@ -138,6 +140,10 @@ impl<H: TestbedHost> Operator<H> {
             }
             Order::HandOver { node, of } => self.hand_over(of, node).await,
             Order::Send { node, words } => self.command(node, words, *deadline).await,
+            Order::SendOnce { node, words } if words.starts_with(&["GROUP", "REMOVE"].map(str::to_owned)) => {
+                self.begin_removal(node, words).await;
+                true
+            }
             Order::SendOnce { node, words } => {
                 // The deadline is over after the first attempt.
                 self.command(node, words, host.now().mono + Nanos(1)).await;
@@ -356,6 +362,18 @@ impl<H: TestbedHost> Operator<H> {
                 return is_done;
             }
         }
+    }
+
+    /// Sends GROUP REMOVE, and goes on without its reply. That reply waits for the commit, so otherwise no later order
+    /// could ever meet a removal that is still uncommitted.
+    async fn begin_removal(&self, node: &str, words: &[String]) {
+        let host = self.host.clone();
+        let node = self.roles.resolve(node).unwrap_or_else(|| node.to_owned());
+        let words: Vec<String> = words.iter().map(|word| self.expand_placeholder(word)).collect();
+        self.host.spawn(async move {
+            send_until_accepted(&host, &node, &[&words], host.now().mono + Nanos(1)).await;
+        });
+        self.host.sleep_until(self.host.now().mono + REMOVAL_HEAD_START).await;
     }
 
     /// The primary refuses FAILOVER until the replica is in sync, and gives up if the replica falls behind. So the
