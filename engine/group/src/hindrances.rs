@@ -11,8 +11,8 @@ use crate::Group;
 /// What keeps a member from doing all of its part.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Hindrances {
-    /// The member's clients are paused, so it lets the others stand for election first.
-    pub is_paused: bool,
+    /// The member lets the others stand for election first, because its clients are paused or an operator wants that.
+    pub stands_last: bool,
     /// The member runs a script that cannot be stopped. It could not open a term, so it does not stand.
     pub cannot_lead: bool,
     /// A script has run for longer than `group-busy-timeout`, so the member helps to make no lease. If the group

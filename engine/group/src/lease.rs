@@ -159,8 +159,7 @@ impl Group {
     /// When this member stands for election. That is never during its promise, because a candidate votes for
     /// itself.
     pub(crate) fn election_deadline(&self) -> Mono {
-        // If a paused member won, all clients of the group would wait for the end of its pause.
-        let delay = if self.hindrances.is_paused { self.options.timeout } else { Nanos::ZERO };
+        let delay = if self.hindrances.stands_last { self.options.timeout } else { Nanos::ZERO };
         self.promise.election_deadline.max(self.promise.until + delay)
     }
 }

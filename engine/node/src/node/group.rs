@@ -128,15 +128,17 @@ impl Subsystems {
     /// Tells the protocol what keeps this member from serving, and stops a script that holds up a failover.
     fn review_hindrances(&mut self, engine: &mut Engine) {
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
-        let is_paused = engine.data.client_pause().is_some();
+        // If a paused member won, all clients of the group would wait for the end of its pause. A priority of zero
+        // cannot rule a member out altogether, because it may be the only one that has all committed writes.
+        let stands_last = engine.data.client_pause().is_some() || engine.config.replica_priority == 0;
         let log_wait = self.persistence.log.disk_wait();
         if !engine.scripts.is_suspended() {
-            return group.set_hindrances(Hindrances { is_paused, log_wait, ..Hindrances::default() });
+            return group.set_hindrances(Hindrances { stands_last, log_wait, ..Hindrances::default() });
         }
         let script_ms = self.slow_script.duration(engine.data.now.mono).as_millis();
         let timeout_ms = engine.config.group_timeout_ms;
         group.set_hindrances(Hindrances {
-            is_paused,
+            stands_last,
             log_wait,
             cannot_lead: !engine.scripts.is_stoppable(engine.data.role),
             is_overdue: script_ms >= engine.config.group_busy_timeout_ms().max(timeout_ms),
@@ -178,6 +180,12 @@ impl Subsystems {
             GroupEvent::Send { to, envelope } => state.links.send(engine, &mut self.effects, to, envelope),
             GroupEvent::Store(text) => state.file.write(&mut self.effects, 0, text),
             GroupEvent::Lead(record) => {
+                if engine.config.replica_priority == 0 {
+                    self.effects.warning(
+                        "This member is the primary in spite of replica-priority 0, which only lets the others \
+                         stand first. FAILOVER hands the role over",
+                    );
+                }
                 let earlier = group::earlier_positions(&state.group);
                 let id = group::replication_id(record.group, record.term);
                 self.replication.lead(engine, &mut self.effects, id, earlier);

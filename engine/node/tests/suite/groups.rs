@@ -604,3 +604,27 @@ fn a_removal_is_confirmed_only_when_it_is_committed() {
     assert!(mesh.servers[A].closed.contains(&mesh.client(A)));
     assert_eq!(members(&mut mesh, B).len(), 3);
 }
+
+#[test]
+fn a_member_with_priority_zero_lets_the_others_stand_first() {
+    for (small, other) in [(B, C), (C, B)] {
+        let mut mesh = group(&[]);
+        assert_eq!(mesh.text(small, &["CONFIG", "SET", "replica-priority", "0"]), "OK");
+        mesh.isolate(A);
+        mesh.run(seconds(2));
+        assert_eq!(primary(&mut mesh), other);
+    }
+}
+
+#[test]
+fn a_member_with_priority_zero_is_elected_if_only_it_has_all_writes() {
+    let mut mesh = group(&[]);
+    assert_eq!(mesh.text(B, &["CONFIG", "SET", "replica-priority", "0"]), "OK");
+    mesh.isolate(C);
+    assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
+    mesh.isolate(A);
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(B, &["GET", "k"]), "v");
+    assert!(mesh.has_logged(B, "in spite of replica-priority 0"));
+}
