@@ -62,8 +62,10 @@ pub(crate) struct OpenFile {
 pub(crate) const HEADER_BYTES: usize = 64 << 10;
 /// Enough for the last lines of a file, which say whether the server has given it up.
 const TAIL_BYTES: u64 = 256;
-/// A rewrite replaces files between the reading of the manifest and the opening. Two in a row are rare.
-const ATTEMPTS: usize = 10;
+/// A rewrite may replace files between the reading of the manifest and the opening. The pause between two attempts
+/// lets a burst of rewrites pass.
+const ATTEMPTS: usize = 50;
+const ATTEMPT_PAUSE: Nanos = Nanos::from_millis(50);
 /// How often, and how many times, a folder without a manifest is looked at until it counts as abandoned.
 const FIRST_LOG_POLL: Nanos = Nanos::from_millis(100);
 const FIRST_LOG_POLLS: usize = 20;
@@ -189,11 +191,16 @@ impl Source {
             let files = self.open_files_of(host.disk(), &manifest, opened_at).await?;
             // An unchanged manifest proves that no rewrite has ended meanwhile. After one, the server no longer
             // completes the increments that it has replaced, so they could lack acknowledged writes.
-            if files.is_some() && read_small_file(host.disk(), &path).await? == Some(text) {
-                return Ok(files);
+            if read_small_file(host.disk(), &path).await? == Some(text) {
+                let missing = || BackupError::Failed(format!("{path} names files that do not exist"));
+                return files.map(Some).ok_or_else(missing);
             }
+            host.sleep_until(host.now().mono + ATTEMPT_PAUSE).await;
         }
-        Err(BackupError::Failed(format!("{path} names files that do not exist")))
+        Err(BackupError::Failed(format!(
+            "the server rewrites its append-only file so often that {path} has changed during each of {ATTEMPTS} \
+             attempts to open the files. Nothing is damaged: try again, or raise auto-aof-rewrite-min-size"
+        )))
     }
 
     /// After `CONFIG SET appendonly yes` the server writes a base, and then the manifest that names it. Until then, an older

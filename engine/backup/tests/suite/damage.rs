@@ -328,3 +328,20 @@ fn an_index_cannot_make_a_restore_write_outside_of_its_folder() {
         assert!(refusal.contains("leads out of the folder"), "{refusal}");
     });
 }
+
+#[test]
+fn frequent_rewrites_are_not_taken_for_missing_files() {
+    on_machine(async |machine| {
+        Log::begin(&machine).write(2);
+        let changes_of_manifest = &machine.disk.1;
+        changes_of_manifest.set(12);
+        machine.back_up().await.unwrap();
+
+        let failure = async || machine.back_up().await.expect_err("the backup fails").to_string();
+        changes_of_manifest.set(u32::MAX);
+        assert!(failure().await.contains("rewrites its append-only file so often"));
+        changes_of_manifest.set(0);
+        machine.remove("data/log/a.1.base");
+        assert!(failure().await.contains("names files that do not exist"));
+    });
+}

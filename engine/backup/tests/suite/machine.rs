@@ -27,9 +27,10 @@ pub struct Machine {
 
 type File = Rc<RefCell<Vec<u8>>>;
 
-/// Files by their paths. A folder is an entry without content.
+/// Files by their paths. A folder is an entry without content. The second field counts how many more times the
+/// manifest changes, as in a rewrite, while a base is being opened.
 #[derive(Clone, Default)]
-pub struct MemoryDisk(pub Rc<RefCell<BTreeMap<String, Option<File>>>>);
+pub struct MemoryDisk(pub Rc<RefCell<BTreeMap<String, Option<File>>>>, pub Rc<Cell<u32>>);
 
 #[derive(Clone)]
 pub struct MemoryFile(File);
@@ -209,6 +210,13 @@ impl Disk for MemoryDisk {
     type File = MemoryFile;
 
     fn open(&self, path: &str, mode: OpenMode) -> impl Future<Output = io::Result<MemoryFile>> + 'static {
+        if path.ends_with(".base")
+            && self.1.get() > 0
+            && let Some(Some(manifest)) = self.0.borrow().get("data/log/a.manifest")
+        {
+            self.1.update(|changes| changes - 1);
+            manifest.borrow_mut().extend_from_slice(b"# changed\n");
+        }
         ready(self.open_now(path, mode))
     }
 
