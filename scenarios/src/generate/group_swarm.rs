@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind};
+use squall_sim::{
+    DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind,
+};
 
 use super::swarm::{
     disk_faults, draw_each, expect_zero, family_of, links, maintenance, mixed_command_clients, pick,
@@ -52,6 +54,9 @@ pub fn draw(seed: u64) -> Scenario {
             known.extend(names.iter().filter(|name| !known.contains(name)).cloned().collect::<Vec<_>>());
         }
         server.retain(|name, _| !name.starts_with("append"));
+    }
+    if !is_template && server.contains_key("appendonly") {
+        faults.extend(stalls(&mut seeded_rng(seed, "group swarm stalls", 0), &names, &mut lasting));
     }
     faults.sort_by_key(|step| step.at);
     let mut zeros = vec!["memory-limit-violations"];
@@ -190,6 +195,28 @@ fn faults(
             !matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. })
         });
         faults.push(FaultStep { at, lasting, fault: Fault::PowerLoss { node, empty_disk: true } });
+    }
+    faults
+}
+
+/// In some variants the run goes on with disks that hang or are full at any of the members, for longer than the default
+/// `group-busy-timeout`. No member loses data by that, however many are affected.
+fn stalls(rng: &mut ChaCha8Rng, names: &[String], lasting: &mut Span) -> Vec<FaultStep> {
+    if !chance(rng, 0.25) {
+        return Vec::new();
+    }
+    let begin_ms = lasting.0.as_millis();
+    *lasting = Span::from_millis(begin_ms + 16_000);
+    let mut faults = Vec::new();
+    for node in names {
+        let state = match below(rng, 4) {
+            0 => DiskFault { stalled: true, ..DiskFault::default() },
+            1 => DiskFault { capacity: Some(Size(1 << 10)), ..DiskFault::default() },
+            _ => continue,
+        };
+        let at = Span::from_millis(begin_ms + below(rng, 1_000));
+        let lasting = Some(Span::from_millis(11_000 + below(rng, 4_000)));
+        faults.push(FaultStep { at, lasting, fault: Fault::Disk { node: node.clone(), state } });
     }
     faults
 }
