@@ -1,5 +1,7 @@
 //! Connections that are refused when they open: over `maxclients`, or from another machine in protected mode.
 
+use std::collections::BTreeSet;
+
 use squall_base::is_local;
 use squall_clock::Nanos;
 use squall_commands::{ClientId, Engine, TOO_MANY_CLIENTS};
@@ -14,14 +16,15 @@ off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' i
 '--protected-mode no' on the command line.";
 
 /// Why a connection from `peer` is turned away, if it is.
-pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
+pub(crate) fn refusal(engine: &Engine, closed: &ClosedClients, peer: &str) -> Option<&'static str> {
     let config = &engine.config;
     // A client goes to the first shard that has fewest, which is full only if all are.
     let clients_max = match config.shard {
         Some(shard) => config.maxclients.saturating_sub(shard.index.into()).div_ceil(shard.count.into()),
         None => config.maxclients,
     };
-    if engine.clients.counted_len(&engine.config, &engine.process_info) >= clients_max as usize {
+    let connections = engine.clients.counted_len(&engine.config, &engine.process_info);
+    if connections.saturating_sub(closed.0.len()) >= clients_max as usize {
         return Some(TOO_MANY_CLIENTS);
     }
     is_shut_out(engine, peer).then_some(PROTECTED)
@@ -39,6 +42,43 @@ pub(crate) fn turn_away(engine: &mut Engine, effects: &mut Effects, id: ClientId
     client.session.close_after_reply = true;
     engine.stats.connections_rejected += 1;
     effects.push(Effect::WakeClient(id));
+}
+
+/// The clients whose input has ended, and whose connections stay for their last requests. They do not count against
+/// `maxclients`. Otherwise clients that time out at one silent shard would lock out those of all others.
+#[derive(Default)]
+pub(crate) struct ClosedClients(BTreeSet<ClientId>);
+
+impl ClosedClients {
+    pub fn insert(&mut self, id: ClientId) {
+        self.0.insert(id);
+    }
+
+    pub fn remove(&mut self, id: ClientId) {
+        self.0.remove(&id);
+    }
+
+    /// Disconnects the oldest of them if a new connection needs its file. Beside the places of `maxclients`, they may
+    /// use a quarter of the spare files, so that links and the server's own files still find some.
+    pub fn make_room(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let files = engine.process_info.clients_max;
+        // The limit on files is zero if it is not known.
+        if self.0.is_empty() || files == 0 {
+            return;
+        }
+        let maxclients = u64::from(engine.config.maxclients);
+        let connections_max = maxclients + files.saturating_sub(maxclients) / 4;
+        // The shards of a server share its files.
+        let shards = engine.config.shard.map_or(1, |shard| u64::from(shard.count));
+        let connections = engine.clients.counted_len(&engine.config, &engine.process_info) as u64;
+        // The driver may not have closed those yet that have made room for earlier connections.
+        let is_open = |id: &ClientId| engine.clients.get(*id).is_some_and(|it| !it.session.close_after_reply);
+        if connections * shards >= connections_max
+            && let Some(oldest) = self.0.iter().copied().find(is_open)
+        {
+            effects.close_client(engine, oldest);
+        }
+    }
 }
 
 /// The connections that a member of a group has accepted beyond `maxclients`, oldest first. Without them:

@@ -5,7 +5,7 @@
 //!
 //! A request that this server is not the right one for gets a *refusal*, a blob error, which no command can produce. It has had
 //! no effect. So that it cannot be overtaken when it is sent again, all later requests of the link are refused too, until
-//! [`RESUME`].
+//! [`RESUME`]. A request that meets a pause is refused too: see [`waits_at_proxy`].
 
 use squall_clock::Nanos;
 use squall_resp::{Args, Output, Protocol, Reply};
@@ -16,7 +16,7 @@ pub use crate::state::frontend::{IMPORTED, UNBLOCKED};
 use crate::state::frontend::{LinkState, NextRequest};
 use crate::state::routing::SlotOwner;
 use crate::state::subscriptions::{SubscriptionKind, Subscriptions};
-use crate::{Dataset, Dispatched, Engine, NodeControl, Session};
+use crate::{Dataset, Dispatched, Engine, Hold, NodeControl, Session};
 
 /// `@as db protocol no-touch user address name [user-is-shared]`: the client whose requests follow.
 pub const AS: &[u8] = b"@as";
@@ -66,7 +66,19 @@ pub const ASK: &str = "ASK";
 pub const PRIMARY: &str = "PRIMARY";
 /// The server is shutting down, and may close the link at any moment.
 pub const ENDING: &str = "ENDING";
+/// This is the right server, but it has paused such requests.
+pub const PAUSED: &str = "PAUSED";
 const NOT_HERE: &str = "NOTHERE";
+
+/// Whether a request under this hold waits at its client's proxy, which alone can see the client leave. Otherwise:
+///
+/// 1. A forwarded `SET k 1` waits here. Its client times out, closes, and sends `SET k 2` through another proxy.
+/// 2. The pause ends, and the links are served in any order. The abandoned write replaces the acknowledged one.
+///
+/// Under the other holds the server is only slow: it is working through what it has been given.
+pub fn waits_at_proxy(hold: Hold) -> bool {
+    matches!(hold, Hold::Pause | Hold::Failover | Hold::Group | Hold::Slot(_))
+}
 
 impl Engine {
     /// Takes a directive or a request of a link. `is_ending`: the server is shutting down.
@@ -112,6 +124,9 @@ impl Engine {
                     if let Some(waited) = next.waited {
                         self.data.blocked_clients.shorten_timeout(session.id, waited);
                     }
+                }
+                Dispatched::Postponed(hold) if waits_at_proxy(hold) => {
+                    refuse(&mut self.data, session, output, PAUSED)
                 }
                 postponed @ Dispatched::Postponed(_) => return postponed,
                 Dispatched::Misrouted { ask } => {

@@ -19,8 +19,9 @@ impl Waiters {
         !self.is_empty() && self.0.values().any(|clients| clients.contains(&client))
     }
 
-    pub fn waits_for(&self, client: ClientId, hold: Hold) -> bool {
-        self.0.get(&hold).is_some_and(|clients| clients.contains(&client))
+    /// The reason for which the client waits, if it does.
+    pub fn hold_of(&self, client: ClientId) -> Option<Hold> {
+        self.0.iter().find(|(_, clients)| clients.contains(&client)).map(|(hold, _)| *hold)
     }
 
     pub fn park(&mut self, client: ClientId, hold: Hold) {

@@ -284,9 +284,10 @@ fn send_output<H: Host>(driver: &Rc<Driver<H>>) {
         for &client in &woken {
             let mut entry = Entry::new(client, Input::Own(BytesMut::new()), None);
             exchange(&driver.workers, &mut node, &mut entry, &[], &mut batch.output, now);
-            // Even without output, the worker has to learn that it may submit input again, or has to close
-            // the connection.
-            if !entry.output.is_empty() || entry.exchange.wants_input || entry.exchange.closes {
+            // Even without output, the worker has to learn that it may submit input again, or has to read ahead, or has
+            // to close the connection.
+            let exchange = entry.exchange;
+            if !entry.output.is_empty() || exchange.wants_input || exchange.reads_ahead || exchange.closes {
                 batch.entries.push(entry);
             }
             driver.perform_effects(&mut node, now);

@@ -3,8 +3,10 @@
 //! Redis answers all that it has read before it notices the end, because it waits for nothing in between. The waits that
 //! only this server has, for a disk, a thread or a group, must therefore not cost a client its requests or replies. Its
 //! connection *lingers* until they are done.
+//!
+//! The proxy decides about the requests in its queues: see `proxy/closed_clients.rs`.
 
-use squall_commands::proxy::forwarded::BLOCKED_PUSH;
+use squall_commands::proxy::forwarded::{BLOCKED_PUSH, waits_at_proxy};
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, Session};
 use squall_resp::Output;
@@ -32,22 +34,32 @@ pub(crate) fn lingering(engine: &Engine, subsystems: &Subsystems, client: &Clien
     if is_done { Lingering::ForWorkers } else { Lingering::Yes }
 }
 
-/// Whether the client is in one of the waits that Redis has too, and in which it takes the end of the input
-/// for a disconnect: a blocking command, or CLIENT PAUSE.
+/// Whether the session is in one of the waits that Redis has too, and in which it takes the end of the input
+/// for a disconnect: a blocking command, or a pause.
 #[inline]
 fn may_wait_for_ever(engine: &Engine, subsystems: &Subsystems, session: &Session) -> bool {
-    if session.blocked == Some(BlockedOn::Proxy) {
-        return subsystems.proxy.may_wait_for_ever(engine, session);
+    match session.blocked {
+        None => is_paused(engine, subsystems, session),
+        // The proxy cancels its own requests. XREAD is a blocking command, but may merely be waiting for the thread
+        // that writes its long reply.
+        Some(BlockedOn::Proxy | BlockedOn::Pending { only_reads: true }) => false,
+        Some(_) => is_in_blocking_command(engine, session),
     }
-    // XREAD is a blocking command, but may merely be waiting for the thread that writes its long reply.
-    let is_slow_read = session.blocked == Some(BlockedOn::Pending { only_reads: true });
+}
+
+/// Whether the session's next request waits under a hold that the end of the input does not outlast.
+#[inline]
+pub(super) fn is_paused(engine: &Engine, subsystems: &Subsystems, session: &Session) -> bool {
+    if !session.is_postponed {
+        return false;
+    }
+    let hold = subsystems.waiters.hold_of(session.id);
+    if session.frontend.uses_proxy() {
+        return hold.is_some_and(waits_at_proxy);
+    }
     // Redis would have executed all requests of a client whose input had ended before the pause began.
     let precedes_pause = session.has_ended_unpaused && engine.data.client_pause().is_some();
-    let is_paused = session.is_postponed
-        && !precedes_pause
-        && session.frontend.is_direct()
-        && subsystems.waiters.waits_for(session.id, Hold::Pause);
-    is_paused || is_in_blocking_command(engine, session) && !is_slow_read
+    hold == Some(Hold::Pause) && !precedes_pause
 }
 
 /// Tells the proxy at the other end of a link if its request has blocked. The proxy could not otherwise tell a
@@ -71,6 +83,8 @@ pub(crate) fn input_ended(engine: &mut Engine, subsystems: &mut Subsystems, id: 
     client.session.has_ended_unpaused = engine.data.client_pause().is_none();
     cancel_endless_wait(engine, subsystems, &mut client.session);
     engine.clients.put_back(client);
+    subsystems.closed_clients.insert(id);
+    subsystems.proxy.input_ended(engine, &mut subsystems.effects, id);
 }
 
 /// Cancels the blocked or paused request of a client whose input has ended, and all behind it. The client stays
@@ -79,9 +93,7 @@ pub(crate) fn input_ended(engine: &mut Engine, subsystems: &mut Subsystems, id: 
 pub(super) fn cancel_endless_wait(engine: &mut Engine, subsystems: &mut Subsystems, session: &mut Session) {
     if may_wait_for_ever(engine, subsystems, session) {
         engine.data.blocked_clients.forget(session.id);
-        subsystems.proxy.forget(&mut subsystems.effects, session.id);
-        session.proxy_bytes = 0;
-        session.blocked.take_if(|blocked| matches!(blocked, BlockedOn::Keys | BlockedOn::Proxy));
+        session.blocked.take_if(|blocked| *blocked == BlockedOn::Keys);
         subsystems.waiters.forget(session.id);
         session.is_postponed = false;
         session.close_after_reply = true;

@@ -478,7 +478,7 @@ impl Node {
     /// A blocked client may wait for ever, and the driver notices a disconnect only after it has read all
     /// input before it. The driver offers that input as it grows, so that the query buffer limit applies.
     pub fn reads_ahead(&self, id: ClientId) -> bool {
-        requests::reads_ahead(&self.engine, id)
+        requests::reads_ahead(&self.engine, &self.subsystems, id)
     }
 
     /// Whether the connection has to stay although the client's input has ended. If so, the client is woken

@@ -5,7 +5,7 @@ use std::io::IoSlice;
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{
-    Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
+    BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
 };
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
@@ -28,6 +28,10 @@ const UNAUTHENTICATED_UNREAD_BYTES_MAX: usize = 1024;
 /// How many bytes of replies one batch may cause for a client that has not logged in.
 const UNAUTHENTICATED_BATCH_BYTES_MAX: usize = 16 * 1024;
 
+/// How much input is read ahead from a client of the proxy that waits for a primary. It exceeds what the sockets'
+/// buffers hold. Without a limit, a bulk load would fill the server's memory during a failover.
+const PROXY_READ_AHEAD_BYTES_MAX: usize = 16 << 20;
+
 const DRAINED: &str = "CLUSTERDOWN This node is drained: connect to another one";
 
 /// What has become of a client's input and output, and what its connection does next.
@@ -40,7 +44,7 @@ pub struct Exchange {
     pub has_to_wait: bool,
     /// Whether the node accepts input. If not, it wakes the client when it does.
     pub wants_input: bool,
-    /// The client is in a blocking command: see `Node::reads_ahead`.
+    /// The driver reads although the client has to wait: see `Node::reads_ahead`.
     pub reads_ahead: bool,
     /// How many more bytes the incomplete request needs, as far as that is known.
     pub bytes_wanted: usize,
@@ -92,7 +96,8 @@ pub(crate) fn opened(
     peer: String,
     local: String,
 ) -> ClientId {
-    let refusal = admission::refusal(engine, &peer);
+    subsystems.closed_clients.make_room(engine, &mut subsystems.effects);
+    let refusal = admission::refusal(engine, &subsystems.closed_clients, &peer);
     let mut session = engine.open_session(peer, local);
     session.frontend = Frontend::at(session.local_port(), &engine.config);
     if let Frontend::Memcached(_) = session.frontend {
@@ -153,11 +158,16 @@ pub(crate) fn data(
     client.session.last_interaction = engine.data.now.mono;
     subsystems.flush_writes(engine, Some(&mut client.session));
     close_if_over_limit(engine, subsystems, &mut client);
-    if client.has_input_ended {
+    let has_input_ended = client.has_input_ended;
+    if has_input_ended {
         half_close::cancel_endless_wait(engine, subsystems, &mut client.session);
     }
     taken.closes = client.session.close_after_reply && client.output.is_empty();
     engine.clients.put_back(client);
+    if has_input_ended {
+        subsystems.proxy.cancel_if_waiting(engine, &mut subsystems.effects, id);
+        subsystems.due.mark(Phase::Flush);
+    }
     let limit = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes);
     let consumed = taken.consumed as u64;
     if limit.is_some_and(|limit| consumed > limit)
@@ -237,7 +247,7 @@ pub(crate) fn exchange(
         consumed: taken.consumed,
         has_to_wait: taken.has_to_wait,
         wants_input: may_execute(engine, subsystems, client),
-        reads_ahead: is_in_blocking_command(engine, &client.session),
+        reads_ahead: is_read_ahead(engine, subsystems, client),
         bytes_wanted: if is_incomplete { client.bytes_wanted() } else { 0 },
         closes: client.session.close_after_reply && client.output.is_empty(),
         is_replica,
@@ -252,6 +262,7 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
         shards::discount_link(engine, id);
     }
     subsystems.waiters.forget(id);
+    subsystems.closed_clients.remove(id);
     subsystems.proxy.forget(&mut subsystems.effects, id);
     subsystems.replication.client_closed(engine, &mut subsystems.effects, id);
     if subsystems.slot_migrator.watches_stream() {
@@ -270,8 +281,23 @@ pub(crate) fn wants_input(engine: &Engine, subsystems: &Subsystems, id: ClientId
     engine.clients.get(id).is_some_and(|client| may_execute(engine, subsystems, client))
 }
 
-pub(crate) fn reads_ahead(engine: &Engine, id: ClientId) -> bool {
-    engine.clients.get(id).is_some_and(|client| is_in_blocking_command(engine, &client.session))
+pub(crate) fn reads_ahead(engine: &Engine, subsystems: &Subsystems, id: ClientId) -> bool {
+    engine.clients.get(id).is_some_and(|client| is_read_ahead(engine, subsystems, client))
+}
+
+/// Whether the driver goes on reading from a client that has to wait. The end of a connection shows only behind all
+/// its input, and the waiting requests of a client that has gone must not run.
+#[inline]
+fn is_read_ahead(engine: &Engine, subsystems: &Subsystems, client: &Client) -> bool {
+    let session = &client.session;
+    let awaits_primary = || match session.blocked {
+        Some(BlockedOn::Proxy) => subsystems.proxy.has_unsent(session.id),
+        _ => half_close::is_paused(engine, subsystems, session),
+    };
+    is_in_blocking_command(engine, session)
+        || session.frontend.uses_proxy()
+            && session.pending_input_bytes < PROXY_READ_AHEAD_BYTES_MAX
+            && awaits_primary()
 }
 
 /// Whether the client is blocked in a command that may wait for ever, such as BLPOP or WAIT.

@@ -328,11 +328,8 @@ impl Subsystems {
         }
     }
 
-    /// Lets the paused requests of proxies be refused or routed anew, now that they will not run here. Otherwise:
-    ///
-    /// 1. CLIENT PAUSE holds a forwarded write, and this server hands its role over.
-    /// 2. The proxy gives up the silent link to the former primary.
-    /// 3. It cannot know that the write has not run, so a planned failover costs its client the connection.
+    /// Lets the paused requests of this server's proxy be routed anew, now that they will not run here. Otherwise
+    /// they would wait for the end of a pause that the new primary does not have.
     fn wake_paused_proxies(&mut self, engine: &Engine) {
         for id in self.waiters.wake(|hold| hold == Hold::Pause) {
             if engine.clients.get(id).is_some_and(|client| !client.session.frontend.is_direct()) {

@@ -25,6 +25,7 @@ mod retries;
 mod tests;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::{io, iter};
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -251,6 +252,18 @@ impl PeerLink {
             let held = std::mem::take(&mut self.held);
             self.send(effects, held.freeze());
         }
+    }
+
+    /// Removes these ranges, which are in ascending order, from the requests that have waited for the login.
+    pub fn withdraw_held(&mut self, ranges: impl Iterator<Item = Range<usize>>) {
+        let mut rest = std::mem::take(&mut self.held);
+        let mut position = 0;
+        for range in ranges {
+            self.held.extend_from_slice(&rest[..range.start - position]);
+            rest.advance(range.end - position);
+            position = range.end;
+        }
+        self.held.unsplit(rest);
     }
 
     /// Notes that `count` more replies are expected. Their timeout runs from `now`.

@@ -5,6 +5,7 @@
 //! used again afterwards.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
@@ -15,6 +16,7 @@ use squall_commands::{ClientId, Engine};
 use squall_store::Slot;
 
 use super::frames::Framer;
+use super::queue::ProxyClient;
 use super::routes::{Routes, ServerId, THIS_SERVER};
 use super::sending::put;
 use crate::effect::{Effects, LinkId};
@@ -50,6 +52,8 @@ pub(super) struct ShardLink {
     pub framer: Framer,
     /// The requests without a reply, oldest first.
     pub awaited: VecDeque<Awaited>,
+    /// Until the login has succeeded: the client of each part, and its place among the bytes that the link holds.
+    pub held_parts: Vec<(ClientId, Range<usize>)>,
     /// When the server was last heard, or was given work after it had none.
     pub last_active: Mono,
     /// The client that the server takes requests for, and the version of its context.
@@ -118,6 +122,20 @@ impl ShardLink {
         self.expect(awaited, now);
     }
 
+    /// Whether a part of this client waits for the login.
+    pub fn holds_part_of(&self, client: ClientId) -> bool {
+        self.held_parts.iter().any(|(owner, _)| *owner == client)
+    }
+
+    /// Sends what has waited for the login, without the parts of clients that have gone meanwhile.
+    pub fn send_held(&mut self, effects: &mut Effects, is_gone: impl Fn(ClientId) -> bool) {
+        let abandoned = std::mem::take(&mut self.held_parts).into_iter().filter(|(owner, _)| is_gone(*owner));
+        self.peer.withdraw_held(abandoned.map(|(_, place)| place));
+        self.awaited
+            .retain(|awaited| !matches!(awaited, Awaited::Part { ticket, .. } if is_gone(ticket.client)));
+        self.peer.send_held(effects);
+    }
+
     /// Whether the last request on the link is one that blocks.
     pub fn may_block(&self) -> bool {
         matches!(self.awaited.back(), Some(Awaited::Part { may_block: true, .. }))
@@ -154,6 +172,11 @@ impl ShardLinks {
 
     pub fn iter(&self) -> impl Iterator<Item = &ShardLink> {
         self.links.values()
+    }
+
+    /// The links that can carry the client's parts: its own ones, and the shared ones.
+    pub fn of<'l>(&'l self, client: &'l ProxyClient) -> impl Iterator<Item = &'l ShardLink> {
+        client.own_links.values().chain(self.shared.values()).filter_map(|id| self.links.get(id))
     }
 
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut ShardLink> {
@@ -232,6 +255,7 @@ impl ShardLinks {
             holder: None,
             framer: Framer::default(),
             awaited: VecDeque::new(),
+            held_parts: Vec::new(),
             last_active: now,
             context: None,
             scripts: BTreeSet::new(),

@@ -31,7 +31,7 @@
 //!
 //! `splitting` and `streams` handle requests with keys in several slots, and `shards` those about the shards
 //! of this server. `transactions`, `listeners` and `handovers` handle clients with state at other servers.
-//! `blocking` decides when the end of a client's input cancels its request.
+//! `closed_clients` decides when the end of a client's input cancels its requests.
 //! `failures` deals with lost links, silent servers and changed routes. `calls` lends the links to the
 //! queries of a cluster, and `invariants` checks what holds between two turns.
 //!
@@ -46,8 +46,8 @@
 //! In the comments, A and B are primaries. Numbered events show what would happen *without* the rule beside
 //! which they stand.
 
-mod blocking;
 mod calls;
+mod closed_clients;
 mod failures;
 mod frames;
 mod handovers;

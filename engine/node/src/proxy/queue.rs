@@ -69,6 +69,12 @@ pub(super) struct ProxyClient {
     /// Whether a Memcached client would mistake the remaining replies for those to other requests. It gets
     /// none of them then.
     pub is_out_of_step: bool,
+    /// Whether a request in the queue has been refused because its server is paused.
+    pub is_paused: bool,
+    /// When the latest request has entered the queue.
+    pub last_request_at: Mono,
+    /// Whether the input has ended while the client was waiting for the login of a link.
+    pub has_given_up: bool,
     /// The time of this client's element in `Proxy::retries`.
     pub retry_at: Option<Mono>,
     /// The number of failed attempts in the current outage, which determines the backoff.
@@ -148,7 +154,7 @@ pub(super) struct Part {
 pub(super) enum Target {
     Slot(Slot),
     NearestPrimary,
-    /// One particular server. If that server refuses or is lost, the part is missing and is not sent again.
+    /// One particular server. If that server is lost, or is not the right one, the part is missing.
     Server(ServerId),
 }
 
@@ -261,6 +267,9 @@ impl ProxyClient {
             handovers: Handovers::default(),
             must_close: false,
             is_out_of_step: false,
+            is_paused: false,
+            last_request_at: Mono(0),
+            has_given_up: false,
             retry_at: None,
             failures: 0,
             failing: None,

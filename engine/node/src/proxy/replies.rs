@@ -1,7 +1,7 @@
 //! What comes back over links: replies, refusals and pushes. They go to their clients in order.
 
 use bytes::{Buf, Bytes, BytesMut};
-use squall_commands::proxy::forwarded::{ASK, BEHIND, BLOCKED_PUSH, ENDING, PRIMARY, UNBLOCKED};
+use squall_commands::proxy::forwarded::{ASK, BEHIND, BLOCKED_PUSH, ENDING, PAUSED, PRIMARY, UNBLOCKED};
 use squall_commands::release::confirm_release;
 use squall_commands::{BlockedOn, Client, Engine, TOO_MANY_CLIENTS};
 use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
@@ -36,7 +36,7 @@ impl Proxy {
             match link.peer.log_in(input) {
                 Ok(_) if link.peer.holds_requests() => return,
                 Ok(_) => {
-                    link.peer.send_held(effects);
+                    link.send_held(effects, |client| !self.clients.contains_key(&client));
                     // If the holder's input has ended, it must not wait for a word that this server never sends.
                     let uninformed = link.holder.filter(|_| link.peer.hides_blocking);
                     self.links.note_login(id);
@@ -195,12 +195,16 @@ impl Proxy {
         let address = words.next().zip(words.next().and_then(|port| port.parse().ok()));
         let address = address.map(|(host, port)| (host.to_owned(), port));
         let Some(part) = client.queue.part_mut(ticket) else { return };
+        let is_for_one_server = matches!(part.target, Target::Server(_));
         // An XREAD from `$` that has been waiting cannot begin anew without missing entries.
         client.must_close |= reason == UNBLOCKED && part.repeat == Repeat::IfNotBegun;
+        client.is_paused |= reason == PAUSED;
         let state = match (reason, address) {
-            _ if matches!(part.target, Target::Server(_)) => State::Missing,
             // The part was refused only because of an earlier one, so it counts as no failed attempt.
             (BEHIND, _) => State::Unsent,
+            (PAUSED, _) if client.note_failure(engine) => timed_out(engine),
+            (PAUSED, _) => State::Unsent,
+            _ if is_for_one_server => State::Missing,
             (ASK, Some(address)) => State::Asked(self.routes.id_of(&address)),
             (reason, address) => {
                 self.routes.follow_chain(address.filter(|_| reason == PRIMARY));
@@ -223,7 +227,7 @@ impl Proxy {
         let sent = connection.output.len();
         let invalidations = self.take_done(engine, &mut client, &mut connection);
         let is_cancelled =
-            connection.has_input_ended && self.has_blocked(engine, &client, &connection.session);
+            connection.has_input_ended && self.has_to_wait(engine, &client, &connection.session);
         client.must_close |= is_cancelled;
         if client.queue.entries.is_empty() || client.must_close {
             client.queue.release(&mut connection.output);
@@ -245,8 +249,15 @@ impl Proxy {
         if is_unblocked {
             session.blocked = None;
         }
+        // INFO and CLIENT LIST show the client as blocked, as they do if it is paused at this server.
+        if client.is_paused {
+            client.is_paused = !client.queue.entries.is_empty();
+            session.is_postponed = client.is_paused;
+        }
         session.proxy_bytes = client.held_bytes();
-        let has_news = is_unblocked || output.len() > sent || client.queue.entries.is_empty();
+        // The driver has to read ahead from a waiting client, or it would not notice the end of the input.
+        let is_waiting = was_blocked && client.queue.unsent > 0;
+        let has_news = is_unblocked || is_waiting || output.len() > sent || client.queue.entries.is_empty();
         let closes = client.must_close;
         if closes {
             session.close_after_reply = true;

@@ -67,7 +67,9 @@ pub(crate) fn dispatch<N: Surroundings>(
     let taken = if client.is_blocked() || has_other_routes || client.queue.is_full() {
         Err(Wait::Replies)
     } else {
-        Request { engine, node, session, client: &mut client }.take(args)
+        let taken = Request { engine, node, session, client: &mut client }.take(args);
+        // A request waits under a hold only behind an empty queue, so that cancelling it costs no earlier reply.
+        taken.map_err(|wait| if client.queue.entries.is_empty() { wait } else { Wait::Replies })
     };
     client.awaits_drain |= matches!(taken, Err(Wait::Replies));
     if client.is_blocked() {
@@ -338,6 +340,7 @@ impl<N: Surroundings> Request<'_, N> {
         }
         client.describe(self.engine, self.session);
         client.queue.push(kind, wants_reply);
+        client.last_request_at = self.engine.data.now.mono;
         if let (Frontend::Memcached(it), Some(entry)) =
             (&self.session.frontend, client.queue.entries.back_mut())
         {

@@ -207,6 +207,7 @@ impl Proxy {
         if link.scripts.len() > SCRIPTS_MAX {
             link.scripts.clear();
         }
+        let is_held = link.peer.holds_requests();
         link.peer.write(effects, |out| {
             // Resuming is safe here: a refusing link has room only after all its refusals have arrived.
             if std::mem::take(&mut link.is_refusing) {
@@ -220,6 +221,7 @@ impl Proxy {
             for text in unsent.filter_map(|digest| engine.scripts.text_of(*digest)) {
                 put(out, &[SCRIPT, text]);
             }
+            let start = out.len();
             if asked.is_some() {
                 put(out, &[DO, b"ASKING"]);
             }
@@ -228,6 +230,9 @@ impl Proxy {
                 put_number(out, WAITED, waited.0 as i64);
             }
             out.put_slice(&part.request);
+            if is_held {
+                link.held_parts.push((client.id, start..out.len()));
+            }
         });
         let ticket = Ticket { client: client.id, entry, part: number };
         link.expect(Awaited::Part { ticket, may_block: lane == Lane::Blocking }, now);

@@ -107,3 +107,17 @@ fn the_proxy_answers_all_requests_up_to_one_that_blocks() {
         }
     }
 }
+
+#[test]
+fn the_proxy_notices_a_close_behind_a_long_pipeline_that_waits() {
+    for threads in ["1", "3"] {
+        let (primary, _replica, port) = behind_a_proxy(threads);
+        primary.client().done(&["CLIENT", "PAUSE", "1000000", "WRITE"]);
+        let mut client = Client::connect(port);
+        assert!(client.send("INCR n\r\n".repeat(100_000).as_bytes()));
+        client.finish_sending();
+        assert_eq!(client.rest(), b"", "{threads} threads");
+        primary.client().done(&["CLIENT", "UNPAUSE"]);
+        assert_eq!(Client::connect(port).integer(&["INCR", "n"]), 1, "{threads} threads");
+    }
+}

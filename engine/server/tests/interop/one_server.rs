@@ -131,7 +131,6 @@ fn commands_about_clients_cover_all_shards() {
     expect(&mut b, "CLIENT PAUSE 100000 WRITE", "OK");
     a.send(b"INCR a\r\n");
     eventually("it waits", || number(&mut c, "blocked_clients") == 1);
-    // A read of the same shard could wait behind the write, on the link that the clients share.
     assert_eq!(ask(&mut beside_a, "GET c"), "3");
     expect(&mut c, "CLIENT UNPAUSE", "OK");
     assert_eq!(flat(a.read()), "2");

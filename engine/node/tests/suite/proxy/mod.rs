@@ -1,5 +1,6 @@
 //! `proxy-port`: plain clients of a primary with replicas, a group, or a cluster.
 
+mod closed_clients;
 mod cluster;
 mod differential;
 mod one_shard;
@@ -9,7 +10,7 @@ use std::io::IoSlice;
 
 use bytes::{Buf, BytesMut};
 use squall_clock::Nanos;
-use squall_node::ClientId;
+use squall_node::{ClientId, Lingering};
 use squall_resp::{Value, decode};
 
 use crate::common::gathered;
@@ -88,6 +89,16 @@ impl Plain {
     fn ask(&mut self, mesh: &mut Mesh, requests: &str) -> String {
         self.send(mesh, requests);
         self.receive(mesh, Nanos::from_millis(10))
+    }
+
+    /// Ends the input, as the driver does when the client closes its connection or only its sending side.
+    fn close(&mut self, mesh: &mut Mesh) {
+        let node = &mut mesh.servers[self.at].node;
+        match node.lingering(self.id) {
+            Lingering::Yes => node.client_input_ended(self.id, mesh.now),
+            Lingering::No | Lingering::ForWorkers => node.client_closed(self.id, mesh.now),
+        }
+        mesh.settle();
     }
 
     fn is_closed(&self, mesh: &mut Mesh) -> bool {

@@ -6,7 +6,7 @@ use super::{PORT, Plain, order, stall};
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 
 /// B and C replicate A.
-fn replicated(settings: &[&str]) -> Mesh {
+pub(super) fn replicated(settings: &[&str]) -> Mesh {
     let mut mesh = Mesh::of(3, &[&PORT, settings].concat());
     [B, C].into_iter().for_each(|at| mesh.replica_of(at, A));
     mesh.run(seconds(2));
@@ -14,7 +14,7 @@ fn replicated(settings: &[&str]) -> Mesh {
 }
 
 /// C becomes the primary, as a Sentinel would have it.
-fn promote_c(mesh: &mut Mesh) {
+pub(super) fn promote_c(mesh: &mut Mesh) {
     order(mesh, C, "REPLICAOF NO ONE");
     mesh.replica_of(B, C);
     order(mesh, B, "CLIENT KILL TYPE normal");
