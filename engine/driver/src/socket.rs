@@ -10,7 +10,7 @@ use squall_node::Output;
 use tokio_util::io::poll_read_buf;
 
 /// How much is read ahead from a client that has to wait. Reading is how the end of a connection is noticed, so
-/// there is only the node's limit for a client in a blocking command.
+/// only the node's limits apply while it says to read ahead.
 pub(crate) const BUFFERED_INPUT_BYTES_MAX: usize = 64 * 1024;
 /// The most that one turn writes.
 const WRITE_BYTES_MAX: usize = 1024 * 1024;

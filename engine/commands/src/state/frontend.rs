@@ -13,7 +13,7 @@ pub const IMPORTED: &[u8] = b"imported";
 /// A refusal on a link: the request had blocked, and its keys are elsewhere now.
 pub const UNBLOCKED: &str = "UNBLOCKED";
 
-/// A client of `proxy-port` with more unread replies is not read from. Many clients send a whole pipeline before they read.
+/// A client of `proxy-port` with more unread replies is not served. Many clients send a whole pipeline before they read.
 const PROXY_UNREAD_BYTES_MAX: usize = 256 << 20;
 /// The same for the link of a proxy, which reads all the time.
 const LINK_UNREAD_BYTES_MAX: usize = 256 << 10;

@@ -294,10 +294,21 @@ fn is_read_ahead(engine: &Engine, subsystems: &Subsystems, client: &Client) -> b
         Some(BlockedOn::Proxy) => subsystems.proxy.has_unsent(session.id),
         _ => half_close::is_paused(engine, subsystems, session),
     };
-    is_in_blocking_command(engine, session)
+    is_read_to_the_limit(engine, client)
         || session.frontend.uses_proxy()
             && session.pending_input_bytes < PROXY_READ_AHEAD_BYTES_MAX
             && awaits_primary()
+}
+
+/// Whether a client that has to wait is read up to `client-query-buffer-limit`. That also goes for a client of the
+/// proxy with too many unread replies. Otherwise:
+///
+/// 1. The client sends a whole pipeline before it reads, as many libraries do.
+/// 2. The proxy waits until the client reads, and the client waits until it can send the rest.
+#[inline]
+fn is_read_to_the_limit(engine: &Engine, client: &Client) -> bool {
+    is_in_blocking_command(engine, &client.session)
+        || matches!(client.session.frontend, Frontend::Proxy) && client.is_behind()
 }
 
 /// Whether the client is blocked in a command that may wait for ever, such as BLPOP or WAIT.
@@ -542,8 +553,8 @@ fn execute_requests(
             Step::Incomplete => return Taken { consumed: input.len() - rest.len(), ..whole },
         }
     }
-    // The driver keeps reading from a client in a blocking command, so its input could grow without bound.
-    if rest.len() as u64 > limits.query_buffer_bytes_max && is_in_blocking_command(engine, &client.session) {
+    // The driver keeps reading from such a client, so its input could grow without bound.
+    if rest.len() as u64 > limits.query_buffer_bytes_max && is_read_to_the_limit(engine, client) {
         close_over_query_limit(engine, subsystems, client, rest.len());
         // The client is closed at once. If the node waited for it to read its earlier replies, its blocked
         // command could still be served meanwhile.

@@ -278,3 +278,18 @@ fn a_paused_write_follows_a_handover() {
         assert_eq!(client.receive(mesh, seconds(2)), "1", "at {at}");
     }
 }
+
+#[test]
+fn a_client_with_too_many_unread_replies_is_read_up_to_the_query_buffer_limit() {
+    let mesh = &mut Mesh::of(1, &[&PORT[..], &["--client-query-buffer-limit", "1mb"]].concat());
+    order(mesh, A, "SETRANGE long 10000000 x");
+    let client = &mut Plain::at(mesh, A);
+    while mesh.servers[A].node.wants_input(client.id) {
+        client.send(mesh, "GET long");
+    }
+    assert!(mesh.servers[A].node.reads_ahead(client.id));
+    client.input.extend_from_slice("GET long\r\n".repeat(200_000).as_bytes());
+    mesh.servers[A].node.client_data(client.id, &mut client.input, mesh.now);
+    mesh.settle();
+    assert!(client.is_closed(mesh) && mesh.has_logged(A, "query buffer limit"));
+}
