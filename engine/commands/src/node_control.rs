@@ -180,7 +180,7 @@ pub trait ReplicationControl {
         Err(CommandError::line("ERR This server reaches no other site"))
     }
 
-    fn role(&mut self, engine: &Engine, reply: &mut Reply<'_>);
+    fn role(&mut self, engine: &Engine, session: &Session, reply: &mut Reply<'_>);
     /// `REPLCONF`, sent by replicas and by `redis-cli --rdb`. Some forms have no reply.
     fn replconf(
         &mut self,

@@ -10,6 +10,7 @@ use crate::config::{Choice, Config};
 use crate::connection::{mode_name, shows_cluster};
 use crate::modules::modules_section;
 use crate::node_control::NodeSection;
+use crate::proxy::hides_nodes;
 use crate::search::statistics::describe_indexes;
 use crate::stats::IoThreadStats;
 use crate::table::{Argument, Category, Flag};
@@ -62,9 +63,7 @@ const SECTIONS: &[Section] = &[
     }),
     section("threads", "Threads", true, threads_section),
     section("stats", "Stats", true, info_stats::stats_section),
-    section("replication", "Replication", true, |source, text| {
-        source.node.info(source.engine, NodeSection::Replication, text);
-    }),
+    section("replication", "Replication", true, replication_section),
     section("sites", "Sites", true, |source, text| source.node.info(source.engine, NodeSection::Sites, text)),
     section("cpu", "CPU", true, cpu_section),
     section("modules", "Modules", true, |_, text| modules_section(text)),
@@ -124,6 +123,24 @@ fn info(context: &mut Context<'_>) -> CommandResult {
     }
     context.reply.verbatim("txt", &text);
     Ok(())
+}
+
+fn replication_section(source: &InfoSource<'_>, text: &mut String) {
+    let start = text.len();
+    source.node.info(source.engine, NodeSection::Replication, text);
+    if !source.caller.is_some_and(|session| hides_nodes(source.engine, session)) {
+        return;
+    }
+    let is_replica =
+        |name: &str| name.strip_prefix("slave").is_some_and(|rest| rest.parse::<usize>().is_ok());
+    for (name, value) in text.split_off(start).lines().filter_map(|line| line.split_once(':')) {
+        match name {
+            "connected_slaves" => InfoFields(text).add(name, "0"),
+            "master_host" | "master_port" => {}
+            _ if is_replica(name) => {}
+            _ => InfoFields(text).add(name, value),
+        }
+    }
 }
 
 fn server_section(source: &InfoSource<'_>, text: &mut String) {

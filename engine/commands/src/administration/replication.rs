@@ -148,7 +148,7 @@ fn role(context: &mut Context<'_>) -> CommandResult {
         context.reply.bulk_str(&context.engine.config.group_name);
         return Ok(());
     }
-    context.node.role(context.engine, &mut context.reply);
+    context.node.role(context.engine, context.session, &mut context.reply);
     Ok(())
 }
 

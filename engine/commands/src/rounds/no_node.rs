@@ -22,7 +22,7 @@ impl ReplicationControl for NoNode {
         replica_of(&mut Self, &mut Engine, &mut Session, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
         failover(&mut Self, &mut Engine, &mut Session, FailoverRequest, &mut Reply<'_>) -> CommandResult;
         change_group(&mut Self, &mut Engine, GroupChange) -> CommandResult;
-        role(&mut Self, &Engine, &mut Reply<'_>);
+        role(&mut Self, &Engine, &Session, &mut Reply<'_>);
         replconf(&mut Self, &mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;
         psync(&mut Self, &mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;
         wait(&mut Self, &mut Engine, &mut Session, u64, Option<Nanos>, &mut Reply<'_>) -> CommandResult;

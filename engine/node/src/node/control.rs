@@ -74,8 +74,15 @@ impl ReplicationControl for Subsystems {
         self.sites_command(engine, session, request, reply)
     }
 
-    fn role(&mut self, engine: &Engine, reply: &mut Reply<'_>) {
-        self.replication.role(engine, reply);
+    fn role(&mut self, engine: &Engine, session: &Session, reply: &mut Reply<'_>) {
+        if squall_commands::proxy::hides_nodes(engine, session) {
+            reply.array(3);
+            reply.bulk_str("master");
+            reply.integer(self.replication.offset() as i64);
+            reply.array(0);
+        } else {
+            self.replication.role(engine, reply);
+        }
     }
 
     fn replconf(

@@ -84,7 +84,7 @@ impl ReplicationControl for UnreachableNode {
         replica_of(&mut Engine, &mut Session, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
         failover(&mut Engine, &mut Session, FailoverRequest, &mut Reply<'_>) -> CommandResult;
         change_group(&mut Engine, GroupChange) -> CommandResult;
-        role(&Engine, &mut Reply<'_>) -> ();
+        role(&Engine, &Session, &mut Reply<'_>) -> ();
         replconf(&mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;
         psync(&mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;
         wait(&mut Engine, &mut Session, u64, Option<Nanos>, &mut Reply<'_>) -> CommandResult;

@@ -160,7 +160,7 @@ impl ReplicationControl for Recorder {
         Ok(())
     }
 
-    fn role(&mut self, _: &Engine, reply: &mut Reply<'_>) {
+    fn role(&mut self, _: &Engine, _: &Session, reply: &mut Reply<'_>) {
         reply.array(0);
     }
 

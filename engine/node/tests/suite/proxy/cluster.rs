@@ -569,3 +569,17 @@ fn a_flush_that_waits_for_one_shard_empties_the_others_only_once() {
     assert_eq!(client.receive(mesh, seconds(3)), "OK");
     assert_eq!(client.ask(mesh, "MGET a b"), "[nil new]");
 }
+
+#[test]
+fn no_reply_names_the_replica_of_one_shard() {
+    let mesh = &mut cluster(&[]);
+    assert!(order(mesh, A, "INFO replication").contains("slave0:"));
+    for at in [A, B, C] {
+        let client = &mut Plain::at(mesh, at);
+        for requests in ["INFO replication; ROLE", "MULTI; GET b; INFO replication; ROLE; EXEC"] {
+            let replies = client.ask(mesh, requests);
+            assert!(replies.contains("connected_slaves:0") && !replies.contains("slave0:"), "{replies}");
+            assert!(replies.contains("[master ") && replies.contains(" []]"), "{replies}");
+        }
+    }
+}
