@@ -9,14 +9,14 @@
 
 use squall_clock::Nanos;
 use squall_resp::{Args, Output, Protocol, Reply};
-use squall_store::{Slot, parse_i64};
+use squall_store::{SLOT_COUNT, Slot, parse_i64};
 
 use crate::session::Transaction;
 pub use crate::state::frontend::{IMPORTED, UNBLOCKED};
 use crate::state::frontend::{LinkState, NextRequest};
 use crate::state::routing::SlotOwner;
 use crate::state::subscriptions::{SubscriptionKind, Subscriptions};
-use crate::{Dataset, Dispatched, Engine, Hold, NodeControl, Session};
+use crate::{Dataset, Dispatched, Engine, Flag, Hold, NodeControl, Session};
 
 /// `@as db protocol no-touch user address name [user-is-shared]`: the client whose requests follow.
 pub const AS: &[u8] = b"@as";
@@ -119,7 +119,12 @@ impl Engine {
                     .error("NOPERM The server that has the keys does not know this user");
             }
         } else {
-            match self.dispatch_by_original_name(session, output, args, node) {
+            let left_over = self.hide_left_over_slots(session.db, args, next);
+            let dispatched = self.dispatch_by_original_name(session, output, args, node);
+            for slot in left_over {
+                self.data.hidden_slots.remove(&slot);
+            }
+            match dispatched {
                 Dispatched::Done => {
                     if let Some(waited) = next.waited {
                         self.data.blocked_clients.shorten_timeout(session.id, waited);
@@ -138,6 +143,26 @@ impl Engine {
         }
         session.frontend.link_mut().next = NextRequest::default();
         Dispatched::Done
+    }
+
+    /// Hides the keys of other shards' slots from a read that the proxy sends to all shards, and returns the slots that
+    /// the caller has to show again. A shard deletes its copies only after it has given a slot away, so DBSIZE and KEYS
+    /// would otherwise find those keys twice.
+    #[inline]
+    fn hide_left_over_slots(&mut self, db: usize, args: Args<'_>, next: NextRequest) -> Vec<Slot> {
+        let only_reads = || self.table.row_of(args).is_some_and(|row| row.command.flags.has(Flag::ReadOnly));
+        let Some(routing) = self.routing.as_deref().filter(|_| next.owns.is_some() && only_reads()) else {
+            return Vec::new();
+        };
+        // A key that has arrived by MIGRATE is no longer at the slot's owner.
+        let is_left_over = |slot: &Slot| {
+            routing.owner(*slot) != SlotOwner::ThisNode
+                && self.data.visible_keys_in_slot(db, *slot) > 0
+                && !routing.importing.contains(slot)
+        };
+        let slots: Vec<_> = (0..SLOT_COUNT).map(Slot::at).filter(is_left_over).collect();
+        self.data.hidden_slots.extend(&slots);
+        slots
     }
 
     fn may_run_forwarded(&self, next: NextRequest) -> bool {

@@ -9,7 +9,7 @@ use squall_commands::Handler;
 use squall_commands::proxy::Placement;
 use squall_commands::table::CommandTable;
 
-use super::{PORT, Plain, order, stall};
+use super::{PORT, Plain, order, shown, stall};
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 
 /// A has the key `b` (slot 3300) and B the key `a` (15495), and database 1. C replicates A.
@@ -582,4 +582,24 @@ fn no_reply_names_the_replica_of_one_shard() {
             assert!(replies.contains("[master ") && replies.contains(" []]"), "{replies}");
         }
     }
+}
+
+#[test]
+fn keys_count_once_while_the_former_owner_deletes_its_copies() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, A);
+    let fill = "EVAL \"for i = 1, 5000 do redis.call('SET', '{b}' .. i, i) end\" 1 b";
+    assert_eq!(client.ask(mesh, &format!("{fill}; DBSIZE")), "nil; 5000");
+    let target = order(mesh, B, "CLUSTER MYID");
+    mesh.send(A, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "3300", "3300", "NODE", &target]);
+    let mut counts = Vec::new();
+    for _ in 0..200 {
+        if mesh.servers[A].node.wants_input(client.id) {
+            client.send(mesh, "DBSIZE");
+        }
+        mesh.step(usize::MAX);
+        counts.extend(client.take_values(mesh).iter().map(shown));
+    }
+    assert_eq!(order(mesh, A, "DBSIZE"), "0");
+    assert!(counts.len() > 20 && counts.iter().all(|count| count == "5000"), "{counts:?}");
 }
