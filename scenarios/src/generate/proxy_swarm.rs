@@ -3,7 +3,7 @@
 
 use squall_scenario_format::file::{ClientGroup, Order, Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
-use squall_sim::{Fault, MEMCACHED_PORT, Span, Workload, WorkloadKind};
+use squall_sim::{Fault, MEMCACHED_PORT, Span, WorkKind, WorkSpec, Workload, WorkloadKind};
 
 use super::swarm::{expect_zero, pick, unspanned};
 use super::{cluster_group_swarm, cluster_swarm, features, group_swarm, managed_swarm, sentinel_swarm};
@@ -26,7 +26,25 @@ pub fn draw(seed: u64) -> Scenario {
     features::add_cross_slot_transactions(seed, &mut scenario);
     features::add_newest_commands_at_proxy(seed, &mut scenario);
     features::add_shared_parameters(seed, &mut scenario);
+    add_closing_clients(&mut scenario);
     scenario
+}
+
+/// Adds clients whose timeout is shorter than a failover. Each timeout closes the connection, and the next append goes
+/// to another proxy.
+fn add_closing_clients(scenario: &mut Scenario) {
+    // A limit of the outage leaves no room for their pauses, and an evicted key looks like lost writes.
+    if scenario.expects("longest-outage") || scenario.server.contains_key("maxmemory") {
+        return;
+    }
+    let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+    let mut work = WorkSpec::on_nodes(WorkKind::Appends, nodes, 200);
+    work.proxy = true;
+    // The pause after a timeout lets the close arrive before the next append begins.
+    work.rate = 2.5;
+    work.slots = moving_slots(scenario);
+    scenario.clients.push(unspanned(ClientGroup { name: "closing".to_owned(), count: 3, work }));
+    scenario.expectations.push(unspanned(expect_zero("overtaken-writes")));
 }
 
 /// Adds some of these clients at all nodes, with what they expect: ACL users, subscribers of channels and of keyspace

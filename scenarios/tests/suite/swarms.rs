@@ -83,6 +83,7 @@ fn the_proxy_swarm_draws_the_features_of_the_proxy() {
         "proxy-split-transactions",
         "[recovery.parameters]",
         "acllog-max-len",
+        "overtaken-writes",
         "kind = \"members\"",
         "name = \"jobs\"",
     ];

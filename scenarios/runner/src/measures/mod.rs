@@ -360,6 +360,14 @@ pub const MEASURES: &[Measure] = &[
     .anomaly()
     .of(Subject::Pipelines),
     measure(
+        "overtaken-writes",
+        "appends that a client of the proxy gave up, and that took effect after its later ones",
+        |run| run.of_liveness(|found| count(found.overtaken_writes.len() as u64)),
+    )
+    .with_proof(|run| run.liveness().iter().flat_map(|found| found.overtaken_writes.clone()).collect())
+    .anomaly()
+    .of(Subject::AppendsAtProxy),
+    measure(
         "late-replies",
         "operations whose reply came late or never, although no fault was active",
         |run| run.of_liveness(|found| count(found.late_replies.len() as u64)),

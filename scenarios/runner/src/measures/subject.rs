@@ -6,6 +6,7 @@ use squall_sim::WorkKind::{
     self, Counters, CrossSlotTransactions, FencedLocks, Queues, RateLimits, Registers, ReliableQueues,
     Scripts, Streams, Transactions,
 };
+use squall_sim::WorkSpec;
 
 #[derive(Clone, Copy)]
 pub enum Subject {
@@ -18,6 +19,8 @@ pub enum Subject {
     Users,
     /// Clients with several operations on one connection.
     Pipelines,
+    /// Clients of the proxy whose key shows the order of their writes.
+    AppendsAtProxy,
     /// Nodes whose work takes time, or impatient clients.
     Liveness,
     /// Clients with one of these workloads.
@@ -28,6 +31,12 @@ pub enum Subject {
 
 fn counts(kind: WorkKind) -> bool {
     matches!(kind, Counters | Transactions | CrossSlotTransactions | Scripts | WorkKind::CompareAndSwap)
+}
+
+/// Whether a client appends to a key of its own at the proxy, one operation at a time, so that a timeout closes its
+/// connection.
+pub(super) fn appends_at_proxy(work: &WorkSpec) -> bool {
+    work.proxy && work.in_flight == 1 && matches!(work.kind, WorkKind::Appends | WorkKind::Lists)
 }
 
 impl Subject {
@@ -72,6 +81,7 @@ impl Subject {
             Subject::Cluster => scenario.cluster.is_some(),
             Subject::Users => works.any(|work| work.own_user),
             Subject::Pipelines => works.any(|work| work.is_pipelined()),
+            Subject::AppendsAtProxy => works.any(appends_at_proxy),
             Subject::Liveness => super::liveness::is_judged(scenario),
             Subject::Work(fits) => works.any(|work| fits(work.kind)),
             Subject::Reads(fits) => works.any(|work| fits(work.kind) && work.reads > 0.0),
@@ -95,6 +105,9 @@ impl Subject {
             Subject::Sites => "a [[site]]".to_owned(),
             Subject::Users => "clients with `own_user`".to_owned(),
             Subject::Pipelines => "clients with `in_flight` and without `pool`".to_owned(),
+            Subject::AppendsAtProxy => {
+                "clients of appends or lists with `proxy` and without `in_flight`".to_owned()
+            }
             Subject::Liveness => "`cpu_speed`, or impatient clients".to_owned(),
             Subject::Work(fits) => clients(fits),
             Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),

@@ -25,6 +25,20 @@ pub(super) fn all() -> Vec<Calibration> {
                 data.appended.values_mut().for_each(|entries| entries.swap(3, 4));
             })
             .exactly("reordered-requests", 1),
+        // Two abandoned appends are moved back: one behind the next append, which it may still race, and one further.
+        lasting(2)
+            .alone()
+            .client("w", "kind = 'appends', rate = 10, proxy = true, from = '100ms'")
+            .tampered(|record| {
+                for number in [2, 10] {
+                    record.history[number].outcome = Outcome::Unknown("timeout".to_owned());
+                }
+                for entries in record.final_data.as_mut().expect("the node was read").appended.values_mut() {
+                    entries.swap(2, 3);
+                    entries[10..15].rotate_left(1);
+                }
+            })
+            .exactly("overtaken-writes", 1),
         lasting(2)
             .with_replica()
             .line("sentinel = [{}]")

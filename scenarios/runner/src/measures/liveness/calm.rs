@@ -58,6 +58,26 @@ impl Disturbances {
     }
 }
 
+/// The times in which a request that has been sent, or the close behind it, may be held up on its way or at a frozen server.
+/// Crashes and failovers are not among them.
+pub(super) fn delays_in_transit(scenario: &Scenario, record: &RunRecord) -> Periods {
+    let delays = |injected: &&InjectedFault| {
+        !matches!(
+            injected.fault,
+            Fault::Crash { .. }
+                | Fault::PowerLoss { .. }
+                | Fault::Reset { .. }
+                | Fault::Bus { .. }
+                | Fault::FlipBit { .. }
+                | Fault::ClockJump { .. }
+                | Fault::ClockDrift { .. }
+        )
+    };
+    let faults = record.injected_faults.iter().filter(delays);
+    let periods = faults.map(|fault| fault.from..end_of_effects(fault, record));
+    Periods::union(periods.chain(stalls(scenario, record)))
+}
+
 fn end_of_effects(fault: &InjectedFault, record: &RunRecord) -> Mono {
     let Some(until) = fault.until else { return NEVER };
     match fault.fault {

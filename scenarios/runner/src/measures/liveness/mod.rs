@@ -17,8 +17,9 @@ use squall_sim::OpId;
 
 use crate::run::run_record::RunRecord;
 
-const MEASURE_NAMES: [&str; 5] = [
+const MEASURE_NAMES: [&str; 6] = [
     "late-replies",
+    "overtaken-writes",
     "unjudged-replies",
     "needless-elections",
     "metastable-failures",
@@ -34,6 +35,8 @@ pub(crate) struct Liveness {
     pub(crate) early_timeouts: usize,
     /// The late replies that only the backpressure of a site explains.
     pub(crate) held_writes: usize,
+    /// The abandoned appends that took effect after a later one of their client.
+    pub(crate) overtaken_writes: Vec<OpId>,
     pub(crate) needless_elections: u64,
     /// The elections that only the stall of a node explains.
     pub(crate) elections_after_stalls: usize,
@@ -64,6 +67,7 @@ impl Liveness {
         }
         let disturbances = calm::Disturbances::of(scenario, record);
         replies::judge(scenario, record, &disturbances, &mut found);
+        found.overtaken_writes = replies::overtaken_writes(scenario, record);
         elections::judge(scenario, record, &disturbances, &mut found);
         overload::judge(scenario, record, &mut found);
         Some(found)

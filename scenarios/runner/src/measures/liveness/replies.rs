@@ -5,6 +5,8 @@
 //! overloaded node is never idle, so its replies are slow but not late.
 //!
 //! A site at its `site-log-max-size` also makes writes wait for other sites. A reply that only this explains is excused.
+//!
+//! The same bound tells by when the request of a client that has closed must have run, if it runs at all.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -13,12 +15,13 @@ use squall_analysis::outage::waits_for_elements;
 use squall_clock::{Mono, Nanos};
 use squall_commands::proxy;
 use squall_scenario_format::file::Scenario;
-use squall_sim::{Action, Latency, Operation, Outcome, WorkKind, WorkSpec};
+use squall_sim::{Action, Latency, OpId, Operation, Outcome, WorkKind, WorkSpec};
 
 use super::Liveness;
-use super::calm::Disturbances;
+use super::calm::{Disturbances, delays_in_transit};
 use super::commands::may_block;
 use super::periods::Periods;
+use crate::measures::subject::appends_at_proxy;
 use crate::run::run_record::RunRecord;
 
 /// The allowance for one tick of a server's timer, which is 100 ms at the default `hz`, and 20 ms for healthy disks,
@@ -118,6 +121,40 @@ pub(super) fn judge(
     if has_others && found.unjudged_replies == record.history.len() as u64 {
         found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
     }
+}
+
+/// The appends that a client of the proxy gave up, and that took effect after one that it began later. The later one must
+/// have begun when the abandoned request and the close had had their time to arrive, since no server can recall a
+/// request that is on its way.
+pub(super) fn overtaken_writes(scenario: &Scenario, record: &RunRecord) -> Vec<OpId> {
+    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
+    let workloads: BTreeMap<String, &WorkSpec> =
+        groups.flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect();
+    let delays = delays_in_transit(scenario, record);
+    let busy = Periods::union(record.computing_periods().cloned());
+    let links = SlowestLink::of(scenario);
+    let traffic = Traffic::of(record, &workloads);
+    let is_overtaken = |write: &Operation, by: &Operation| {
+        let workload = workloads.get(&write.client).filter(|work| appends_at_proxy(work));
+        let (Some(workload), Some(closed)) = (workload, write.completed) else { return false };
+        let window = write.invoked..by.invoked;
+        let is_abandoned = write.has_timed_out() && write.sends == 1;
+        is_abandoned && closed < by.invoked && !delays.touches(window.clone()) && {
+            let transfer = links.transfer_time(traffic.bytes_within(window.clone()));
+            by.invoked.since(closed) > links.allowance(workload, write) + transfer + busy.time_within(window)
+        }
+    };
+    let mut overtaken = Vec::new();
+    for entries in record.final_data.iter().flat_map(|data| data.appended.values()) {
+        let mut newest: Option<&Operation> = None;
+        for write in entries.iter().filter_map(|number| record.operation(OpId(*number))) {
+            match newest.filter(|newest| newest.id > write.id) {
+                Some(newest) => overtaken.extend(is_overtaken(write, newest).then_some(write.id)),
+                None => newest = Some(write),
+            }
+        }
+    }
+    overtaken
 }
 
 /// Until when a client has waited for a reply that it never recorded. A subscriber ignores the reply to its last
