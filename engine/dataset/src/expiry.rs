@@ -59,6 +59,29 @@ impl Dataset {
         entry.is_expired(now) && !self.caller.sees_expired && !self.loading
     }
 
+    /// Whether a client that lists keys must not see this entry.
+    #[inline]
+    pub fn hides(&self, entry: &Entry) -> bool {
+        entry.is_expired(self.now.unix_ms()) || self.is_emptied(entry)
+    }
+
+    /// Whether the key is a hash that counts as missing because all its fields have expired. Only a site keeps such a
+    /// hash for long, since another site may have prolonged a field.
+    #[inline]
+    pub fn is_emptied_key(&self, db: usize, key: &[u8]) -> bool {
+        self.is_shared
+            && self.keyspace.db(db).expiring_collections_len() > 0
+            && self.keyspace.db(db).lookup(key).is_some_and(|entry| self.is_emptied(entry))
+    }
+
+    #[inline]
+    fn is_emptied(&self, entry: &Entry) -> bool {
+        self.is_shared
+            && !self.caller.sees_expired
+            && !self.loading
+            && entry.has_only_expired_fields(self.now.unix_ms())
+    }
+
     /// Whether this server may delete expired keys. Only a primary does, and not while writes are paused,
     /// since a deletion is a write. During an import the source may still extend a key's expiry time.
     /// So may another server that shares the keys.

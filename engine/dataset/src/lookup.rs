@@ -53,7 +53,7 @@ impl Dataset {
 
     /// Like [`Dataset::lookup_no_touch`], but a missing key does not publish a `keymiss` event (OBJECT).
     pub fn lookup_no_notify(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
-        let expired = self.expire_if_needed(db, key);
+        let expired = self.expire_if_needed(db, key) || self.is_emptied_key(db, key);
         let entry = if expired { None } else { self.keyspace.db(db).lookup(key) };
         match entry {
             Some(_) => self.stats.keyspace_hits += 1,
@@ -66,7 +66,7 @@ impl Dataset {
     /// that the key exists.
     #[inline]
     fn is_missing(&mut self, db: usize, key: &[u8]) -> bool {
-        let expired = self.expire_if_needed(db, key);
+        let expired = self.expire_if_needed(db, key) || self.is_emptied_key(db, key);
         if self.config.notify_keyspace_events.has(EventClass::KeyMiss) {
             return self.notify_missing(db, key, expired);
         }

@@ -72,7 +72,9 @@ impl Dataset {
 
     /// Deletes a key. Returns false if it does not exist.
     pub fn delete(&mut self, db: usize, key: &[u8]) -> bool {
-        !self.expire_if_needed(db, key) && self.remove(db, key, Removal::Command)
+        // An emptied hash is removed all the same, or a field that another site has prolonged would come back.
+        let was_visible = !self.is_emptied_key(db, key);
+        !self.expire_if_needed(db, key) && self.remove(db, key, Removal::Command) && was_visible
     }
 
     /// Moves a key together with its expiry time, access word, blessing and flags, and replaces the destination.

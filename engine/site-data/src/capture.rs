@@ -178,6 +178,7 @@ impl SiteData<'_> {
     ) -> Result<Capture<'a>, CommandError> {
         let SiteCommand { command, footprint, db, args, .. } = *request;
         self.invalidate_evicted(request);
+        self.remove_emptied_hashes(request);
         // A command that changes a part of its key needs no such step, because `look_before` saves an expired
         // value.
         if request.only_creates && !matches!(footprint, Footprint::Within(_)) {

@@ -7,11 +7,13 @@
 use std::collections::BTreeMap;
 
 use squall_clock::UnixMs;
+use squall_dataset::table::{Footprint, Group};
 use squall_site::codec::Put;
 use squall_site::{Change, Content, Key, Kind, Operation};
 use squall_store::{Entry, ExpiringCollection, Hash, Value};
 
 use crate::author::Author;
+use crate::capture::SiteCommand;
 use crate::elements::{content_of, expiry_of, kind_of, len_of};
 use crate::site::SiteData;
 
@@ -101,6 +103,34 @@ impl SiteData<'_> {
             self.data.remove_named_expired_fields(key.db, key.name, contents.keys().cloned().collect());
         self.data.propagation.resume_recording(muted);
         self.send_expired_fields(key, Kind::Hash, key_time, &fields, contents);
+    }
+
+    /// Removes the keys of a write that are hashes with only expired fields, so that the handler finds them missing as
+    /// a read does. The expiries of their fields stay tentative.
+    #[inline]
+    pub(crate) fn remove_emptied_hashes<H: Copy>(&mut self, request: &SiteCommand<'_, H>) {
+        let SiteCommand { command, full_name, footprint, db, args, .. } = *request;
+        // These may have their destination in another database.
+        let spans_databases = matches!(full_name, "move" | "copy");
+        if self.data.keyspace.db(db).expiring_collections_len() == 0 && !spans_databases {
+            return;
+        }
+        // Each removed field needs a history, so the commands that can do without are spared that: those of hashes go
+        // by single fields, and DEL and a plain SET do not care what the key was.
+        let is_plain_set = footprint == Footprint::Set && args.len() == 3;
+        if command.group == Group::Hash || footprint == Footprint::Delete || is_plain_set {
+            return;
+        }
+        let selected = self.site.selected;
+        let databases = if spans_databases { 0..self.data.keyspace.databases() } else { db..db + 1 };
+        for found in command.find_keys(args).unwrap_or_default() {
+            for key in databases.clone().map(|db| Key { db, name: args.at(found.index) }) {
+                if self.data.is_emptied_key(key.db, key.name) && self.select_range_of(key) {
+                    self.remove_expired_fields(key, self.data.now.unix_ms(), usize::MAX);
+                }
+            }
+        }
+        self.site.selected = selected;
     }
 
     /// Removes up to `count` fields that had expired at `time`, and returns their number. The effects go to

@@ -63,11 +63,11 @@ fn scan_part(
     position: &ScanPosition,
     options: &ScanOptions<'_>,
 ) -> (Cursor, Vec<Vec<u8>>) {
-    let (db, now) = (context.session.db, context.engine.data.now.unix_ms());
+    let data = &context.engine.data;
     let mut found = Vec::new();
-    let keys = context.engine.data.keyspace.db(db);
+    let keys = data.keyspace.db(context.session.db);
     let next = keys.scan_slot(position.slot, position.cursor, options.count, |entry| {
-        if options.matches(entry) && !entry.is_expired(now) {
+        if options.matches(entry) && !data.hides(entry) {
             found.push(entry.key().to_vec());
         }
     });

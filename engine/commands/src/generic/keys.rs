@@ -51,11 +51,10 @@ pub(super) fn type_of(context: &mut DataContext<'_>) -> CommandResult {
 
 pub(super) fn keys(context: &mut DataContext<'_>) -> CommandResult {
     let pattern = context.arg(1);
-    let now = context.data.now.unix_ms();
     let deferred = context.reply.deferred_array();
     let mut count = 0;
     for entry in context.data.keyspace.db(context.db).iter() {
-        let is_shown = !entry.is_expired(now) && !context.data.is_in_hidden_slot(context.db, entry.key());
+        let is_shown = !context.data.hides(entry) && !context.data.is_in_hidden_slot(context.db, entry.key());
         if is_shown && (pattern == b"*" || glob_match(pattern, entry.key())) {
             context.reply.bulk(entry.key());
             count += 1;
@@ -67,7 +66,7 @@ pub(super) fn keys(context: &mut DataContext<'_>) -> CommandResult {
 
 pub(super) fn randomkey(context: &mut DataContext<'_>) -> CommandResult {
     let data = &mut *context.data;
-    let (db, now) = (context.db, data.now.unix_ms());
+    let db = context.db;
     // If all keys are hidden, the loop below would not end.
     let mut visible = data.keyspace.db(db).len() - data.hidden_keys_len(db);
     let mut draw = 0;
@@ -76,7 +75,14 @@ pub(super) fn randomkey(context: &mut DataContext<'_>) -> CommandResult {
         if data.is_in_hidden_slot(db, entry.key()) {
             continue;
         }
-        if !entry.is_expired(now) || draw >= EXPIRED_DRAWS_MAX {
+        // A site may keep many expired keys for as long as another site is away, so it searches for a live one.
+        if data.is_shared && draw >= EXPIRED_DRAWS_MAX {
+            let is_shown = |entry: &&Entry| !data.hides(entry) && !data.is_in_hidden_slot(db, entry.key());
+            let Some(entry) = data.keyspace.db(db).iter().find(is_shown) else { break };
+            context.reply.bulk(entry.key());
+            return Ok(());
+        }
+        if !data.hides(entry) || draw >= EXPIRED_DRAWS_MAX {
             context.reply.bulk(entry.key());
             return Ok(());
         }
@@ -109,7 +115,7 @@ pub(super) fn scan(context: &mut Context<'_>) -> CommandResult {
             return;
         }
         // An expired key is deleted even if it does not match.
-        if entry.is_expired(data.now.unix_ms()) {
+        if data.hides(entry) {
             expired.push(key.to_vec());
         } else if options.matches(entry) {
             found.push(key.to_vec());

@@ -84,8 +84,7 @@ fn watch(context: &mut Context<'_>) -> CommandResult {
     }
     for key in context.args.iter().skip(1) {
         let db = session.db;
-        let now = engine.data.now.unix_ms();
-        let was_absent = engine.data.keyspace.db(db).lookup(key).is_none_or(|entry| entry.is_expired(now));
+        let was_absent = engine.data.keyspace.db(db).lookup(key).is_none_or(|entry| engine.data.hides(entry));
         engine.data.watches.add(session.id, WatchedKey { db, key: key.to_vec(), was_absent });
     }
     session.has_watched_keys = true;
@@ -173,10 +172,9 @@ pub(crate) fn run_queued(
 
 /// Whether a watched key has changed or expired.
 fn is_watch_broken(engine: &Engine, session: &Session) -> bool {
-    let now = engine.data.now.unix_ms();
     let has_expired = |watched: &WatchedKey| {
         let entry = engine.data.keyspace.db(watched.db).lookup(&watched.key);
-        !watched.was_absent && entry.is_some_and(|entry| entry.is_expired(now))
+        !watched.was_absent && entry.is_some_and(|entry| engine.data.hides(entry))
     };
     engine.data.watches.is_broken(session.id)
         || engine.data.watches.keys_of(session.id).iter().any(has_expired)

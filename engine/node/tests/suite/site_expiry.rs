@@ -622,3 +622,47 @@ fn a_field_that_has_expired_does_not_take_a_later_one_of_its_name() {
         assert_at_rest(mesh, &[A, B]);
     }
 }
+
+/// Each command is sent to a hash whose last field has expired while the other site is away, and to a key that never
+/// existed. No reply may differ.
+#[test]
+fn a_hash_without_live_fields_is_missing_for_every_command() {
+    let commands = [
+        "EXISTS $",
+        "TYPE $",
+        "PTTL $",
+        "DUMP $",
+        "OBJECT ENCODING $",
+        "KEYS $",
+        "SCAN 0 MATCH $ COUNT 1000",
+        "GET $",
+        "LLEN $",
+        "DEL $",
+        "EXPIRE $ 100",
+        "RENAME $ other",
+        "COPY $ copy",
+        "MOVE $ 1",
+        "SET $ v NX",
+        "SET $ v XX",
+        "SET $ v GET",
+        "INCR $",
+        "RPUSH $ a",
+        "ZADD $ 1 a",
+        "HSETNX $ f 2",
+        "COPY source $",
+    ];
+    let mesh = &mut sites(2);
+    say(mesh, A, "SET source v");
+    heal(mesh);
+    mesh.isolate(A);
+    for (number, command) in commands.iter().enumerate() {
+        say(mesh, A, &format!("HSETEX emptied:{number} PX 100 FIELDS 1 f 1"));
+        mesh.run(seconds(1));
+        let [at_emptied, at_missing] = ["emptied", "missing"]
+            .map(|name| say(mesh, A, &command.replace('$', &format!("{name}:{number}"))));
+        assert_eq!(at_emptied, at_missing, "{command}");
+    }
+    heal(mesh);
+    mesh.run(seconds(5));
+    assert_at_rest(mesh, &[A, B]);
+}

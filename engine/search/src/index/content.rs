@@ -55,6 +55,7 @@ impl<'e> DocumentView<'e> {
     /// The value under a key, if it is a document of this kind. A hash has only the fields that have not expired.
     pub fn of(entry: &'e Entry, kind: DocumentKind, now: UnixMs) -> Option<DocumentView<'e>> {
         match kind {
+            DocumentKind::Hash if entry.has_only_expired_fields(now) => None,
             DocumentKind::Hash => entry.hash().map(|hash| DocumentView::Hash(hash, now)),
             DocumentKind::Json => entry.collection::<Document>().map(DocumentView::Json),
         }

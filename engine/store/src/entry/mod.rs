@@ -21,7 +21,7 @@ use bytes::BytesMut;
 use squall_clock::UnixMs;
 
 use self::value::BUFFER_BYTES_MAX;
-use crate::collection::Collection;
+use crate::collection::{Collection, ExpiringCollection};
 use crate::cpu_cache::prefetch;
 use crate::hash::{Hash, HashView};
 use crate::rdb::RDB_VERSION;
@@ -109,6 +109,14 @@ impl Entry {
             Some(Value::Set(set)) => set.next_expiry(),
             _ => None,
         }
+    }
+
+    /// Whether the entry is a hash all of whose fields have expired at `now`.
+    pub fn has_only_expired_fields(&self, now: UnixMs) -> bool {
+        let Some(Value::Hash(hash)) = self.object() else { return false };
+        let Some(times) = hash.expiry_times().filter(|times| times.len() == hash.len()) else { return false };
+        // The times are sorted, so the last one decides.
+        times.range(times.len().saturating_sub(1)..times.len(), false).any(|(_, at)| at as u64 <= now.0)
     }
 
     /// The labels of a time series.
