@@ -253,8 +253,8 @@ impl Group {
         // The mark of an orderly end must not outlive this start. After a later crash it would vouch for data
         // that lacks everything acknowledged from now on.
         stored.ended_at = None;
-        // A short member may rightly go on with less than it had, if a recovery finds no better copy.
-        stored.held = stored.held.filter(|_| !stored.is_short);
+        // The position has been checked. It may include uncommitted data, which this process may rightly discard.
+        stored.held = None;
         stored.kept = self.kept.clone();
         self.storage.mark_dirty();
         self.stored = Some(stored);
@@ -369,17 +369,28 @@ impl Group {
     /// Notes in `group.conf` how much committed data the append-only file has, so that the next process can tell
     /// whether the file has been shortened. Uncommitted data is left out, since a member may rightly discard it.
     fn note_held_position(&mut self) {
-        let offset = self.committed.min(self.durable_offset);
-        // Without an append-only file, any crash makes the member short.
-        let Some(stored) = self.stored.as_mut().filter(|stored| stored.kept != Kept::Nothing) else { return };
-        // `group.conf` may remember a record of a later term, which the log has lost in a crash.
-        let is_held = |(record, _, end): &&(Record, u64, u64)| record.term <= self.end.term && *end <= offset;
-        let Some((record, ..)) = stored.records.iter().rfind(is_held) else { return };
-        let held = Some(LogEnd { term: record.term, offset });
-        if offset > 0 && held > stored.held && self.storage.begin_note(self.now) {
+        let held = self.position_in_log(self.committed.min(self.durable_offset));
+        let Some(stored) = &mut self.stored else { return };
+        if held > stored.held && self.storage.begin_note(self.now) {
             stored.held = held;
             self.events.push_back(GroupEvent::Store(stored.render()));
         }
+    }
+
+    /// How much the append-only file has, for a record that the server keeps beside `group.conf`. There is none while
+    /// `group.conf` is being changed: the former record may be the only evidence that this member is short.
+    pub fn stored_position(&self) -> Option<LogEnd> {
+        self.position_in_log(self.durable_offset).filter(|_| self.storage.is_settled())
+    }
+
+    /// The position in the append-only file that has this offset. `None` without such a file, since any crash then makes
+    /// the member short.
+    fn position_in_log(&self, offset: u64) -> Option<LogEnd> {
+        let stored = self.stored.as_ref().filter(|stored| stored.kept != Kept::Nothing && offset > 0)?;
+        // `group.conf` may remember a record of a later term, which the log has lost in a crash.
+        let is_held = |(record, _, end): &&(Record, u64, u64)| record.term <= self.end.term && *end <= offset;
+        let (record, ..) = stored.records.iter().rfind(is_held)?;
+        Some(LogEnd { term: record.term, offset })
     }
 
     /// Reports what the current configuration keeps in a crash. `group.conf` notes it, so that the next

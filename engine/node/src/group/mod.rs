@@ -21,10 +21,12 @@
 
 mod links;
 mod part;
+pub(crate) mod position_file;
 pub(crate) mod view;
 
 use std::collections::VecDeque;
 
+use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
@@ -34,6 +36,8 @@ use squall_replication::{Position, ReplId, ReplOffset};
 
 pub(crate) use self::links::{MemberLinks, encode_message};
 pub(crate) use self::part::changes_role;
+use self::position_file::PositionFile;
+use crate::atomic_file::FileRead;
 use crate::effect::{DiskOwner, Effects, LinkId};
 use crate::participation::Participation;
 use crate::state_file::{FileOutcome, StateFile};
@@ -49,12 +53,17 @@ pub(crate) struct GroupFile {
     pub file: StateFile,
     /// The content of the file: `None` until it has been read, and `Some(None)` if there is no file.
     pub content: Option<Option<Stored>>,
+    /// The reading of `group.position`, until it is done.
+    pub position_read: Option<FileRead>,
+    /// The text of that file. It is empty if there is none, as after an upgrade from release 0.4.
+    pub positions: BytesMut,
 }
 
 /// The state of a member whose protocol is running.
 pub(crate) struct GroupState {
     pub group: Group,
     pub file: StateFile,
+    pub position_file: PositionFile,
     pub links: MemberLinks,
     /// Changes of the role that wait for the end of a script.
     pub delayed: VecDeque<GroupEvent>,
@@ -73,6 +82,13 @@ impl GroupFile {
         GroupFile {
             file: StateFile::read(effects, DiskOwner::GroupConf, FILE_NAME.to_owned()),
             content: None,
+            position_read: Some(FileRead::begin(
+                effects,
+                DiskOwner::GroupConf,
+                position_file::QUEUE,
+                position_file::FILE_NAME,
+            )),
+            positions: BytesMut::new(),
         }
     }
 }
@@ -82,6 +98,7 @@ impl GroupState {
         GroupState {
             group,
             file,
+            position_file: PositionFile::default(),
             links: MemberLinks::default(),
             delayed: VecDeque::new(),
             joined: None,

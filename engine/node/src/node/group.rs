@@ -12,7 +12,7 @@ use squall_resp::Reply;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
 use crate::effect::{DiskDone, Effect};
-use crate::group::{self, GroupPart, GroupState};
+use crate::group::{self, GroupPart, GroupState, position_file};
 use crate::state_file::FileOutcome;
 
 /// The error of a script that was in the way of a failover.
@@ -20,7 +20,7 @@ const SCRIPT_STOPPED: &str =
     "MASTERDOWN The script was stopped before any write, because the group has elected a new primary.";
 
 impl Subsystems {
-    /// Handles the result of a disk operation on `group.conf`.
+    /// Handles the result of a disk operation on `group.conf` or `group.position`.
     pub fn group_conf_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         match &mut self.group_state {
             GroupPart::Reading(reading) if reading.file.owns(done.ticket) => {
@@ -42,6 +42,18 @@ impl Subsystems {
                 }
                 self.join_group(engine);
             }
+            GroupPart::Reading(reading)
+                if reading.position_read.as_ref().is_some_and(|it| it.owns(done.ticket)) =>
+            {
+                let read = reading.position_read.as_mut().and_then(|it| it.advance(&mut self.effects, done));
+                let Some(text) = read else { return };
+                reading.position_read = None;
+                reading.positions = text.unwrap_or_default();
+                self.join_group(engine);
+            }
+            GroupPart::Running(state) if state.position_file.owns(done.ticket) => {
+                state.position_file.disk_done(&mut self.effects, &done);
+            }
             GroupPart::Running(state) if state.file.owns(done.ticket) => {
                 let Some(outcome) = state.file.advance(&mut self.effects, done) else { return };
                 state.conf_written(&mut self.effects, outcome, engine.data.now.mono);
@@ -50,16 +62,21 @@ impl Subsystems {
         }
     }
 
-    /// Starts the group's protocol once both the dataset and `group.conf` have been read. They can finish in
-    /// either order, so this is called after each.
+    /// Starts the group's protocol once the dataset and the group's files have been read. They can finish in
+    /// any order, so this is called after each.
     pub fn join_group(&mut self, engine: &mut Engine) {
         let GroupPart::Reading(reading) = &mut self.group_state else { return };
-        if !self.is_up {
+        if !self.is_up || reading.position_read.is_some() {
             return;
         }
         let Some(mut saved) = reading.content.take() else { return };
+        let positions = std::mem::take(&mut reading.positions);
         if let Some(saved) = &mut saved {
             saved.catch_up(group::parse_records(&engine.group_records));
+            if let Some(note) = position_file::last_note(&positions, saved.group) {
+                saved.held = saved.held.max(Some(note.end));
+                self.distrust_log_with_gap(engine, saved, &note);
+            }
             // The earlier process has kept its promises in the append-only file. If that is gone or switched off, the
             // data comes from a snapshot, which may lack any number of acknowledged writes.
             if !self.persistence.has_loaded_log {
@@ -78,6 +95,20 @@ impl Subsystems {
         let kept = group::kept(engine);
         let group = Group::new(options, saved, end, has_data, kept, seed, engine.data.now.mono);
         self.group_state.begin(|reading| GroupState::new(group, reading.file));
+    }
+
+    /// Forgets to which history the data belongs if the log ends where it did, but is smaller. The member then has no
+    /// vote, and gets a full sync. A partial one would never bring back what is missing before the end.
+    fn distrust_log_with_gap(&mut self, engine: &mut Engine, saved: &Stored, note: &position_file::Note<'_>) {
+        // A power loss may rightly take the unsynced end of the files, which the note has counted.
+        let has_all_bytes = saved.ended_at.is_some() || note.boot_id == engine.process_info.boot_id;
+        let loaded = self.persistence.log.extent().filter(|_| self.persistence.has_loaded_log);
+        let end = self.replication.position().map(|position| group::log_end(Some(saved.group), position));
+        if has_all_bytes && loaded.is_some_and(|loaded| loaded < note.extent) && end >= Some(note.end) {
+            self.effects
+                .warning("The append-only file has lost data before its end: this member needs a full sync");
+            self.replication.forget_history(engine);
+        }
     }
 
     /// Tells the protocol how far this member's data goes, and carries out what it decides.
@@ -172,6 +203,10 @@ impl Subsystems {
             group.stream_joined(engine.data.now.mono);
         }
         state.joined = link;
+        if let Some((id, end)) = group.group().zip(group.stored_position()) {
+            let extent = self.persistence.log.extent().unwrap_or_default();
+            state.position_file.note(&mut self.effects, id, end, extent, &engine.process_info.boot_id);
+        }
     }
 
     fn carry_out(&mut self, engine: &mut Engine, event: GroupEvent) {

@@ -104,6 +104,12 @@ impl Replication {
         }
     }
 
+    /// Gives this member's data a history of its own, which no other member can continue or rewind.
+    pub fn forget_history(&mut self, engine: &mut Engine) {
+        let position = Position { id: fresh_id(engine), offset: ReplOffset(self.offset()) };
+        self.primary.adopt_history(position, engine.data.now.mono);
+    }
+
     /// The stream goes on under another id from here on.
     pub fn rename_stream(&mut self, effects: &mut Effects, id: ReplId) {
         if self.primary.history().id != id {

@@ -181,9 +181,29 @@ fn assert_damaged_member_has_no_vote(
 
 #[test]
 fn a_member_whose_log_was_cut_has_no_vote() {
-    assert_damaged_member_has_no_vote(millis(1200), &[], |files, length| {
+    assert_damaged_member_has_no_vote(Nanos::ZERO, &[], |files, length| {
         files.get_mut(INCREMENT).unwrap().truncate(length);
     });
+    // A power loss may take the file that is never synced.
+    assert_damaged_member_has_no_vote(millis(1200), &[], |files, length| {
+        files.get_mut(INCREMENT).unwrap().truncate(length);
+        files.remove("group.position").unwrap();
+    });
+}
+
+#[test]
+fn a_member_whose_log_has_lost_its_base_gets_a_full_sync() {
+    let mut mesh = logging_group("everysec");
+    assert_eq!(mesh.text(A, &["SET", "in the base", "1"]), "OK");
+    mesh.call(B, &["BGREWRITEAOF"]);
+    mesh.run(seconds(2));
+    let manifest = mesh.servers[B].disk.files.get_mut("appendonlydir/appendonly.aof.manifest").unwrap();
+    let lines = manifest.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.ends_with(b"type b\n"));
+    *manifest = lines.flatten().copied().collect();
+    mesh.restart(B, &[]);
+    mesh.run(seconds(10));
+    assert!(mesh.has_logged(B, "has lost data before its end"), "{}", logs(&mesh));
+    assert_in_step(&mut mesh, &[A, B, C]);
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn a_committed_write_is_acknowledged_while_later_ones_of_its_client_are_not() {
         mesh.send_raw(A, b"INCR n\r\n");
         mesh.run(millis(1));
         assert_eq!(mesh.reply(A), None, "no other member has logged write {count}");
-        mesh.perform_one(B);
+        mesh.perform_first(B, |request| request.queue == squall_node::DiskQueue::Log);
         mesh.run(millis(1));
         assert_eq!(mesh.reply(A), Some(Value::Integer(count)));
     }

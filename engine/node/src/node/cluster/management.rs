@@ -119,6 +119,7 @@ impl Subsystems {
         self.replication.await_primary(engine, &mut self.effects);
         if let GroupPart::Running(mut state) = std::mem::take(&mut self.group_state) {
             state.links.close_all(&mut self.effects);
+            state.position_file.close(&mut self.effects);
             self.close_unanswered_clients(engine);
             self.effects.release_committed(u64::MAX);
             crate::reply_gate::forget_commits(&mut engine.clients);
@@ -129,6 +130,7 @@ impl Subsystems {
             self.set_group_members(engine, Vec::new());
             for op in [
                 DiskOp::Remove { path: group::FILE_NAME.to_owned() },
+                DiskOp::Remove { path: group::position_file::FILE_NAME.to_owned() },
                 DiskOp::SyncDir { path: ".".to_owned() },
             ] {
                 self.effects.disk(DiskOwner::GroupConf, DiskQueue::Meta, op);

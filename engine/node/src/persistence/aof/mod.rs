@@ -59,6 +59,7 @@ use squall_replication::Position;
 
 use crate::atomic_file::{AtomicWrite, FileRead};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue, DiskTicket, Effects, FileId};
+use crate::group::position_file::Extent;
 use crate::persistence::save::SaveTarget;
 use crate::probes::Probe;
 use cleanup::{Cleanup, Follower, IncrementSizes};
@@ -654,6 +655,13 @@ impl AppendLog {
         self.names.note(&manifest);
         self.manifest = manifest;
         self.manifest_known = true;
+    }
+
+    /// The size of the log on disk. `None` if a start after a crash might rightly find another one, as during a rewrite.
+    pub fn extent(&self) -> Option<Extent> {
+        let is_steady = self.published && !self.is_busy() && self.writer.as_ref()?.has_only_whole_groups();
+        let base = self.manifest.base.as_ref().map_or(0, |base| base.sequence);
+        is_steady.then(|| Extent { base, bytes: self.current_bytes() })
     }
 
     fn current_bytes(&self) -> u64 {

@@ -368,6 +368,11 @@ impl Writer {
         self.files.iter().map(|target| target.size_bytes).sum()
     }
 
+    /// Whether there is only one file, and it ends with a whole group. The loader cuts an incomplete one off.
+    pub fn has_only_whole_groups(&self) -> bool {
+        !self.has_unfinished_file() && self.files.iter().all(|target| !target.is_within_long_group())
+    }
+
     /// Bytes that are recorded and not yet written.
     pub fn pending_bytes(&self) -> usize {
         self.files.iter().map(Target::pending_bytes).sum()

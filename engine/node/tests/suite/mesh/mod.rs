@@ -510,8 +510,14 @@ impl Mesh {
 
     /// One operation of a server whose disk is held.
     pub fn perform_one(&mut self, at: usize) {
+        self.perform_first(at, |_| true);
+    }
+
+    /// The first such operation that fits.
+    pub fn perform_first(&mut self, at: usize, fits: impl Fn(&DiskRequest) -> bool) {
         let server = &mut self.servers[at];
-        if let Some(request) = server.pending.pop_front() {
+        let place = server.pending.iter().position(fits);
+        if let Some(request) = place.and_then(|place| server.pending.remove(place)) {
             let result = server.disk.perform(request.op);
             server.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
             self.settle();

@@ -132,7 +132,7 @@ fn is_empty(path: &Path) -> bool {
 }
 
 /// Takes the vote of the group's member to which this file of a log belongs, if there is one. That has to be durable
-/// before the cut: the member itself notices only a cut that reaches further back than its last second.
+/// before the cut: after a power loss, the member itself may not know of the last second of its log.
 fn take_vote_away(log_file: &Path) -> io::Result<()> {
     let log_file = std::path::absolute(log_file)?;
     // The files of a log lie in `appenddirname`, which lies in the server's directory.
