@@ -146,6 +146,11 @@ impl Subsystems {
                     if self.group_state.is_configured() || self.site.is_some() {
                         self.due = self.due.and(Phase::Commit).and(Phase::SiteRole);
                     }
+                    // Reads at a replica of a group wait for the commit of the whole stream. So even a PING in it has to
+                    // reach the log now, and not with the next timer.
+                    if self.group_state.has_left_primary_to_others() && engine.config.appendonly {
+                        self.due.mark(Phase::Persist);
+                    }
                 }
                 Phase::Cluster => self.poll_cluster(engine),
                 Phase::Role if self.replication.has_role_change() => {
