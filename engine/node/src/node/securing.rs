@@ -225,6 +225,8 @@ impl Subsystems {
         for id in clients {
             if let Some(client) = engine.clients.get_mut(id) {
                 client.discard_output();
+                // The proxy must not deliver a later reply in place of a discarded one.
+                self.proxy.forget(&mut self.effects, id);
                 self.effects.close_client(engine, id);
             }
         }
