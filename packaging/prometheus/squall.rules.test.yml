@@ -31,7 +31,26 @@ tests:
       - { series: 'squall_group_members_online{instance="r"}', values: "0x20" }
       - { series: 'redis_instance_info{instance="r", role="slave"}', values: "1x20" }
       - { series: 'squall_site_reconciled_keys_total{instance="s"}', values: "0x5 3x15" }
+      # The cause changes during the outage. A server that is only unsettled raises no alert.
+      - { series: 'squall_health_level{instance="o"}', values: "0x5 3x15" }
+      - { series: 'squall_health_info{instance="o", cause="the group has no primary"}', values: "_x6 1x3 stale" }
+      - { series: 'squall_health_info{instance="o", cause="the disk hangs"}', values: "_x10 1x10" }
+      - { series: 'squall_health_level{instance="u"}', values: "1x20" }
     alert_rule_test:
+      - eval_time: 10m
+        alertname: SquallOutage
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: o }
+            exp_annotations:
+              summary: o can't serve its clients
+              description: the disk hangs
+      - eval_time: 10m
+        alertname: SquallLimited
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: o }
+            exp_annotations:
+              summary: o refuses some requests, or keeps them waiting
+              description: the disk hangs
       - eval_time: 1m
         alertname: SquallDown
         exp_alerts: []

@@ -14,6 +14,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: "See the log of the server, and `squall-server status`."
+      - alert: SquallOutage
+        expr: squall_health_level == 3
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} can't serve its clients"
+          description: &cause >-
+            {{ with printf "squall_health_info{instance=%q}" $labels.instance | query }}{{ . | first | label "cause" }}{{ end }}
+      - alert: SquallLimited
+        expr: squall_health_level >= 2
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses some requests, or keeps them waiting"
+          description: *cause
       - alert: SquallRestartsAgainAndAgain
         expr: changes(redis_start_time_seconds[15m]) > 2
         labels: { severity: critical }
@@ -117,13 +132,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no primary of its group"
           description: "Writes are refused until a majority of the members answers. `squall-server status` names those that are missing."
-      - alert: SquallGroupStalled
-        expr: squall_group_stalled == 1
-        for: 30s
-        labels: { severity: critical }
-        annotations:
-          summary: "The group of {{ $labels.instance }} commits no writes"
-          description: "Requests are refused until a majority of the members stores writes again. `squall-server status` names those that do not."
       - alert: SquallGroupMemberMissing
         expr: squall_group_members_online < squall_group_members and on (instance) redis_instance_info{role="master"}
         for: 5m

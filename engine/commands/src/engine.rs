@@ -386,6 +386,12 @@ impl Engine {
         self.routing.as_ref().is_some_and(|routing| !routing.paused_slots.is_empty())
     }
 
+    /// Whether replies to this session name no node of the cluster. A client of `proxy-port` would take a server of one
+    /// shard for one with all the data, and connect to it.
+    pub fn hides_nodes_from(&self, session: &Session) -> bool {
+        self.config.cluster_enabled && !session.frontend.is_direct()
+    }
+
     /// Sends `message` to the subscribers of `channel` and of matching patterns. Returns the number of
     /// messages sent. A client with several matching subscriptions gets several.
     pub fn publish(&mut self, channel: &[u8], message: &[u8]) -> usize {

@@ -82,6 +82,7 @@ pub use state::process_info::ProcessInfo;
 pub use state::reply_segments::ReplySegments;
 pub use state::session::{BlockedOn, ReplyMode, RoundStage, Session};
 pub use state::stats::DefragProgress;
+pub use state::trouble::{Impact, Trouble};
 pub use state::waiters::Waiters;
 pub use state::{clients, node_status, session, slow_reads, stats};
 pub use table::{Flag, Handler, KeySpec};

@@ -10,7 +10,7 @@ pub use crate::config::LogLevel;
 pub use crate::state::process_info::ProcessInfo;
 use crate::state::routing::NodeAddress;
 use crate::state::shared::Direction;
-use crate::{ClientId, CommandError, CommandResult, Engine, Session};
+use crate::{ClientId, CommandError, CommandResult, Engine, Session, Trouble};
 
 /// Bytes waiting to be sent or written, apart from those for clients and replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -315,8 +315,12 @@ pub trait ProcessControl {
     /// Appends the lines of a part of INFO.
     fn info(&self, engine: &Engine, section: NodeSection, text: &mut String);
     /// `READY`: whether replication, cluster and group are as they should be. The error says what is missing.
-    fn readiness(&self, _engine: &Engine) -> Result<(), &'static str> {
+    fn readiness(&self, _engine: &Engine) -> Result<(), Trouble> {
         Ok(())
+    }
+    /// Why some requests are not served although the server may be ready, if the node knows of a reason.
+    fn limitation(&self, _engine: &Engine) -> Option<&'static str> {
+        None
     }
     /// Bytes waiting for the cluster bus and for the append-only file.
     fn pending_bytes(&self) -> PendingBytes;

@@ -27,12 +27,12 @@ use std::rc::Rc;
 
 use squall_clock::{Nanos, Now};
 use squall_net::Host;
-#[doc(hidden)]
-pub use squall_node::work;
 pub use squall_node::{
     CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, LogLevel, MemoryUsage, Node, Observed,
     Probe, Probes, ProcessInfo, ReplicationStatus,
 };
+#[doc(hidden)]
+pub use squall_node::{check, work};
 
 use driver::Driver;
 pub use shards::{Launcher, check_layout, start_shards};

@@ -64,6 +64,12 @@ impl Group {
         self.commit_progress.is_stalled(self.committed, self.stall_time())
     }
 
+    /// Whether writes have waited for a commit for so long that operators should know. That is well before the group
+    /// gives up on them, unless `group-busy-timeout` is short.
+    pub fn has_overdue_commit(&self) -> bool {
+        self.commit_progress.is_stalled(self.committed, STALL_TIME_MIN)
+    }
+
     /// Whether this primary's replica `id` is stalled.
     pub(crate) fn is_stalled_replica(&self, id: MemberId) -> bool {
         let Role::Primary(primary) = &self.role else { return false };

@@ -17,6 +17,14 @@ off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' i
 
 /// Why a connection from `peer` is turned away, if it is.
 pub(crate) fn refusal(engine: &Engine, closed: &ClosedClients, peer: &str) -> Option<&'static str> {
+    if is_full(engine, closed) {
+        return Some(TOO_MANY_CLIENTS);
+    }
+    is_shut_out(engine, peer).then_some(PROTECTED)
+}
+
+/// Whether `maxclients` leaves no room for another client.
+pub(crate) fn is_full(engine: &Engine, closed: &ClosedClients) -> bool {
     let config = &engine.config;
     // A client goes to the first shard that has fewest, which is full only if all are.
     let clients_max = match config.shard {
@@ -24,10 +32,7 @@ pub(crate) fn refusal(engine: &Engine, closed: &ClosedClients, peer: &str) -> Op
         None => config.maxclients,
     };
     let connections = engine.clients.counted_len(&engine.config, &engine.process_info);
-    if connections.saturating_sub(closed.0.len()) >= clients_max as usize {
-        return Some(TOO_MANY_CLIENTS);
-    }
-    is_shut_out(engine, peer).then_some(PROTECTED)
+    connections.saturating_sub(closed.0.len()) >= clients_max as usize
 }
 
 /// Whether protected mode forbids a connection from `peer`.

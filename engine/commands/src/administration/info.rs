@@ -5,12 +5,11 @@ use std::fmt::Write as _;
 
 use super::info_fields::InfoSource;
 pub use super::info_fields::{FieldValue, InfoFields};
-use super::{info_memory, info_stats, server};
+use super::{health, info_memory, info_stats, server};
 use crate::config::{Choice, Config};
 use crate::connection::{mode_name, shows_cluster};
 use crate::modules::modules_section;
 use crate::node_control::NodeSection;
-use crate::proxy::hides_nodes;
 use crate::search::statistics::describe_indexes;
 use crate::stats::IoThreadStats;
 use crate::table::{Argument, Category, Flag};
@@ -128,7 +127,7 @@ fn info(context: &mut Context<'_>) -> CommandResult {
 fn replication_section(source: &InfoSource<'_>, text: &mut String) {
     let start = text.len();
     source.node.info(source.engine, NodeSection::Replication, text);
-    if !source.caller.is_some_and(|session| hides_nodes(source.engine, session)) {
+    if !source.caller.is_some_and(|session| source.engine.hides_nodes_from(session)) {
         return;
     }
     let is_replica =
@@ -137,7 +136,7 @@ fn replication_section(source: &InfoSource<'_>, text: &mut String) {
         match name {
             "connected_slaves" => InfoFields(text).add(name, "0"),
             "master_host" | "master_port" => {}
-            _ if is_replica(name) => {}
+            _ if is_replica(name) || name.starts_with("group_") => {}
             _ => InfoFields(text).add(name, value),
         }
     }
@@ -148,6 +147,11 @@ fn server_section(source: &InfoSource<'_>, text: &mut String) {
     let (config, process) = (&engine.config, &engine.process_info);
     let uptime = engine.data.now.mono.since(engine.started.mono).as_secs();
     let mode = mode_name(engine, source.caller);
+    // With `shards`, the ordinary port is the one that has all data.
+    let hides_port =
+        config.shard.is_none() && source.caller.is_some_and(|session| engine.hides_nodes_from(session));
+    let ports =
+        if hides_port { [config.proxy_port, config.tls_proxy_port] } else { [config.port, config.tls_port] };
     let _ = write!(
         text,
         "redis_version:{REDIS_VERSION}\r\nsquall_version:{SQUALL_VERSION}\r\nredis_git_sha1:{}\r\n\
@@ -163,7 +167,7 @@ fn server_section(source: &InfoSource<'_>, text: &mut String) {
         process.process_id,
         config.supervised.name(),
         engine.run_id,
-        if config.port == 0 { config.tls_port } else { config.port },
+        ports.into_iter().find(|port| *port != 0).unwrap_or(0),
         engine.data.now.unix_us,
         uptime / 86_400,
         config.hz,
@@ -185,7 +189,9 @@ fn server_section(source: &InfoSource<'_>, text: &mut String) {
             let _ = write!(text, "tls_{role}_cert_expires_in_seconds:{seconds}\r\n");
         }
     }
-    listeners(config, text);
+    if !hides_port {
+        listeners(config, text);
+    }
 }
 
 /// A line for each address or socket on which the server listens.
@@ -212,6 +218,8 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
     let replicas = sessions().filter(|session| session.is_replica()).count();
     // A client of the proxy that waits for another node's reply has sent no blocking command.
     let is_blocked = |session: &Session| !matches!(session.blocked, None | Some(BlockedOn::Proxy));
+    // As for `maxclients`, a client that has closed does not count while its last requests are finished.
+    let closed = engine.clients.iter().filter(|client| client.has_input_ended).count();
     let blocked = sessions().filter(|session| is_blocked(session) || session.is_postponed).count();
     // Links between shards repeat the state of their clients.
     let links = || engine.clients.shard_links().filter_map(|id| engine.clients.get(id)).map(|it| &it.session);
@@ -224,7 +232,7 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
          client_recent_max_output_buffer:{}\r\nblocked_clients:{blocked}\r\ntracking_clients:{tracking}\r\n\
          pubsub_clients:{}\r\nwatching_clients:{watching}\r\nclients_in_timeout_table:{with_deadline}\r\n\
          total_watched_keys:{watched_keys}\r\ntotal_blocking_keys:{blocking_keys}\r\ntotal_blocking_keys_on_nokey:{blocking_keys_on_nokey}\r\n",
-        engine.clients.counted_len(&engine.config, &engine.process_info).saturating_sub(replicas),
+        engine.clients.counted_len(&engine.config, &engine.process_info).saturating_sub(replicas + closed),
         engine.config.maxclients,
         sessions().map(|session| session.pending_input_bytes).max().unwrap_or(0),
         engine.clients.iter().map(|client| client.output.len()).max().unwrap_or(0),
@@ -235,7 +243,11 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
         sessions().filter(|session| engine.data.now.mono.since(session.last_interaction).as_secs() == 0);
     InfoFields(text).add("active_clients", active.filter(|it| !it.is_shard_link()).count() + 1);
     source.node.info(engine, NodeSection::BusLinks, text);
-    held_requests(engine, &mut InfoFields(text));
+    let mut fields = InfoFields(text);
+    held_requests(engine, &mut fields);
+    let trouble = health::trouble(engine, source.node);
+    fields.add("squall_health", trouble.map_or("ok", |trouble| trouble.impact.name()));
+    fields.add("squall_health_cause", trouble.map_or("none", |trouble| trouble.cause));
 }
 
 /// Why clients wait, in the fields of Valkey, and the code of the error that their writes get.

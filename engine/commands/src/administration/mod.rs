@@ -4,6 +4,7 @@ pub mod command_log;
 pub mod config;
 mod debug;
 mod debug_protocol;
+pub mod health;
 pub mod hot_keys;
 pub mod info;
 mod info_fields;
@@ -64,7 +65,7 @@ pub const COMMANDS: &[Command] = &[
                 .arguments(&[Argument::string("name")]),
         ]),
     server("monitor", 1, monitor::monitor, ADMIN).summary("Shows all commands as the server executes them."),
-    server("ready", 1, ready, READY)
+    server("ready", 1, health::ready, READY)
         .since("8.10.0")
         .summary("Returns OK if the server serves clients and, as a replica, could take over."),
     persistence::BACKUP,
@@ -115,22 +116,6 @@ fn module_error(context: &Context<'_>, error: &'static str) -> &'static str {
         crate::config::Protection::No => NOT_ALLOWED,
         _ => error,
     }
-}
-
-fn ready(context: &mut Context<'_>) -> CommandResult {
-    let engine = &*context.engine;
-    let readiness = if engine.data.loading {
-        Err("the dataset is being loaded")
-    } else if engine.scripts.is_suspended() {
-        Err("a script keeps the server busy")
-    } else if engine.check_disk().is_err() || engine.node_status.check_log().is_err() {
-        Err("writes are refused, because they cannot be saved")
-    } else {
-        context.node.readiness(engine)
-    };
-    readiness.map_err(|reason| CommandError::line(format!("NOTREADY {reason}")))?;
-    context.reply.ok();
-    Ok(())
 }
 
 fn time(context: &mut Context<'_>) -> CommandResult {

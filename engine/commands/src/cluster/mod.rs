@@ -361,7 +361,9 @@ pub(crate) const DISABLED: CommandError =
     CommandError::Line(std::borrow::Cow::Borrowed("ERR This instance has cluster support disabled"));
 
 fn check_enabled(context: &Context<'_>) -> CommandResult {
-    if context.engine.config.has_cluster_bus() { Ok(()) } else { Err(DISABLED) }
+    // The proxy refuses CLUSTER itself, but cannot see it within a script.
+    let is_hidden = context.engine.data.caller.in_script && context.engine.hides_nodes_from(context.session);
+    if context.engine.config.has_cluster_bus() && !is_hidden { Ok(()) } else { Err(DISABLED) }
 }
 
 fn keyslot(context: &mut Context<'_>) -> CommandResult {

@@ -67,9 +67,19 @@ fn change(context: &mut Context<'_>, kind: fn(String, u16) -> GroupChange) -> Co
     Ok(())
 }
 
+/// Whether this client may learn of the group. At the proxy of a cluster, its members have only a part of the data.
+fn shows_group(engine: &Engine, session: &Session) -> bool {
+    engine.node_status.group.is_some() && !engine.hides_nodes_from(session)
+}
+
 fn members(context: &mut Context<'_>) -> CommandResult {
     if context.engine.node_status.group.is_none() {
         return Err(NO_GROUP);
+    }
+    if !shows_group(context.engine, context.session) {
+        return Err(CommandError::line(
+            "ERR Each shard has its own group. Ask one of its servers at its ordinary port",
+        ));
     }
     let view = &context.engine.group_view;
     context.reply.array(view.members.len() + view.joining.len());

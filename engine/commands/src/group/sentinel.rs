@@ -3,11 +3,11 @@
 
 use squall_resp::Reply;
 
-use super::{QUERY, command};
+use super::{QUERY, command, shows_group};
 use crate::dispatch::unknown_command;
 use crate::node_status::{GroupMember, MemberState};
 use crate::table::{Argument, Group};
-use crate::{Command, CommandError, CommandResult, Context, Engine};
+use crate::{Command, CommandError, CommandResult, Context, Engine, Session};
 
 const NAME: &[Argument] = &[Argument::string("group-name")];
 
@@ -26,8 +26,12 @@ pub(super) const SUBCOMMANDS: &[Command] = &[
 ];
 
 /// The members, for a request that names this group.
-fn members<'a>(engine: &'a Engine, args: squall_resp::Args<'_>) -> Result<&'a [GroupMember], CommandError> {
-    if engine.node_status.group.is_none() {
+fn members<'a>(
+    engine: &'a Engine,
+    session: &Session,
+    args: squall_resp::Args<'_>,
+) -> Result<&'a [GroupMember], CommandError> {
+    if !shows_group(engine, session) {
         return Err(CommandError::Bytes(unknown_command(args)));
     }
     if args.get(2).is_some_and(|name| name != engine.config.group_name.as_bytes()) {
@@ -38,8 +42,8 @@ fn members<'a>(engine: &'a Engine, args: squall_resp::Args<'_>) -> Result<&'a [G
 
 fn address(context: &mut Context<'_>) -> CommandResult {
     let is_other_name = context.arg(2) != context.engine.config.group_name.as_bytes();
-    let primary = match members(context.engine, context.args) {
-        Err(_) if is_other_name && context.engine.node_status.group.is_some() => None,
+    let primary = match members(context.engine, context.session, context.args) {
+        Err(_) if is_other_name && shows_group(context.engine, context.session) => None,
         members => members?.iter().find(|member| member.is_primary),
     };
     match primary {
@@ -54,7 +58,7 @@ fn address(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn quorum(context: &mut Context<'_>) -> CommandResult {
-    let members = members(context.engine, context.args)?;
+    let members = members(context.engine, context.session, context.args)?;
     let view = &context.engine.group_view;
     if !view.has_primary() {
         return Err(CommandError::line("NOQUORUM No primary is known"));
@@ -76,7 +80,7 @@ fn quorum(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn id(context: &mut Context<'_>) -> CommandResult {
-    members(context.engine, context.args)?;
+    members(context.engine, context.session, context.args)?;
     let id = context.engine.run_id.clone();
     context.reply.bulk_str(&id);
     Ok(())
@@ -84,7 +88,7 @@ fn id(context: &mut Context<'_>) -> CommandResult {
 
 fn primary(context: &mut Context<'_>) -> CommandResult {
     let engine = &*context.engine;
-    let members = members(engine, context.args)?;
+    let members = members(engine, context.session, context.args)?;
     let primary = members.iter().find(|member| member.is_primary);
     let primary = primary.ok_or(CommandError::line("ERR No primary is known"))?;
     describe(&mut context.reply, engine, primary, members.len());
@@ -93,7 +97,7 @@ fn primary(context: &mut Context<'_>) -> CommandResult {
 
 fn primaries(context: &mut Context<'_>) -> CommandResult {
     let engine = &*context.engine;
-    let members = members(engine, context.args)?;
+    let members = members(engine, context.session, context.args)?;
     let primary = members.iter().find(|member| member.is_primary);
     context.reply.array(usize::from(primary.is_some()));
     if let Some(primary) = primary {
@@ -112,7 +116,7 @@ fn sentinels(context: &mut Context<'_>) -> CommandResult {
 
 fn describe_where(context: &mut Context<'_>, is_wanted: impl Fn(&GroupMember) -> bool) -> CommandResult {
     let engine = &*context.engine;
-    let members = members(engine, context.args)?;
+    let members = members(engine, context.session, context.args)?;
     let wanted: Vec<&GroupMember> = members.iter().filter(|member| is_wanted(member)).collect();
     context.reply.array(wanted.len());
     for member in wanted {

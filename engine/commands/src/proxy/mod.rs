@@ -12,7 +12,7 @@ mod screening;
 use crate::state::frontend::LinkState;
 use crate::table::{Argument, Flag, Group};
 pub use crate::table::{Merge, Placement, Split};
-use crate::{Command, CommandError, CommandResult, Context, Engine, Frontend, Session};
+use crate::{Command, CommandError, CommandResult, Context, Frontend};
 pub use squall_dataset::budgets::repeats_arguments;
 
 /// The version of the directives. A server refuses links of a later one.
@@ -35,12 +35,6 @@ const SUBCOMMANDS: &[Command] = &[
         .summary("An internal command: this connection forwards the requests of another server's clients.")
         .arguments(&[Argument::integer("version")]),
 ];
-
-/// Whether replies to this session name no other server. A client of `proxy-port` would take a replica of one shard for
-/// one with all the data, and connect to it.
-pub fn hides_nodes(engine: &Engine, session: &Session) -> bool {
-    engine.config.cluster_enabled && !session.frontend.is_direct()
-}
 
 /// A link can act as any user, so it needs `masteruser`, or a user who could grant itself all rights anyway.
 fn link(context: &mut Context<'_>) -> CommandResult {

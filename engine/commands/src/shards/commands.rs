@@ -201,7 +201,8 @@ fn run_on_figures(context: &mut Context<'_>, answers: &[Answer]) -> CommandResul
 fn merge_replies(context: &mut Context<'_>, answers: &[Answer]) -> CommandResult {
     let values: Vec<Value> = answers.iter().filter_map(Answer::value).collect();
     // A drained shard passes its clients on.
-    let is_drained = |it: &Value| matches!(it, Value::Error(error) if error.ends_with("is drained"));
+    let is_drained =
+        |it: &Value| matches!(it, Value::Error(error) if error.ends_with(crate::Trouble::DRAINED));
     let error = values
         .iter()
         .filter(|it| !is_drained(it) || values.iter().all(is_drained))

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::{Figures, LogSummary, statistics};
-use crate::Engine;
 use crate::administration::info_memory::{fraction, human, percent, ratio};
 use crate::administration::info_stats::write_percentiles;
 use crate::state::siblings::Answer;
+use crate::{Engine, Impact, Trouble};
 
 /// What the names of fields begin with that are about the process, or equal at all shards.
 const OF_FIRST: &[&str] = &[
@@ -111,6 +111,14 @@ impl Fields<'_> {
         self.merged(name).parse().unwrap_or(0)
     }
 
+    /// The place of the shard whose health is that of the server. A drained shard passes its clients on, so it counts
+    /// only if all are drained.
+    fn least_healthy(&self) -> usize {
+        let healths = self.0["squall_health"].iter().zip(&self.0["squall_health_cause"]).enumerate();
+        let working = healths.filter(|(_, (_, cause))| **cause != Trouble::DRAINED);
+        working.max_by_key(|(_, (health, _))| Impact::by_name(health)).map_or(0, |(place, _)| place)
+    }
+
     fn merged(&self, name: &str) -> String {
         let Some(values) = self.0.get(name) else { return String::new() };
         let (of, first) = (|name| self.number(name), values[0]);
@@ -128,6 +136,7 @@ impl Fields<'_> {
             "mem_fragmentation_bytes" => of("used_memory_rss").saturating_sub(of("used_memory")).to_string(),
             "avg_pipeline_length" => ratio(of("avg_pipeline_length_sum"), of("avg_pipeline_length_cnt")),
             "loading_loaded_perc" => ratio(100 * of("loading_loaded_bytes"), of("loading_total_bytes")),
+            "squall_health" | "squall_health_cause" => values[self.least_healthy()].to_owned(),
             // Each shard has counted the client that asks.
             "active_clients" => (float(&sum(values)) + 1.0 - values.len() as f64).to_string(),
             _ if OF_FIRST.iter().any(|start| name.starts_with(start)) => first.to_owned(),

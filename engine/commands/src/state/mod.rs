@@ -30,4 +30,5 @@ pub mod stats;
 pub(crate) mod stopwatch;
 pub(crate) mod subscriptions;
 pub(crate) mod transaction_budget;
+pub(crate) mod trouble;
 pub(crate) mod waiters;

@@ -108,6 +108,8 @@ pub struct GroupView {
     pub awaited: Vec<String>,
     /// Whether the group has a primary, but has stopped committing its writes.
     pub is_stalled: bool,
+    /// Whether this member is the primary, and its writes have waited for a commit for some seconds.
+    pub has_overdue_commit: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -36,11 +36,11 @@ pub(crate) mod slot_migration;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use squall_base::Address;
+use squall_base::{Address, SLOT_COUNT};
 use squall_clock::Mono;
 use squall_cluster::{Cluster, NodeId, SlotSet};
 use squall_commands::cluster::Routing;
-use squall_commands::{ClientId, CommandError, Engine};
+use squall_commands::{ClientId, CommandError, Engine, Trouble};
 use squall_group::GroupId;
 use squall_store::Slot;
 
@@ -163,15 +163,30 @@ impl ClusterPart {
     }
 
     /// Checks whether the cluster lets this node report that it is ready. The error says why not.
-    pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
+    pub fn check_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
         match self.protocol() {
-            None if engine.config.has_cluster_bus() => Err("the cluster configuration is not loaded yet"),
-            Some(cluster) if cluster.membership().is_drained() => Err("this node is drained"),
-            Some(cluster) if cluster.is_outside() => Err("this node has not joined a cluster"),
-            Some(cluster) if !cluster.is_ok() => Err("the cluster is down, as this node sees it"),
-            Some(cluster) if !cluster.is_introduced() => Err("not all other nodes know this one yet"),
+            None if engine.config.has_cluster_bus() => {
+                Err(Trouble::outage("the cluster configuration is not loaded yet"))
+            }
+            Some(cluster) if cluster.membership().is_drained() => Err(Trouble::unsettled(Trouble::DRAINED)),
+            Some(cluster) if cluster.is_outside() => {
+                Err(Trouble::outage("this node has not joined a cluster"))
+            }
+            Some(cluster) if !cluster.is_ok() => {
+                Err(Trouble::outage("the cluster is down, as this node sees it"))
+            }
+            Some(cluster) if !cluster.is_introduced() => {
+                Err(Trouble::unsettled("not all other nodes know this one yet"))
+            }
             _ => Ok(()),
         }
+    }
+
+    /// Whether the cluster goes on without some of its slots, as `cluster-require-full-coverage no` allows.
+    pub fn has_slots_without_primary(&self, engine: &Engine) -> bool {
+        let cluster = self.protocol().filter(|_| !engine.config.cluster_require_full_coverage);
+        let info = cluster.map(Cluster::info);
+        info.is_some_and(|info| info.slots_fail > 0 || info.slots_assigned < SLOT_COUNT)
     }
 
     /// Gives the protocol the records of slot migrations that the replication stream has brought, if they

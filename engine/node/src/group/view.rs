@@ -43,6 +43,7 @@ impl GroupPart {
             joining: texts(group.joining()),
             awaited: texts(group.awaited()),
             is_stalled: group.has_stalled_commit() || group.is_primary() && group.has_stalled_log(),
+            has_overdue_commit: group.is_primary() && group.has_overdue_commit(),
         };
         let primary = view.members.iter().find(|member| member.is_primary);
         let primary = primary.map(|member| Address::new(&member.host, member.port));

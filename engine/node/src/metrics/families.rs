@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use squall_cluster::Cluster;
-use squall_commands::Engine;
 use squall_commands::group::GroupView;
 use squall_commands::shards::{Figures, LatencyMonitor, LogSummary};
+use squall_commands::{Engine, Impact};
 
 use super::exposition::{Exposition, Family, Kind};
 
@@ -204,6 +204,7 @@ pub(crate) fn expose(engine: &Engine, cluster: Option<&Cluster>, figures: &Figur
             }
         }
     }
+    expose_health(&info, &mut page);
     expose_command_logs(engine, figures.logs, &mut page);
     expose_output_limits(engine, &mut page);
     if let Some(cluster) = cluster {
@@ -310,6 +311,15 @@ fn expose_instance(engine: &Engine, logs: LogSummary, info: &Info<'_>, page: &mu
     gauge("redis_last_slow_execution_duration_seconds", "How long the last slow command took.", took);
 }
 
+/// The cause is a metric of its own. As a label of the level, each change of it would restart the timer of an alert.
+fn expose_health(info: &Info<'_>, page: &mut Exposition) {
+    let level = Impact::by_name(info.text("squall_health")).map_or(0, |impact| impact as u8);
+    let help = "INFO's squall_health: 0 for ok, 1 for unsettled, 2 for limited, 3 for an outage.";
+    page.family("squall_health_level", Kind::Gauge, help).sample(&[], level);
+    let cause = [("cause", info.text("squall_health_cause"))];
+    page.family("squall_health_info", Kind::Gauge, "Why the server is not healthy.").sample(&cause, 1);
+}
+
 fn expose_certificates(info: &Info<'_>, page: &mut Exposition) {
     let seconds_of = |role| Some((role, info.number(&format!("tls_{role}_cert_expires_in_seconds"))?));
     let known: Vec<(&str, f64)> = ["server", "client", "ca"].into_iter().filter_map(seconds_of).collect();
@@ -391,11 +401,6 @@ fn expose_group(group: &GroupView, page: &mut Exposition) {
             "squall_group_has_primary",
             "Whether a primary of the group is known.",
             u64::from(group.has_primary()),
-        ),
-        (
-            "squall_group_stalled",
-            "Whether the group has a primary, but has stopped committing writes.",
-            u64::from(group.is_stalled),
         ),
         ("squall_group_term", "The number of the group's last election.", group.term),
         ("squall_group_members", "Members of the group.", group.members.len() as u64),

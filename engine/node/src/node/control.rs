@@ -12,7 +12,7 @@ use squall_commands::node_control::{
 };
 use squall_commands::shared::Direction;
 use squall_commands::{
-    ClientId, CommandError, CommandResult, Engine, FailoverRequest, Session, ShutdownOptions,
+    ClientId, CommandError, CommandResult, Engine, FailoverRequest, Session, ShutdownOptions, Trouble,
 };
 use squall_replication::EXPECT_NODE;
 use squall_resp::{Args, Reply};
@@ -75,7 +75,7 @@ impl ReplicationControl for Subsystems {
     }
 
     fn role(&mut self, engine: &Engine, session: &Session, reply: &mut Reply<'_>) {
-        if squall_commands::proxy::hides_nodes(engine, session) {
+        if engine.hides_nodes_from(session) {
             reply.array(3);
             reply.bulk_str("master");
             reply.integer(self.replication.offset() as i64);
@@ -408,8 +408,12 @@ impl ProcessControl for Subsystems {
         }
     }
 
-    fn readiness(&self, engine: &Engine) -> Result<(), &'static str> {
+    fn readiness(&self, engine: &Engine) -> Result<(), Trouble> {
         self.check_readiness(engine)
+    }
+
+    fn limitation(&self, engine: &Engine) -> Option<&'static str> {
+        self.find_limitation(engine)
     }
 
     fn pending_bytes(&self) -> PendingBytes {

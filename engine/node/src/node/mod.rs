@@ -71,10 +71,11 @@ use bytes::{Bytes, BytesMut};
 use squall_base::work::{self, Work};
 use squall_clock::{Mono, Now};
 use squall_cluster::Cluster;
+use squall_commands::administration::health;
 use squall_commands::config::{CertificateUser, Config};
 use squall_commands::node_control::{NodeSection, ProcessControl, ProcessInfo};
 use squall_commands::slow_reads::{FinishedRead, SlowRead};
-use squall_commands::{ClientId, Engine};
+use squall_commands::{ClientId, Engine, Trouble};
 use squall_resp::OutputBatch;
 
 use crate::effect::{DiskDone, Effect, LinkId, ListenRequest};
@@ -272,6 +273,11 @@ impl Node {
     pub fn dataset_digest(&self) -> Option<squall_store::Digest> {
         let is_whole = !self.engine.data.loading && !self.engine.scripts.is_suspended();
         is_whole.then(|| self.engine.data.keyspace.quick_digest())
+    }
+
+    /// What READY and INFO would say is wrong, for observers. `None` if the server is healthy.
+    pub fn trouble(&self) -> Option<Trouble> {
+        health::trouble(&self.engine, &self.subsystems)
     }
 
     /// The section `sites` of INFO, for observers.

@@ -1,12 +1,14 @@
-//! Whether this server is ready, for READY and `--ready-check`.
+//! The node's part of the server's health: whether it is ready, and what else keeps it from serving.
 //!
 //! A rolling update stops the next server as soon as this one is ready. So serving clients is not enough: a
 //! replica is ready only when it could take over.
 
+use std::cmp::Reverse;
+
 use squall_clock::Mono;
-use squall_commands::Engine;
 use squall_commands::group::MemberState;
 use squall_commands::node_status::GroupService;
+use squall_commands::{Engine, Trouble};
 
 use super::subsystems::Subsystems;
 use crate::cluster::ClusterPart;
@@ -45,41 +47,61 @@ impl Subsystems {
         }
     }
 
-    /// Checks that the server is ready. The error says what is missing.
-    pub(super) fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
-        if self.shutdown.is_some() {
-            return Err("the server is shutting down");
-        }
-        if self.persistence.log.hangs() {
-            return Err("the disk of the append-only file hangs");
-        }
-        self.cluster_state.check_readiness(engine)?;
-        check_group_readiness(engine)?;
-        if self.site.is_some()
-            && engine
-                .site
-                .as_ref()
-                .is_some_and(|site| site.ranges.iter().any(|range| range.has_writer() && !range.may_write()))
-        {
-            return Err("this site takes no writes yet: SITES says why");
-        }
-        // A replica must have finished its sync. Otherwise:
-        // 1. The replica restarts without its disk, and reports that it is ready.
-        // 2. The rolling update replaces the primary, which had the only copy of the data.
-        self.replication.check_readiness(engine)?;
-        // Clients that a load balancer sent here now would be checked against outdated users.
-        if engine.lacks_shared_settings(self) {
-            return Err("the shared settings have not arrived yet");
-        }
-        // Settings never travel from a plain replica to its primary, so only a failover can bring them back.
-        if engine.may_have_lost_settings(self) {
-            return Err(
-                "this primary has no shared settings, and waits to see whether a former replica replaces it",
-            );
-        }
-        match engine.data.index_restoration() {
-            Some(_) => Err("indexes are being restored: INFO persistence tells the progress"),
-            None => Ok(()),
+    /// Checks that the server is ready. The error is the first of its worst troubles.
+    pub(super) fn check_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
+        let unless = |is_wrong: bool, trouble: Trouble| if is_wrong { Err(trouble) } else { Ok(()) };
+        let site = engine.site.as_ref().filter(|_| self.site.is_some());
+        let site_refuses_writes =
+            site.is_some_and(|site| site.ranges.iter().any(|range| range.has_writer() && !range.may_write()));
+        let checks = [
+            unless(self.shutdown.is_some(), Trouble::outage("the server is shutting down")),
+            unless(self.persistence.log.hangs(), Trouble::outage("the disk of the append-only file hangs")),
+            self.cluster_state.check_readiness(engine),
+            check_group_readiness(engine),
+            unless(site_refuses_writes, Trouble::outage("this site takes no writes yet: SITES says why")),
+            // A replica must have finished its sync. Otherwise:
+            // 1. The replica restarts without its disk, and reports that it is ready.
+            // 2. The rolling update replaces the primary, which had the only copy of the data.
+            self.replication.check_readiness(engine),
+            unless(
+                engine.node_status.primary_link_down && !engine.config.replica_serve_stale_data,
+                Trouble::outage("the link to the primary is down"),
+            ),
+            // Clients that a load balancer sent here now would be checked against outdated users.
+            unless(
+                engine.lacks_shared_settings(self),
+                Trouble::unsettled("the shared settings have not arrived yet"),
+            ),
+            // Settings never travel from a plain replica to its primary, so only a failover can bring them back.
+            unless(
+                engine.may_have_lost_settings(self),
+                Trouble::unsettled(
+                    "this primary has no shared settings, and waits to see whether a former replica replaces it",
+                ),
+            ),
+            unless(
+                engine.data.indexes.restoring().next().is_some(),
+                Trouble::unsettled("indexes are being restored: INFO persistence tells the progress"),
+            ),
+        ];
+        let troubles = checks.into_iter().filter_map(Result::err);
+        troubles.min_by_key(|trouble| Reverse(trouble.impact)).map_or(Ok(()), Err)
+    }
+
+    /// Why some requests are not served although the server may be ready.
+    pub(super) fn find_limitation(&self, engine: &Engine) -> Option<&'static str> {
+        // A replica that is in a full sync is only unsettled.
+        let is_catching_up = self.replication.incoming().is_some();
+        if self.proxy.keeps_requests_waiting(engine.data.now.mono) {
+            Some("requests at proxy-port find no primary that serves them")
+        } else if crate::admission::is_full(engine, &self.closed_clients) {
+            Some("new clients are refused, because maxclients is reached")
+        } else if self.cluster_state.has_slots_without_primary(engine) {
+            Some("some slots of the cluster have no working primary")
+        } else if engine.node_status.primary_link_down && !is_catching_up {
+            Some("this replica has no link to its primary")
+        } else {
+            None
         }
     }
 
@@ -123,20 +145,23 @@ impl Subsystems {
     }
 }
 
-fn check_group_readiness(engine: &Engine) -> Result<(), &'static str> {
+fn check_group_readiness(engine: &Engine) -> Result<(), Trouble> {
     let view = &engine.group_view;
     let own_state = view.members.iter().find(|member| member.is_me).map(|member| member.state);
     match engine.node_status.group {
         None => Ok(()),
-        Some(GroupService::Removed) => Err("this server was removed from its group"),
-        Some(_) if !view.has_primary() => Err("the group has no primary"),
+        Some(GroupService::Removed) => Err(Trouble::outage("this server was removed from its group")),
+        Some(_) if !view.has_primary() => Err(Trouble::outage("the group has no primary")),
         Some(_) if view.is_stalled => {
-            Err("no majority of the group stores writes: GROUP MEMBERS says who does not")
+            Err(Trouble::outage("no majority of the group stores writes: GROUP MEMBERS says who does not"))
         }
+        Some(_) if view.has_overdue_commit => Err(Trouble::outage(
+            "writes wait for a majority of the group to store them: GROUP MEMBERS says who lags",
+        )),
         Some(_) if own_state == Some(MemberState::Online) => Ok(()),
         Some(_) if own_state == Some(MemberState::Stalled) => {
-            Err("this member stores none of its primary's writes")
+            Err(Trouble::unsettled("this member stores none of its primary's writes"))
         }
-        Some(_) => Err("this member has no vote until it has all data"),
+        Some(_) => Err(Trouble::unsettled("this member has no vote until it has all data")),
     }
 }

@@ -14,7 +14,7 @@ use super::links::{Awaited, IDLE_MAX, ShardLink, Ticket};
 use super::queue::{Kind, Lane, ProxyClient, Repeat, State, Target};
 use super::routes::THIS_SERVER;
 use super::sending::timed_out;
-use super::{Proxy, calls};
+use super::{Proxy, calls, waits};
 use crate::effect::{Effects, LinkId};
 use crate::peers::{login_advice, tls_failure};
 
@@ -149,7 +149,12 @@ impl Proxy {
             let is_former = link.was_primary
                 && link.server.is_some_and(|server| !self.routes.primaries.contains_key(&server));
             let quiet = now.since(link.last_active);
-            match link.timeout(engine, is_former) {
+            let timeout = link.timeout(engine, is_former);
+            // Without a timeout the link is idle, or its request blocks at the client's own wish.
+            if timeout.is_some() && link.server.is_some() && quiet >= waits::SILENT_FOR {
+                self.waits.note(now);
+            }
+            match timeout {
                 Some(timeout) if quiet >= timeout => {
                     losses.push((link.peer.id, Loss::Broken("no reply in time".to_owned())))
                 }

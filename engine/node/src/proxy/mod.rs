@@ -32,8 +32,8 @@
 //! `splitting` and `streams` handle requests with keys in several slots, and `shards` those about the shards
 //! of this server. `transactions`, `listeners` and `handovers` handle clients with state at other servers.
 //! `closed_clients` decides when the end of a client's input cancels its requests.
-//! `failures` deals with lost links, silent servers and changed routes. `calls` lends the links to the
-//! queries of a cluster, and `invariants` checks what holds between two turns.
+//! `failures` deals with lost links, silent servers and changed routes, and `waits` notices when they last.
+//! `calls` lends the links to the queries of a cluster, and `invariants` checks what holds between two turns.
 //!
 //! # The order of requests
 //!
@@ -66,6 +66,7 @@ mod shards;
 mod splitting;
 mod streams;
 mod transactions;
+mod waits;
 
 use std::collections::BTreeSet;
 
@@ -80,6 +81,7 @@ use squall_resp::Output;
 use self::links::ShardLinks;
 use self::queue::{Lane, ProxyClient};
 use self::routes::Routes;
+use self::waits::Waits;
 use crate::effect::{Effects, LinkId};
 
 /// The state of the proxy: its clients, its routes and its links.
@@ -96,6 +98,7 @@ pub(crate) struct Proxy {
     retries: BTreeSet<(Mono, ClientId)>,
     /// A reused buffer for the reply of a request that runs here and cannot be delivered yet.
     scratch: Output,
+    waits: Waits,
 }
 
 /// The node around the proxy.
@@ -180,6 +183,11 @@ impl Proxy {
         for link in client.own_links.values() {
             _ = self.links.close(effects, *link);
         }
+    }
+
+    /// Whether requests have been waiting for a primary for some seconds.
+    pub fn keeps_requests_waiting(&self, now: Mono) -> bool {
+        self.waits.are_lasting(now)
     }
 
     pub fn link_opened(&mut self, effects: &mut Effects, id: LinkId) {

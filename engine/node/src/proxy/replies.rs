@@ -12,7 +12,7 @@ use super::queue::{
     Entry, Finish, Gather, GatherRound, Kind, Part, ProxyClient, Repeat, State, Target, Watch,
 };
 use super::sending::timed_out;
-use super::{Proxy, frames, merge};
+use super::{Proxy, frames, merge, waits};
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::PeerError;
 
@@ -153,6 +153,10 @@ impl Proxy {
         // The part may have been given up at its gather's deadline.
         if !matches!(entry.kind.parts()[ticket.part].state, State::InFlight) {
             return;
+        }
+        // A script can return any error, also at a healthy server.
+        if waits::tells_of_trouble(&reply) && entry.kind.parts()[ticket.part].scripts.is_empty() {
+            self.waits.note(engine.data.now.mono);
         }
         if reply[0] == b'!' {
             return self.take_refusal(engine, client, ticket, frames::content(&reply).unwrap_or_default());

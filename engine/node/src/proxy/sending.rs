@@ -6,10 +6,10 @@ use squall_commands::proxy::forwarded::{AS, CLIENT, DO, OWNS, RESUME, SCRIPT, UN
 use squall_commands::{ClientId, Engine, Session};
 use squall_resp::{Protocol, encode_command};
 
-use super::Proxy;
 use super::links::{Awaited, ShardLink, Ticket};
 use super::queue::{GatherRound, Kind, Lane, Part, ProxyClient, Repeat, State, Target};
 use super::routes::{Primary, ServerId, THIS_SERVER};
+use super::{Proxy, waits};
 use crate::effect::{Effects, LinkId};
 
 /// The waits between attempts double up to this.
@@ -279,6 +279,10 @@ impl Proxy {
     /// Sets the client's timer: after an exponential backoff if it has parts to send, and at once if it only
     /// has replies to collect.
     pub(super) fn schedule_retry(&mut self, engine: &Engine, client: &mut ProxyClient) {
+        let has_failed_for_long = |(since, last): (Mono, Mono)| last.since(since) >= waits::RETRIES_FOR;
+        if client.queue.unsent > 0 && client.failing.is_some_and(has_failed_for_long) {
+            self.waits.note(engine.data.now.mono);
+        }
         let backoff = Nanos::from_millis((1 << client.failures.min(10)) / 4).min(BACKOFF_MAX);
         let at = engine.data.now.mono + if client.queue.unsent > 0 { backoff } else { Nanos::ZERO };
         if let Some(earlier) = client.retry_at.replace(at) {

@@ -4,9 +4,8 @@ use std::fmt::Write;
 
 use squall_base::Address;
 use squall_clock::Mono;
-use squall_commands::Engine;
-use squall_commands::Role;
 use squall_commands::administration::info::InfoFields;
+use squall_commands::{Engine, Role, Trouble};
 use squall_replication::{History, LinkState, Replica, ReplicaKey};
 use squall_resp::Reply;
 
@@ -90,23 +89,27 @@ impl Replication {
 
     /// A replica is ready while it is in sync. It stays ready when its primary becomes unreachable: it could
     /// take over, and its reads are all that clients have.
-    pub fn check_readiness(&self, engine: &Engine) -> Result<(), &'static str> {
+    pub fn check_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
         // A rolling update restarts a server once it is ready. A cache need not have a writable directory.
         let needs_disk = engine.config.appendonly || !engine.config.save.is_empty();
         if needs_disk && self.decisions.may_forget_demotion() {
-            Err("this replica cannot save its role, and may restart as a primary: the log says why")
+            Err(Trouble::unsettled(
+                "this replica cannot save its role, and may restart as a primary: the log says why",
+            ))
         } else if !self.upstream.is_broken() {
             Ok(())
         } else if self.decisions.is_role_unknown() {
-            Err("this server could not save its role, and waits for REPLICAOF")
+            Err(Trouble::outage("this server could not save its role, and waits for REPLICAOF"))
         } else if self.awaits_primary() && self.decisions.abandoned_data.is_some() {
-            Err("this server has restarted with data that it had given up, and waits for REPLICAOF")
+            Err(Trouble::outage(
+                "this server has restarted with data that it had given up, and waits for REPLICAOF",
+            ))
         } else if self.refuses_dataset() {
-            Err("this replica refuses the dataset of its primary")
+            Err(Trouble::outage("this replica refuses the dataset of its primary"))
         } else if !self.has_streamed || self.incoming().is_some() {
-            Err("this replica has not finished its sync with the primary")
-        } else if self.is_connected_to_primary() || !engine.config.replica_serve_stale_data {
-            Err("the link to the primary is down")
+            Err(Trouble::unsettled("this replica has not finished its sync with the primary"))
+        } else if self.is_connected_to_primary() {
+            Err(Trouble::unsettled("the link to the primary is down"))
         } else {
             Ok(())
         }

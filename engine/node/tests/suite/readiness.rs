@@ -198,3 +198,19 @@ fn the_log_tells_of_indexes_that_are_restored_after_a_restart_and_a_full_sync() 
         assert_eq!(ready(&mut mesh, server), "OK");
     }
 }
+
+#[test]
+fn a_server_that_serves_only_reads_stays_ready_and_says_what_limits_it() {
+    let mut mesh = Mesh::of(1, &[]);
+    assert_eq!(mesh.info(A, "squall_health"), "ok");
+    let limits = [
+        (["CONFIG", "SET", "min-replicas-to-write", "1"], "min-replicas-to-write"),
+        (["CLIENT", "PAUSE", "1000", "WRITE"], "CLIENT PAUSE"),
+    ];
+    for (command, cause) in limits {
+        mesh.call(A, &command);
+        assert_eq!(ready(&mut mesh, A), "OK");
+        assert_eq!(mesh.info(A, "squall_health"), "limited");
+        assert!(mesh.info(A, "squall_health_cause").contains(cause), "{cause}");
+    }
+}

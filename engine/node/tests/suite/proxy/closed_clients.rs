@@ -30,6 +30,19 @@ fn a_request_that_waits_for_a_primary_ends_with_its_client() {
 }
 
 #[test]
+fn a_proxy_whose_clients_keep_giving_up_says_so_until_it_has_a_primary() {
+    let mesh = &mut replicated(&[]);
+    mesh.isolate(A);
+    for _ in 0..20 {
+        abandon(mesh, B, "INCR n");
+    }
+    assert!(mesh.info(B, "squall_health_cause").contains("proxy-port"));
+    promote_c(mesh);
+    mesh.run(seconds(6));
+    assert_eq!(mesh.info(B, "squall_health"), "ok");
+}
+
+#[test]
 fn a_paused_write_ends_with_its_client_at_every_proxy() {
     for at in [A, B] {
         let mesh = &mut replicated(&[]);
@@ -111,5 +124,7 @@ fn closed_clients_hold_no_place_and_only_some_of_the_spare_files() {
         abandon(mesh, B, "GET k");
     }
     assert_eq!(Plain::at(mesh, B).ask(mesh, "PING"), "PONG");
-    assert_eq!(mesh.info(B, "connected_clients"), "12");
+    assert_eq!(mesh.info(B, "connected_clients"), "4");
+    // The list has the first client, and the eight closed ones that are still connected.
+    assert_eq!(mesh.text(B, &["CLIENT", "LIST"]).matches("cmd=get").count(), 9);
 }

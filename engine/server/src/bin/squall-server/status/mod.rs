@@ -146,7 +146,7 @@ fn explained(error: &io::Error) -> String {
             format!("{text}. If the port speaks TLS, name the configuration file of the server")
         }
         ErrorKind::TimedOut => {
-            format!("{text}: it is unreachable or overloaded, or CLIENT PAUSE or a script holds all requests")
+            format!("{text}: it is unreachable or overloaded, or its disk, CLIENT PAUSE or a script holds all requests")
         }
         _ => text,
     }
@@ -211,10 +211,25 @@ impl Page {
         page.certificates(info);
         page.persistence(info, now, zone);
         page.writes(info);
-        if let Some(reason) = replies.not_ready.as_ref().filter(|_| page.faults.is_empty()) {
-            page.fault(format!("the server is not ready: {reason}"));
-        }
+        page.health(info, replies.not_ready.as_deref());
         page
+    }
+
+    /// Shows the server's own verdict. It is the fault, too, unless a more exact one has been found.
+    fn health(&mut self, info: Info<'_>, not_ready: Option<&str>) {
+        let health = info.get("squall_health");
+        let cause = info.get("squall_health_cause");
+        // Releases up to 0.4 have no such field.
+        let is_troubled = !matches!(health, "" | "ok");
+        if is_troubled {
+            self.line("health", &format!("{health}: {cause}"));
+        }
+        match not_ready {
+            _ if !self.faults.is_empty() => {}
+            Some(reason) => self.fault(format!("the server is not ready: {reason}")),
+            None if is_troubled => self.fault(cause),
+            None => {}
+        }
     }
 
     fn line(&mut self, name: &str, text: &str) {
@@ -573,6 +588,7 @@ last backup    2026-12-20 12:00:00, 63 min ago
             ("loading:0", "redis_mode:sentinel\r\nmaster0:name=m,status=sdown", "the primary of m is down"),
             ("loading:0", "decisions_unsaved:1", "a restart would undo it"),
             ("loading:0", "aof_disk_hang_seconds:45", "has not answered for 45 s"),
+            ("loading:0", "squall_health:limited\r\nsquall_health_cause:writes wait", "writes wait"),
             ("loading:0", "loading:1", "still being loaded"),
             ("rdb_last_bgsave_status:ok", "rdb_last_bgsave_status:err", "the last snapshot failed"),
             ("aof_last_write_status:ok", "aof_last_write_status:err", "can't be written"),
