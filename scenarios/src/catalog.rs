@@ -7,7 +7,7 @@ use squall_runner::measures::lack_of_program;
 use squall_runner::rules::SquallRules;
 use squall_runner::run::rehearsal::Rehearsal;
 use squall_runner::run::worker_pool::StopSignal;
-use squall_scenario_format::file::Scenario;
+use squall_scenario_format::file::{Order, Scenario};
 use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
@@ -566,6 +566,9 @@ impl Source {
                     found.scenario = (generated.draw)(seed);
                     let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
+                    found.scenario.operator.retain(|step| {
+                        !matches!(step.get_ref().order, Order::HoldSyncs { .. } | Order::ShortenLog { .. })
+                    });
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
                 }
                 let unknown = Rehearsal::default();

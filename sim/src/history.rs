@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::rc::Rc;
 
 use squall_clock::{Mono, Nanos};
@@ -48,6 +49,30 @@ pub struct Operation {
     pub completed: Option<Mono>,
     /// What the client learnt.
     pub outcome: Outcome,
+}
+
+/// An attempt of an operation that a node has not served. The history has only the last attempt of each operation.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct FailedAttempt {
+    /// The operation.
+    pub operation: OpId,
+    /// The node that was asked.
+    pub node: String,
+    /// From the beginning of the attempt until its failure.
+    pub during: Range<Mono>,
+    /// The node's error, or why there was no reply.
+    pub reason: String,
+    /// Whether the client knows that the request has had no effect.
+    pub is_refused: bool,
+}
+
+impl FailedAttempt {
+    /// The first word of the error with which the node has refused the request, such as `MOVED`, if it has.
+    pub fn error_code(&self) -> Option<&str> {
+        let is_code = |word: &str| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_uppercase());
+        self.reason.split(' ').next().filter(|word| self.is_refused && is_code(word))
+    }
 }
 
 /// How an impatient client has sent an operation.
@@ -211,6 +236,7 @@ pub struct Subscription {
 pub struct History {
     operations: Rc<RefCell<Vec<Operation>>>,
     dispatches: Rc<RefCell<BTreeMap<OpId, Dispatch>>>,
+    failed_attempts: Rc<RefCell<Vec<FailedAttempt>>>,
     connection_count: Rc<Cell<u64>>,
     transactions: Rc<RefCell<BTreeMap<OpId, Vec<ListAccess>>>>,
     /// The number of transactions that have been drawn for each key of `list-append`.
@@ -301,6 +327,15 @@ impl History {
         let count = counts.entry(key.to_owned()).or_default();
         *count += 1;
         *count - 1
+    }
+
+    pub(crate) fn record_failed_attempt(&self, attempt: FailedAttempt) {
+        self.failed_attempts.borrow_mut().push(attempt);
+    }
+
+    /// The failed attempts of the workloads' clients, in the order of their ends.
+    pub fn failed_attempts(&self) -> Vec<FailedAttempt> {
+        self.failed_attempts.borrow().clone()
     }
 
     /// Records that a client held a lock.

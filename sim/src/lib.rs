@@ -109,7 +109,8 @@ pub use fault::{
 #[doc(hidden)]
 pub use held_output::HeldOutput;
 pub use history::{
-    Action, Answer, Dispatch, FinalData, History, ListAccess, OpId, Operation, Outcome, PipelinePlace,
+    Action, Answer, Dispatch, FailedAttempt, FinalData, History, ListAccess, OpId, Operation, Outcome,
+    PipelinePlace,
 };
 pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};

@@ -239,6 +239,17 @@ impl World {
         waiting.into_iter().for_each(Waker::wake);
     }
 
+    /// Makes syncs wait, or lets them go on. Other operations complete meanwhile, as they do when the kernel caches the
+    /// writes to a volume that has stopped answering.
+    pub fn hold_syncs(&self, id: MachineId, are_held: bool) {
+        let waiting = {
+            let mut state = self.state();
+            state.annotate(id, format_args!("disk {} syncs", if are_held { "holds" } else { "resumes" }));
+            state.machine(id).disk.borrow_mut().hold_syncs(are_held)
+        };
+        waiting.into_iter().for_each(Waker::wake);
+    }
+
     /// Whether a fault so far may have changed or lost a part of what the machine's disk had synced.
     pub fn has_unfaithful_disk(&self, id: MachineId) -> bool {
         self.state().machine(id).has_unfaithful_disk
@@ -330,6 +341,13 @@ impl World {
     pub fn install_file(&self, id: MachineId, path: &str, content: &[u8]) {
         let mut state = self.state();
         state.machine(id).disk.borrow_mut().install_file(path, content);
+    }
+
+    /// Removes a file, or a directory with all that is in it, for good. The process must have ended.
+    pub fn remove_from_disk(&self, id: MachineId, path: &str) {
+        let mut state = self.state();
+        state.annotate(id, format_args!("{path} is removed"));
+        state.machine(id).disk.borrow_mut().remove_tree(path);
     }
 
     /// The content of a file on the machine's disk. Reading it changes nothing in the run.

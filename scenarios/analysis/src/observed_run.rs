@@ -93,7 +93,7 @@ impl CompletedOrder {
     pub fn may_lose_writes(&self) -> bool {
         match &self.order {
             Order::Promote { .. } | Order::Replicate { .. } | Order::Demote { .. } => true,
-            Order::Stop { .. } | Order::Restore { .. } => true,
+            Order::Stop { .. } | Order::Restore { .. } | Order::ShortenLog { .. } => true,
             Order::Restart { .. } | Order::RollingRestart { .. } | Order::Upgrade { .. } => true,
             Order::Failover { how, .. } => *how != FailoverMode::Agreed,
             Order::Send { words, .. } | Order::SendOnce { words, .. } => {

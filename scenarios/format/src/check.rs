@@ -422,12 +422,20 @@ impl Checker<'_> {
                 let message = format!("an order at {} is after the end of the run", step.get_ref().at);
                 return Err(self.error_at(self.locate_key(step.span(), "at"), message, None));
             }
-            if let Order::Restart { node, config } = &step.get_ref().order {
+            let has_log = self.scenario.server.contains_key("appendonly")
+                || self.scenario.nodes.iter().any(|node| node.get_ref().config.contains_key("appendonly"));
+            if matches!(order, Order::ShortenLog { .. }) && !has_log {
+                let message = "`shorten-log` needs a node with `appendonly = true`".to_owned();
+                return Err(self.error_at(step.span(), message, None));
+            }
+            let (Order::Restart { config, .. } | Order::RollingRestart { config, .. }) = order else {
+                continue;
+            };
+            for node in order.node_names() {
                 let mut specs = self.scenario.nodes.iter().map(Spanned::get_ref);
                 // The holder of a role is not known before the run, so the first node stands in for it.
-                let spec = specs
-                    .find(|spec| spec.name == *node || is_role(node))
-                    .expect("its name has been checked");
+                let spec =
+                    specs.find(|spec| spec.name == node || is_role(node)).expect("its name has been checked");
                 self.check_config(step.span(), &spec.with_config(config))?;
             }
         }

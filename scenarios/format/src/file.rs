@@ -17,7 +17,7 @@ use crate::programs::{EndpointSpec, PROGRAM, ProgramSpec};
 use crate::sentinel_group::SentinelGroup;
 
 pub use crate::compatible::Compatible;
-pub use crate::order::{Condition, FailoverMode, Order};
+pub use crate::order::{Condition, FailoverMode, LogShortening, Order};
 pub use crate::procedures::ConfigFile;
 pub use crate::setting::Setting;
 pub use crate::site_spec::SiteSpec;
@@ -451,7 +451,7 @@ impl Scenario {
     /// nodes.
     pub fn has_shards(&self) -> bool {
         let restarts = self.operator.iter().filter_map(|step| match &step.get_ref().order {
-            Order::Restart { config, .. } => Some(config),
+            Order::Restart { config, .. } | Order::RollingRestart { config, .. } => Some(config),
             _ => None,
         });
         let nodes = self.nodes.iter().map(|node| &node.get_ref().config);

@@ -28,6 +28,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("commands", "[[\"SET\", \"x\", \"1\"], [\"INCR\", \"y\"]]"),
     ("covers", "[\"promoted\"]"),
     ("from", "[\"a\"]"),
+    ("how", "\"repair\""),
     ("keep", "\"2\""),
     ("left", "[\"a\"]"),
     ("link", "{ latency = \"40ms\" }"),

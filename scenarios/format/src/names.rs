@@ -247,8 +247,10 @@ impl Order {
             | Order::SwitchOver { node }
             | Order::BackUp { node }
             | Order::Restore { node }
+            | Order::ShortenLog { node, .. }
             | Order::Await { node, .. } => Some(node),
             Order::RollingRestart { .. }
+            | Order::HoldSyncs { .. }
             | Order::Reshard { .. }
             | Order::Close { .. }
             | Order::Heal

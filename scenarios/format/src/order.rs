@@ -68,6 +68,9 @@ pub enum Order {
     RollingRestart {
         /// The nodes, in this order.
         nodes: Vec<String>,
+        /// Additional lines of redis.conf for each of them.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        config: BTreeMap<String, Setting>,
     },
     /// Replaces a real server by another binary: sends `SHUTDOWN`, starts that binary on the same disk, and waits until
     /// it is ready. The time of `[faults]` lasts until then.
@@ -171,6 +174,22 @@ pub enum Order {
         /// The node.
         node: String,
     },
+    /// Makes the disks of nodes hold every sync, while their other operations complete. The next order waits for the end.
+    HoldSyncs {
+        /// The nodes.
+        nodes: Vec<String>,
+        /// How long.
+        #[serde(rename = "for")]
+        lasting: Span,
+    },
+    /// Kills the process, takes writes out of its append-only file, and starts it again.
+    ShortenLog {
+        /// The node.
+        node: String,
+        /// `repair` takes the second half of the last file, as `--check-aof --fix` would after damage there. `cut` takes
+        /// its last 200 bytes, as another tool might. `remove` takes the whole directory of the log.
+        how: LogShortening,
+    },
     /// Lets time pass before the next order.
     Wait {
         /// How long.
@@ -179,6 +198,18 @@ pub enum Order {
     },
     /// Waits until all nodes and sentinels agree on the roles, as for `[recovery]`.
     Settle,
+}
+
+/// How an operator shortens an append-only file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, JsonSchema, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LogShortening {
+    /// As `--check-aof --fix` does after damage in the middle of the last file.
+    Repair,
+    /// Another tool cuts the last few writes off.
+    Cut,
+    /// The directory of the log is removed.
+    Remove,
 }
 
 /// How a replica takes over.
@@ -228,12 +259,15 @@ impl Order {
             | Order::SwitchOver { node }
             | Order::BackUp { node }
             | Order::Restore { node }
+            | Order::ShortenLog { node, .. }
             | Order::Await { node, .. } => vec![node],
             Order::Replicate { node, of } | Order::HandOver { node, of } | Order::Demote { node, of } => {
                 vec![node, of]
             }
             Order::Reshard { from, to, .. } => vec![from, to],
-            Order::RollingRestart { nodes } => nodes.iter().map(String::as_str).collect(),
+            Order::RollingRestart { nodes, .. } | Order::HoldSyncs { nodes, .. } => {
+                nodes.iter().map(String::as_str).collect()
+            }
             Order::Close { .. } | Order::Heal | Order::Wait { .. } | Order::Settle => Vec::new(),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::file::{Condition, FailoverMode, OperatorStep, Order};
+use crate::file::{Condition, FailoverMode, LogShortening, OperatorStep, Order};
 
 impl fmt::Display for OperatorStep {
     /// Writes the step in the form `at 5s: promote b`.
@@ -24,7 +24,7 @@ impl fmt::Display for Order {
             Order::SendOnce { node, words } => write!(f, "{} to {node}, once", words.join(" ")),
             Order::Restart { node, .. } => write!(f, "restart {node}"),
             Order::Upgrade { node, binary } => write!(f, "upgrade {node} to {binary}"),
-            Order::RollingRestart { nodes } => write!(f, "restart {} in turn", nodes.join(", ")),
+            Order::RollingRestart { nodes, .. } => write!(f, "restart {} in turn", nodes.join(", ")),
             Order::Failover { node, how: FailoverMode::Agreed } => write!(f, "fail over to {node}"),
             Order::Failover { node, .. } => write!(f, "fail over to {node} by force"),
             Order::Reshard { from, to, slots: [first, last] } => {
@@ -45,6 +45,12 @@ impl fmt::Display for Order {
             Order::Demote { node, of } => write!(f, "demote {node} to a replica of {of}"),
             Order::BackUp { node } => write!(f, "back up {node}"),
             Order::Restore { node } => write!(f, "restore {node}"),
+            Order::HoldSyncs { nodes, lasting } => {
+                write!(f, "hold the syncs of {} for {lasting}", nodes.join(", "))
+            }
+            Order::ShortenLog { node, how: LogShortening::Repair } => write!(f, "repair the log of {node}"),
+            Order::ShortenLog { node, how: LogShortening::Cut } => write!(f, "cut the log of {node}"),
+            Order::ShortenLog { node, how: LogShortening::Remove } => write!(f, "remove the log of {node}"),
             Order::Wait { lasting } => write!(f, "wait for {lasting}"),
             Order::Settle => f.write_str("wait until the nodes agree"),
         }

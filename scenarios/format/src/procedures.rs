@@ -28,6 +28,8 @@ impl Order {
                 | Order::Demote { .. }
                 | Order::BackUp { .. }
                 | Order::Restore { .. }
+                | Order::HoldSyncs { .. }
+                | Order::ShortenLog { .. }
                 | Order::Wait { .. }
                 | Order::Settle
         )

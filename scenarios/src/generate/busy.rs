@@ -14,7 +14,8 @@ use super::swarm::{expect_zero, family_of, pick, unspanned};
 
 /// The share of the families whose servers are busy.
 pub(super) const BUSY_SHARE: f64 = 0.3;
-const LIVENESS: [&str; 3] = ["late-replies", "needless-elections", "metastable-failures"];
+const LIVENESS: [&str; 5] =
+    ["late-replies", "needless-elections", "metastable-failures", "hidden-outages", "false-alarms"];
 
 /// The scenario's own clients take at most about this share of a core.
 const UTILISATION_MAX: f64 = 0.25;

@@ -5,6 +5,8 @@
 //! writes in spite of them. Disks may be far slower than any timeout. Links and processors stay within the timeout of
 //! failure detection, which is the operator's definition of a node that can communicate.
 
+use std::collections::BTreeMap;
+
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
@@ -12,7 +14,7 @@ use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, W
 
 use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, pick, unspanned};
-use super::{correlated, own_setup};
+use super::{correlated, disks, own_setup};
 
 /// When the slow faults begin.
 const SLOW_FROM_MS: u64 = 500;
@@ -35,7 +37,10 @@ pub(super) fn vary(seed: u64, mut scenario: Scenario) -> Scenario {
     // The other swarms have nodes that return empty among their own faults.
     let may_return_empty =
         scenario.cluster.is_some_and(|spec| !spec.groups) || !scenario.sentinels.is_empty();
+    // This is drawn apart from the other courses, so that it takes the same share from each of them.
+    let has_course_of_disks = chance(&mut seeded_rng(family_of(seed), "swarm course of disks", 0), 0.15);
     match below(family, 20) {
+        _ if has_course_of_disks => disks::replace_course(family, variant, &mut scenario),
         0..3 if scenario.elects_primaries() => slow_failover(family, variant, &mut scenario),
         0..3 if has_sites => slow_sites(variant, &mut scenario),
         3..5 => rolling_restart(family, variant, &mut scenario),
@@ -167,7 +172,8 @@ fn rolling_restart(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: 
     let nodes =
         (1..=waiting.len() as u64).rev().map(|left| waiting.remove(below(variant, left) as usize)).collect();
     let at = Span::from_millis(2_000 + below(variant, 1_000));
-    scenario.operator.push(unspanned(OperatorStep { at, order: Order::RollingRestart { nodes } }));
+    let order = Order::RollingRestart { nodes, config: BTreeMap::new() };
+    scenario.operator.push(unspanned(OperatorStep { at, order }));
     scenario.expectations.push(unspanned(expect_zero("unfinished-orders")));
     // Sentinels may replace a primary that has just returned, which loses the writes that it has accepted since.
     if scenario.sentinels.is_empty() {
@@ -263,7 +269,7 @@ fn permanent(fault: Fault) -> toml::Spanned<FaultStep> {
     unspanned(FaultStep { at: Span::from_millis(SLOW_FROM_MS), lasting: None, fault })
 }
 
-fn has_groups(scenario: &Scenario) -> bool {
+pub(super) fn has_groups(scenario: &Scenario) -> bool {
     scenario.has_group() || scenario.cluster.is_some_and(|spec| spec.groups)
 }
 

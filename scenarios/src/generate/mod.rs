@@ -5,13 +5,15 @@
 //! [`backup_swarm`] with backups, [`procedure_swarm`] with an operator who follows the manual.
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
-//! and impatient clients, and `features` the features that need clients or orders of their own.
+//! and impatient clients, and `features` the features that need clients or orders of their own. `disks` makes disks
+//! hang or fill up and shortens logs, and [`rolling_changes`] changes parameters in rolling restarts.
 
 pub mod backup_swarm;
 mod busy;
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
 mod correlated;
+mod disks;
 mod features;
 pub mod group_swarm;
 mod lasting;
@@ -22,6 +24,7 @@ pub mod power_cut_swarm;
 pub mod procedure_swarm;
 pub mod proxy_swarm;
 pub mod query_swarm;
+pub mod rolling_changes;
 pub mod sentinel_swarm;
 pub mod shard_swarm;
 mod site_expiry;
@@ -36,6 +39,7 @@ use squall_scenario_format::file::Scenario;
 /// Adds to the scenario of a swarm's seed what all swarms share, and what needs Squall's simulated servers.
 pub(crate) fn add_shared_draws(seed: u64, scenario: &mut Scenario) {
     threads::add(seed, scenario);
+    rolling_changes::add(seed, scenario);
     if scenario.sites.is_empty() {
         features::add_newest_commands(seed, scenario);
     }

@@ -95,7 +95,8 @@ fn orders(rng: &mut ChaCha8Rng, spec: ClusterSpec, slots: [u16; 2]) -> Vec<Opera
         }
         _ => {
             let members = spec.member_names().into_iter().skip(shard(rng));
-            Order::RollingRestart { nodes: members.step_by(usize::from(spec.primaries)).collect() }
+            let nodes = members.step_by(usize::from(spec.primaries)).collect();
+            Order::RollingRestart { nodes, config: Default::default() }
         }
     });
     let at = |rng: &mut ChaCha8Rng| {

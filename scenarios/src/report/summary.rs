@@ -122,6 +122,14 @@ impl Report {
         if overload.number() > Some(0) {
             let _ = write!(text, "; overloaded for {overload} after the trigger");
         }
+        let signals = [
+            ("hidden-outages", "outages under healthy signals"),
+            ("unjudged-outages", "outages not judged"),
+            ("false-alarms", "false alarms"),
+        ];
+        for (measure, what) in signals.into_iter().filter(|(measure, _)| get(measure).number() > Some(0)) {
+            let _ = write!(text, "; {}", get(measure).of(what));
+        }
         Some(("liveness", text))
     }
 
@@ -212,6 +220,7 @@ impl Report {
         rows.extend(self.transactions.as_ref().map(TransactionFindings::summary_row));
         rows.extend(self.latency_row());
         rows.extend(self.liveness_row());
+        rows.extend(self.measures.health_findings.iter().map(|finding| ("health", finding.clone())));
         if let Some(outage) = self.measures.outage.as_ref().filter(|outage| outage.length().as_secs() > 0) {
             let from = Seconds(outage.from.since(self.measures.begin));
             rows.push((

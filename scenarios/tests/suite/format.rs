@@ -3,7 +3,8 @@
 use squall_scenario_format::format_reference;
 use squall_scenarios::{Scenario, SquallRules};
 
-const BASE: &str = "[cluster]\nprimaries = 3\nreplicas = 1\n[[clients]]\ncount = 3\n";
+const BASE: &str =
+    "[server]\nappendonly = true\n[cluster]\nprimaries = 3\nreplicas = 1\n[[clients]]\ncount = 3\n";
 
 #[test]
 fn the_reference_is_up_to_date() {

@@ -1,10 +1,11 @@
 //! Scenarios generated from a seed.
 
+use squall_node::config::{Parameter, Property};
 use squall_scenarios::catalog::{GENERATED_SCENARIOS, Source, find_source};
 use squall_scenarios::generate::swarm::{VARIANTS_MAX, family_of, with_variant};
 use squall_scenarios::generate::{
-    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, procedure_swarm, sentinel_swarm,
-    site_swarm, swarm,
+    cluster_group_swarm, cluster_swarm, group_swarm, managed_swarm, procedure_swarm, rolling_changes,
+    sentinel_swarm, site_swarm, swarm,
 };
 use squall_scenarios::{RunOptions, Scenario, SquallRules, play};
 
@@ -22,6 +23,18 @@ fn a_file_can_hold_each_of(seeds: u64, draw: fn(u64) -> Scenario) {
 fn every_seed_generates_a_scenario_that_can_be_written_to_a_file() {
     a_file_can_hold_each_of(300, swarm::draw);
     a_file_can_hold_each_of(50, procedure_swarm::draw);
+}
+
+#[test]
+fn each_parameter_that_needs_a_restart_is_changed_in_rolling_restarts_or_has_a_reason() {
+    let unchanged = rolling_changes::UNCHANGED.iter().flat_map(|(_, names)| names.iter().copied());
+    let mut known = Vec::from_iter(rolling_changes::changed_parameters().chain(unchanged));
+    let needs_restart =
+        |it: &&Parameter| it.properties.has(Property::Immutable) && it.without_effect.is_none();
+    let mut all = Vec::from_iter(Parameter::all().iter().filter(needs_restart).map(|it| it.name));
+    known.sort_unstable();
+    all.sort_unstable();
+    assert_eq!(known, all);
 }
 
 #[test]

@@ -71,7 +71,7 @@ impl SimDisk {
                 (outcome, state.faults.completion_time(op, bytes, now))
             };
             disk.trace(op, &path, bytes, outcome.as_ref().err());
-            wait_while_stalled(&state).await;
+            wait_while_stalled(&state, op).await;
             if done > disk.world.now() {
                 disk.world.sleep_until(done).await;
             }
@@ -97,7 +97,7 @@ impl SimDisk {
             let now = disk.world.now();
             let done = state.borrow().faults.completion_time(op, 0, now);
             disk.world.sleep_until(done).await;
-            wait_while_stalled(&state).await;
+            wait_while_stalled(&state, op).await;
             let outcome = {
                 let mut state = state.borrow_mut();
                 // A failing sync changes the effect of later syncs, so [`store`] checks for faults itself.
@@ -122,8 +122,8 @@ impl SimDisk {
 }
 
 /// Waits while the disk is stalled.
-async fn wait_while_stalled(state: &RefCell<DiskState>) {
-    poll_fn(|context| state.borrow_mut().poll_stalled(context.waker())).await;
+async fn wait_while_stalled(state: &RefCell<DiskState>, op: DiskOp) {
+    poll_fn(|context| state.borrow_mut().poll_stalled(op, context.waker())).await;
 }
 
 impl OperationFate {

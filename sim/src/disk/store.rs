@@ -29,7 +29,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use squall_net::OpenMode;
 
-use super::fault::{DiskFault, TornTail};
+use super::fault::{DiskFault, DiskOp, TornTail};
 use crate::random::{below, seeded_rng};
 
 /// The unit that a disk writes atomically.
@@ -47,6 +47,8 @@ pub(crate) struct DiskState {
     hang_point: Option<HangPoint>,
     /// Tasks whose operations wait for the end of a stall.
     stalled: Vec<Waker>,
+    /// Syncs of files and directories wait, while all other operations complete.
+    holds_syncs: bool,
     rng: ChaCha8Rng,
 }
 
@@ -104,6 +106,7 @@ impl DiskState {
             operations: 0,
             hang_point: None,
             stalled: Vec::new(),
+            holds_syncs: false,
             rng: seeded_rng(seed, "disk", number),
         }
     }
@@ -144,13 +147,20 @@ impl DiskState {
         std::mem::take(&mut self.stalled)
     }
 
-    /// Waits while the disk is stalled.
-    pub(crate) fn poll_stalled(&mut self, waker: &Waker) -> Poll<()> {
-        if !self.faults.stalled {
-            return Poll::Ready(());
+    /// Begins or ends the hold of syncs. Returns the tasks to wake.
+    pub(crate) fn hold_syncs(&mut self, are_held: bool) -> Vec<Waker> {
+        self.holds_syncs = are_held;
+        std::mem::take(&mut self.stalled)
+    }
+
+    /// Waits while the disk is stalled, or holds operations of this kind.
+    pub(crate) fn poll_stalled(&mut self, op: DiskOp, waker: &Waker) -> Poll<()> {
+        let is_held = self.holds_syncs && matches!(op, DiskOp::Sync | DiskOp::SyncDir);
+        if self.faults.stalled || is_held {
+            self.stalled.push(waker.clone());
+            return Poll::Pending;
         }
-        self.stalled.push(waker.clone());
-        Poll::Pending
+        Poll::Ready(())
     }
 
     /// How many bytes a failing append still writes.
@@ -292,6 +302,19 @@ impl DiskState {
         self.grow(content.len());
         self.name_table.insert(normalise(path), node.clone());
         self.durable_names.insert(normalise(path), node);
+    }
+
+    pub(crate) fn remove_tree(&mut self, path: &str) {
+        let root = normalise(path);
+        let is_kept = |name: &str| {
+            name.strip_prefix(&root).is_none_or(|rest| !rest.is_empty() && !rest.starts_with('/'))
+        };
+        let removed = self.name_table.keys().filter(|name| !is_kept(name));
+        let freed: usize = removed.filter_map(|name| self.read_file(name)).map(|data| data.len()).sum();
+        self.bytes_used = self.bytes_used.saturating_sub(freed as u64);
+        self.name_table.retain(|name, _| is_kept(name));
+        self.durable_names.retain(|name, _| is_kept(name));
+        self.pending_changes.retain(|change| is_kept(&change.name));
     }
 
     pub(crate) fn paths(&self) -> Vec<String> {

@@ -294,7 +294,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let mut turns = self.attempts_max(action);
         let mut sent_before = false;
         let outcome = loop {
-            match self.attempt(action, key, &requests).await {
+            match self.recorded_attempt(id, action, key, &requests).await {
                 AttemptResult::Completed(Outcome::Unknown(_)) if retries > 0 && action != Action::Confirm => {
                     if let Some(backoff) = self.workload.backoff {
                         let wait = backoff.draw(&mut self.rng, self.workload.retries - retries);
@@ -416,6 +416,31 @@ impl<H: TestbedHost> WorkloadClient<H> {
     }
 
     /// Sends the requests once. After an error the client has switched to the next node.
+    /// Makes an attempt, and records it if it fails.
+    async fn recorded_attempt(
+        &mut self,
+        operation: OpId,
+        action: Action,
+        key: &str,
+        requests: &[Vec<Vec<u8>>],
+    ) -> AttemptResult {
+        let began = self.host.now().mono;
+        let first_node = self.client(action).current_node();
+        let result = self.attempt(action, key, requests).await;
+        if let AttemptResult::Completed(Outcome::Unknown(reason))
+        | AttemptResult::TryNextNode(reason)
+        | AttemptResult::GiveUp(reason) = &result
+        {
+            let node = self.client(action).redirected_to().unwrap_or(first_node);
+            let during = began..self.host.now().mono;
+            let is_refused = !matches!(result, AttemptResult::Completed(_));
+            let attempt =
+                crate::FailedAttempt { operation, node, during, reason: reason.clone(), is_refused };
+            self.history.record_failed_attempt(attempt);
+        }
+        result
+    }
+
     async fn attempt(&mut self, action: Action, key: &str, requests: &[Vec<Vec<u8>>]) -> AttemptResult {
         let (kind, asks) = (self.workload.kind, self.workload.script_wait());
         let at_replicas = self.workload.replica_reads && action == Action::Read;

@@ -380,6 +380,26 @@ pub const MEASURES: &[Measure] = &[
         run.of_liveness(|found| count(found.unjudged_replies))
     })
     .of(Subject::Liveness),
+    measure(
+        "hidden-outages",
+        "times that clients failed for 5 s at a server that said it was healthy",
+        |run| run.of_liveness(|found| found.of_signals(|signals| signals.hidden_outages.len() as u64)),
+    )
+    .with_proof(|run| {
+        let signals = run.liveness().iter().filter_map(|found| found.signals.as_ref());
+        signals.flat_map(|signals| signals.hidden_outages.clone()).collect()
+    })
+    .of(Subject::Liveness),
+    measure("unjudged-outages", "the same where the network or slowness may have been the cause", |run| {
+        run.of_liveness(|found| found.of_signals(|signals| signals.unjudged_outages))
+    })
+    .of(Subject::Liveness),
+    measure(
+        "false-alarms",
+        "times that a server reported trouble for 5 s, although its clients were served",
+        |run| run.of_liveness(|found| found.of_signals(|signals| signals.false_alarms)),
+    )
+    .of(Subject::Liveness),
     measure("needless-elections", "replicas that became primaries without a fault or an order", |run| {
         run.of_liveness(|found| count(found.needless_elections))
     })

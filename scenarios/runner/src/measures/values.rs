@@ -32,6 +32,8 @@ pub struct Measures {
     pub lag: Lag,
     /// The questions of liveness that the run leaves open.
     pub unjudged_liveness: Vec<String>,
+    /// Where the servers' health contradicted what their clients got.
+    pub health_findings: Vec<String>,
     /// `None` unless a measure has needed the checker of transactions.
     pub transactions: Option<TransactionReport>,
     /// For each read of a register: the time since the last acknowledged write, and whether the read was stale.
@@ -75,6 +77,7 @@ impl Measures {
         excuses.grant(Excuse::StalledNode, liveness.elections_after_stalls);
         Measures {
             unjudged_liveness: liveness.not_judged,
+            health_findings: liveness.signals.map(|signals| signals.findings).unwrap_or_default(),
             amounts,
             proofs,
             findings,

@@ -4,6 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use squall_commands::Trouble;
 use squall_driver::{Node, RunningServer};
 use squall_sim::checkers::{DatasetSample, MemorySample};
 
@@ -51,6 +52,10 @@ impl NodeInspector for DirectInspector {
 
     async fn dataset(&mut self, name: &str) -> Option<DatasetSample> {
         self.running.inspect(|node| data_of(node, name))
+    }
+
+    fn health(&self) -> Option<Result<(), Trouble>> {
+        self.running.inspect(|node| node.is_listening().then(|| node.trouble().map_or(Ok(()), Err)))
     }
 }
 

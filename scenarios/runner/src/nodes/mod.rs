@@ -9,6 +9,7 @@ pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
 pub(crate) mod exits;
 pub(crate) mod final_state;
+pub mod health_log;
 pub mod invariants;
 pub mod node_client;
 pub mod node_state;

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use squall_commands::Trouble;
 use squall_resp::Value;
 use squall_sim::checkers::{ClusterView, DatasetSample, MemorySample, info_fields};
 
@@ -55,6 +56,11 @@ pub trait NodeInspector {
 
     /// The digest of the node's data, with its replication ID and offset.
     async fn dataset(&mut self, name: &str) -> Option<DatasetSample>;
+
+    /// What the node says of its health. `None` if it cannot be asked, or takes no connections yet.
+    fn health(&self) -> Option<Result<(), Trouble>> {
+        None
+    }
 }
 
 impl NodeState {

@@ -14,6 +14,7 @@ use squall_sim::{SimHost, Testbed, TestbedHost};
 use crate::nodes::busy_log::BusyLog;
 use crate::nodes::dataset_log::DatasetLog;
 use crate::nodes::exits::ServerExits;
+use crate::nodes::health_log::HealthLog;
 use crate::nodes::invariants::InvariantLog;
 use crate::nodes::node_state::{NodeInspector, NodeState};
 use crate::nodes::offset_log::OffsetLog;
@@ -46,6 +47,7 @@ pub struct Samples {
     /// Set if the exact times of replication offsets are wanted.
     pub(crate) offsets: Option<OffsetLog>,
     pub(crate) shards: ShardLog,
+    pub(crate) health: HealthLog,
     pub(crate) busy: Rc<RefCell<BusyLog>>,
     pub(crate) datasets: DatasetLog,
     pub(crate) invariants: Rc<InvariantLog>,
@@ -67,6 +69,7 @@ impl Samples {
             roles: RoleDirectory::default(),
             offsets: None,
             shards: ShardLog::default(),
+            health: HealthLog::default(),
             busy: Rc::default(),
             datasets: DatasetLog::default(),
             invariants: Rc::default(),
@@ -115,10 +118,14 @@ pub async fn sample_periodically<H: TestbedHost>(
     samples: Samples,
 ) {
     let (node, start) = (host.name(), host.world().start_count(host.machine()));
+    let mut health_period = None;
     loop {
         let now = host.now().mono;
         host.sleep_until(Mono((now.0 / samples.interval.0 + 1) * samples.interval.0)).await;
         let at = host.now().mono;
+        let has_missed_a_sample = at.0 / samples.interval.0 > now.0 / samples.interval.0 + 1;
+        let latest = health_period.filter(|_| !has_missed_a_sample);
+        health_period = inspector.health().map(|health| samples.health.add(latest, &node, at, health.err()));
         let known = inspector.state().await;
         let is_digest_due = at.0 / samples.digest_interval.0 > now.0 / samples.digest_interval.0;
         let for_digest = is_digest_due.then(|| known.clone().unwrap_or_default());

@@ -1,5 +1,5 @@
 //! What the operator does at the machines of simulated nodes: stopping and starting servers, emptying their
-//! directories, and running the production code of `--backup` and `--restore`.
+//! directories, shortening their logs, holding up their disks, and running the production code of `--backup` and `--restore`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,8 +8,10 @@ use std::rc::Rc;
 use squall_analysis::node_config::parsed_config;
 use squall_backup::{Folder, Pace, Repository, RestorePoint, RestoreRequest, Source, back_up, restore};
 use squall_clock::{Mono, Nanos};
+use squall_driver::Config;
+use squall_driver::check::{self, FileCheck, FileKind};
 use squall_net::{Disk, Host};
-use squall_scenario_format::file::Scenario;
+use squall_scenario_format::file::{LogShortening, Scenario};
 use squall_sim::{MachineId, MachineStatus, SimHost, World};
 
 use crate::nodes::node_client::{POLL_INTERVAL, client, send_until_accepted};
@@ -17,6 +19,9 @@ use crate::run::config_file::CONFIG_PATH;
 
 /// SHUTDOWN gives the replicas ten seconds by default.
 const SHUTDOWN_TIMEOUT: Nanos = Nanos::from_secs(30);
+
+/// What [`LogShortening::Cut`] takes: a few small writes, which only the most recent record of the position covers.
+const CUT_BYTES: usize = 200;
 
 pub(crate) struct MachineRoom {
     /// The operator's own machine.
@@ -51,10 +56,51 @@ impl MachineRoom {
         Ok(())
     }
 
+    pub(crate) async fn hold_syncs(&self, nodes: &[String], lasting: Nanos) {
+        let machines = Vec::from_iter(nodes.iter().map(|node| self.machine_of(node)));
+        machines.iter().for_each(|machine| self.world().hold_syncs(*machine, true));
+        self.world().sleep(lasting).await;
+        machines.iter().for_each(|machine| self.world().hold_syncs(*machine, false));
+    }
+
+    /// Kills the process, shortens its log, and starts it again.
+    pub(crate) fn shorten_log(&self, node: &str, how: LogShortening) -> Result<(), String> {
+        let world = self.world();
+        let machine = self.machine_of(node);
+        let config = self.config_of(node);
+        let directory = &config.appenddirname;
+        let manifest = world.read_file(machine, &format!("{directory}/{}.manifest", config.appendfilename));
+        let files = check::files_of_manifest(&manifest.ok_or("the node has no append-only file")?)?;
+        let last_path = format!("{directory}/{}", files.last().ok_or("the manifest names no file")?);
+        let last_file = world.read_file(machine, &last_path).ok_or("the last file is missing")?;
+        let first_half = &last_file[..last_file.len() / 2];
+        world.crash(machine);
+        match how {
+            LogShortening::Cut => {
+                world.install_file(
+                    machine,
+                    &last_path,
+                    &last_file[..last_file.len().saturating_sub(CUT_BYTES)],
+                );
+            }
+            LogShortening::Repair => {
+                if let Some(text) = world.read_file(machine, check::GROUP_CONF) {
+                    let text = check::group_conf_without_vote(&String::from_utf8_lossy(&text))?;
+                    world.install_file(machine, check::GROUP_CONF, text.as_bytes());
+                }
+                let mut reader = FileCheck::begin(FileKind::Log);
+                reader.take(FileKind::Log, first_half);
+                let whole_bytes = reader.finish(first_half.len() as u64).whole_bytes;
+                world.install_file(machine, &last_path, &first_half[..whole_bytes as usize]);
+            }
+            LogShortening::Remove => world.remove_from_disk(machine, directory),
+        }
+        world.restart(machine);
+        Ok(())
+    }
+
     pub(crate) async fn back_up(&self, node: &str) -> Result<(), String> {
-        let mut specs = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
-        let spec = specs.find(|spec| spec.name == node).expect("the scenario has been checked");
-        let config = parsed_config(&self.scenario, spec);
+        let config = self.config_of(node);
         // Without a log, a backup has only the last snapshot.
         if !config.appendonly && !send_until_accepted(&self.host, node, &[&["SAVE"]], self.deadline).await {
             return Err("the node does not save".to_owned());
@@ -117,6 +163,12 @@ impl MachineRoom {
             self.world().install_file(machine, CONFIG_PATH, &text);
         }
         Ok(())
+    }
+
+    fn config_of(&self, node: &str) -> Config {
+        let mut specs = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
+        let spec = specs.find(|spec| spec.name == node).expect("the scenario has been checked");
+        parsed_config(&self.scenario, spec)
     }
 
     fn is_running(&self, node: &str) -> bool {

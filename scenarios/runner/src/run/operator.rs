@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
-use squall_scenario_format::file::{Condition, FailoverMode, OperatorStep, Order, Scenario};
+use squall_scenario_format::file::{Condition, FailoverMode, OperatorStep, Order, Scenario, Setting};
 use squall_sim::{Fault, FaultInjector, FaultPlan, FaultStep, MachineId, Process, Testbed, TestbedHost};
 use tokio::sync::oneshot;
 
@@ -159,7 +159,7 @@ impl<H: TestbedHost> Operator<H> {
                 let node = self.roles.resolve(node);
                 node.inspect(|node| self.starter.restart(node, config)).is_some()
             }
-            Order::RollingRestart { nodes } => self.restart_in_turn(nodes).await,
+            Order::RollingRestart { nodes, config } => self.restart_in_turn(nodes, config).await,
             Order::Upgrade { node, binary } => self.upgrade(node, binary).await,
             Order::Failover { node, how } => self.fail_over(node, *how).await,
             Order::Reshard { from, to, slots } => self.slot_mover().reshard(from, to, *slots).await,
@@ -186,6 +186,15 @@ impl<H: TestbedHost> Operator<H> {
             Order::Restore { node } => {
                 let before_flush = flush_to_undo(&completed.borrow()).is_some();
                 self.at_machine(order, node, async |room, node| room.restore(node, before_flush).await).await
+            }
+            Order::HoldSyncs { nodes, lasting } => {
+                let Some(room) = &self.machine_room else { return false };
+                let nodes = Vec::from_iter(nodes.iter().filter_map(|node| self.roles.resolve(node)));
+                room.hold_syncs(&nodes, lasting.0).await;
+                true
+            }
+            Order::ShortenLog { node, how } => {
+                self.at_machine(order, node, async |room, node| room.shorten_log(node, *how)).await
             }
             Order::Interrupt { node, after, lasting, power_loss } => {
                 let node = node.clone();
@@ -398,11 +407,11 @@ impl<H: TestbedHost> Operator<H> {
     }
 
     /// Roles are resolved before the first restart, which may change them.
-    async fn restart_in_turn(&self, nodes: &[String]) -> bool {
+    async fn restart_in_turn(&self, nodes: &[String], config: &BTreeMap<String, Setting>) -> bool {
         let machines: Vec<_> = nodes.iter().map(|node| self.roles.resolve(node)).collect();
         for machine in machines {
             let Some(machine) = machine else { return false };
-            self.starter.restart(&machine, &BTreeMap::new());
+            self.starter.restart(&machine, config);
             if !self.await_readiness(&machine).await {
                 return false;
             }

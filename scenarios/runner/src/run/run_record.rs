@@ -12,12 +12,15 @@ use squall_guest::{Halt, Inputs};
 use squall_sim::checkers::{
     DatasetSample, LockHold, MemorySample, ObservedView, ReceivedMessage, Subscription,
 };
-use squall_sim::{Action, Dispatch, Fault, FinalData, InjectedFault, ListAccess, OpId, Operation, Vote};
+use squall_sim::{
+    Action, Dispatch, FailedAttempt, Fault, FinalData, InjectedFault, ListAccess, OpId, Operation, Vote,
+};
 
 use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
 use crate::nodes::busy_log::BusyLog;
 use crate::nodes::contents::ReplicaDifference;
+use crate::nodes::health_log::HealthPeriod;
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::shard_log::Part;
@@ -44,6 +47,9 @@ pub struct RunRecord {
     pub history: Vec<Operation>,
     /// How the operations of impatient clients were sent.
     pub dispatches: BTreeMap<OpId, Dispatch>,
+    pub failed_attempts: Vec<FailedAttempt>,
+    /// What the simulated servers have said of their health.
+    pub health: Vec<HealthPeriod>,
     /// The run had real processes on this computer's clock, instead of a simulated world.
     pub(crate) is_in_real_time: bool,
     /// The commands of the operations of `list-append`.

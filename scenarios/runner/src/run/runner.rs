@@ -220,6 +220,8 @@ impl<W: Testbed> Runner<W> {
                 false => self.history.operations(),
             },
             dispatches: self.history.dispatches(),
+            failed_attempts: self.history.failed_attempts(),
+            health: self.samples.health.take(),
             is_in_real_time: !(&self.world as &dyn Any).is::<World>(),
             transactions: self.history.transactions(),
             lock_holds: self.history.lock_holds(),

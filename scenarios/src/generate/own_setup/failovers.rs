@@ -194,12 +194,12 @@ fn restart_in_turn(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
     if set.elects_first_primary {
         // These servers say themselves when the next one may go.
         hand_over(plan, set, successor);
-        plan.add_order(Order::RollingRestart { nodes: set.members.clone() });
+        plan.add_order(Order::RollingRestart { nodes: set.members.clone(), config: Default::default() });
         plan.now += HAND_OVER_MS * set.members.len() as u64;
         return;
     }
     for replica in &set.members[1..] {
-        plan.add_order(Order::RollingRestart { nodes: vec![replica.clone()] });
+        plan.add_order(Order::RollingRestart { nodes: vec![replica.clone()], config: Default::default() });
         plan.add_order(Order::Await { node: replica.clone(), until: Condition::Linked });
         plan.now += RESYNC_MS;
     }

@@ -48,6 +48,31 @@ pub(super) fn all() -> Vec<Calibration> {
                 last.state.is_primary = true;
             })
             .exactly("needless-elections", 1),
+        // The disk is full for eight seconds, and the server's admission of that is taken out of the record.
+        lasting(10)
+            .line("server.appendonly = 'yes'")
+            .alone()
+            .client("w", STREAM)
+            .fault(1_000, 8_000, "disk", "node = 'a', state.capacity = '1b'")
+            .tampered(|record| record.health.iter_mut().for_each(|period| period.trouble = None))
+            .exactly("hidden-outages", 1),
+        // The server is well, and cannot know that its client does not reach it.
+        lasting(10)
+            .alone()
+            .client("w", STREAM)
+            .fault(1_000, 8_000, "partition", "left = ['w1'], right = ['a']")
+            .exactly("unjudged-outages", 1),
+        // The server's verdict on its full disk is made to last after the disk has room again.
+        lasting(10)
+            .line("server.appendonly = 'yes'")
+            .alone()
+            .client("w", STREAM)
+            .fault(1_000, 1_000, "disk", "node = 'a', state.capacity = '1b'")
+            .tampered(|record| {
+                let verdict = record.health.iter().rev().find_map(|period| period.trouble);
+                record.health.last_mut().expect("the node was sampled").trouble = verdict;
+            })
+            .exactly("false-alarms", 1),
         // The pause ends at 2 s, and the load at 10 s.
         lasting(10)
             .alone()

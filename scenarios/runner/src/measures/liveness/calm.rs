@@ -33,16 +33,20 @@ pub(super) struct Disturbances {
 
 /// Why no time of the run has a bound for replies, if that is so.
 pub(super) fn why_never_calm(scenario: &Scenario, record: &RunRecord) -> Option<&'static str> {
-    let losses = scenario.routes.iter().filter_map(|route| route.get_ref().link.loss);
     if record.is_in_real_time {
         Some("the times at which real processes were busy are not known")
-    } else if losses.chain([scenario.links.loss]).any(|loss| loss > 0.0) {
+    } else if has_lossy_links(scenario) {
         Some("links that lose segments can delay a reply for any time")
     } else if scenario.clients.iter().any(|group| stops_the_server(&group.get_ref().work.preceded_by)) {
         Some("the command of a preceded_by stops the server")
     } else {
         None
     }
+}
+
+pub(super) fn has_lossy_links(scenario: &Scenario) -> bool {
+    let losses = scenario.routes.iter().filter_map(|route| route.get_ref().link.loss);
+    losses.chain([scenario.links.loss]).any(|loss| loss > 0.0)
 }
 
 impl Disturbances {
@@ -78,7 +82,7 @@ pub(super) fn delays_in_transit(scenario: &Scenario, record: &RunRecord) -> Peri
     Periods::union(periods.chain(stalls(scenario, record)))
 }
 
-fn end_of_effects(fault: &InjectedFault, record: &RunRecord) -> Mono {
+pub(super) fn end_of_effects(fault: &InjectedFault, record: &RunRecord) -> Mono {
     let Some(until) = fault.until else { return NEVER };
     match fault.fault {
         // A silent connection or a damaged file does its harm whenever it is used next.

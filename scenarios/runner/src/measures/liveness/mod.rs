@@ -2,22 +2,27 @@
 //! a primary. After a fault or a spike of load, it has to return to that state.
 //!
 //! [`calm`] finds the times that can be judged. [`replies`] and [`elections`] judge them, and [`overload`] looks at what
-//! follows the last disturbance.
+//! follows the last disturbance. [`health`] checks that the servers admit an outage, and claim none without a cause.
 
 mod calm;
 mod commands;
 mod elections;
+mod health;
 mod overload;
 mod periods;
 mod replies;
 
 use squall_clock::Nanos;
+use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_sim::OpId;
 
 use crate::run::run_record::RunRecord;
 
-const MEASURE_NAMES: [&str; 6] = [
+const MEASURE_NAMES: [&str; 9] = [
+    "hidden-outages",
+    "unjudged-outages",
+    "false-alarms",
     "late-replies",
     "overtaken-writes",
     "unjudged-replies",
@@ -42,6 +47,8 @@ pub(crate) struct Liveness {
     pub(crate) elections_after_stalls: usize,
     pub(crate) overload_after_trigger: Nanos,
     pub(crate) is_metastable: bool,
+    /// `None` unless all servers were simulated, since only those are asked for their health.
+    pub(crate) signals: Option<health::Signals>,
     /// The questions that the run leaves open, each with its reason.
     pub(crate) not_judged: Vec<String>,
 }
@@ -60,16 +67,24 @@ impl Liveness {
             return None;
         }
         let mut found = Liveness::default();
+        let is_simulated = !record.is_in_real_time && record.guests.servers.is_empty();
         if let Some(reason) = calm::why_never_calm(scenario, record) {
+            found.signals = is_simulated.then(|| health::judge(scenario, record, None));
             found.unjudged_replies = record.history.len() as u64;
             found.not_judged.push(format!("liveness, because {reason}"));
             return Some(found);
         }
         let disturbances = calm::Disturbances::of(scenario, record);
+        found.signals = is_simulated.then(|| health::judge(scenario, record, Some(&disturbances)));
         replies::judge(scenario, record, &disturbances, &mut found);
         found.overtaken_writes = replies::overtaken_writes(scenario, record);
         elections::judge(scenario, record, &disturbances, &mut found);
         overload::judge(scenario, record, &mut found);
         Some(found)
+    }
+
+    /// A figure of the servers' health signals, which is unknown if these were not sampled.
+    pub(crate) fn of_signals(&self, figure: fn(&health::Signals) -> u64) -> Amount {
+        self.signals.as_ref().map_or(Amount::Unknown, |signals| Amount::Count(figure(signals)))
     }
 }

@@ -25,6 +25,24 @@ impl Periods {
         Periods(merged)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = Range<Mono>> {
+        self.0.iter().map(|(period, _)| period.clone())
+    }
+
+    /// All other times. An instant between two of them still keeps them apart.
+    pub(super) fn complement(&self) -> Periods {
+        let starts =
+            [Mono(0)].into_iter().chain(self.iter().map(|period| Mono(period.end.0.saturating_add(1))));
+        let ends = self.iter().map(|period| period.start).chain([Mono(u64::MAX)]);
+        Periods::union(starts.zip(ends).map(|(start, end)| start..end).filter(|gap| !gap.is_empty()))
+    }
+
+    /// The longest part of `window` that one period covers.
+    pub(super) fn longest_within(&self, window: Range<Mono>) -> Nanos {
+        let overlap = |period: Range<Mono>| period.end.min(window.end).since(period.start.max(window.start));
+        self.iter().map(overlap).max().unwrap_or_default()
+    }
+
     /// How much of `window` the periods cover.
     pub(super) fn time_within(&self, window: Range<Mono>) -> Nanos {
         Nanos(self.time_before(window.end).0.saturating_sub(self.time_before(window.start).0))
