@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::{env, fs, io};
 
 /// A test has lacked a program or a library. The detail says which.
@@ -31,6 +32,13 @@ pub(crate) fn record_sample(played: usize, all: usize) {
 }
 
 pub(crate) fn record_slow_test() {
+    static NOTE: Once = Once::new();
+    // A run with `--test` has no closing summary. The harness captures `eprintln!`, but not the stream itself.
+    NOTE.call_once(|| {
+        let note =
+            "\nnote: slow tests of this program say ok without running, unless SQUALL_ALL_CASES=1 is set\n";
+        io::stderr().write_all(note.as_bytes()).expect("the harness has an error stream");
+    });
     record(SLOW, "not run");
 }
 
@@ -121,7 +129,7 @@ impl Omissions {
         }
         text += &format!("  {:<50}cargo test --doc\n", "the examples in the API docs");
         if !self.0.is_empty() {
-            text += &format!("{} names these tests, and what each of them lacks.\n", list.display());
+            text += &format!("{} names these tests, each with its reason.\n", list.display());
         }
         text
     }
