@@ -22,7 +22,7 @@ jobs:
     env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4
-        # `.ci/occasional` looks at the commits of the push or the pull request.
+        # `.ci/occasional` looks at the history.
         with: { fetch-depth: 0 }
       - uses: ./.github/actions/prepare
       - uses: actions/cache@v4
@@ -30,11 +30,13 @@ jobs:
           path: |
             /usr/local/cargo/registry
             target/debug
-          key: libraries-x86-64-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*', '.github/workflows/ci.yml') }}
-          restore-keys: libraries-x86-64-
+          key: libraries-x86-64-${{ hashFiles('.cargo/*') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.github/workflows/ci.yml') }}
+          # Cargo does not notice a change of its wrapper, so only a build with the same one may be reused.
+          restore-keys: libraries-x86-64-${{ hashFiles('.cargo/*') }}-
       - run: .ci/run
         env:
-          SQUALL_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+          # This is empty for a push, so that the last commits count. Their own runs may have been cancelled, or have failed.
+          SQUALL_BASE: ${{ github.event.pull_request.base.sha }}
       - run: .ci/traces target/debug/squall --all --seeds 1..1 --jobs 2 > target/traces
       - uses: actions/upload-artifact@v4
         with: { name: traces-x86-64, path: target/traces }
@@ -62,8 +64,9 @@ jobs:
           path: |
             ~/.cargo/registry
             target/debug
-          key: libraries-${{ matrix.runner }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/*', '.github/workflows/ci.yml') }}
-          restore-keys: libraries-${{ matrix.runner }}-
+          key: libraries-${{ matrix.runner }}-${{ hashFiles('.cargo/*') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.github/workflows/ci.yml') }}
+          # Cargo does not notice a change of its wrapper, so only a build with the same one may be reused.
+          restore-keys: libraries-${{ matrix.runner }}-${{ hashFiles('.cargo/*') }}-
       - run: pip install pytest redis
       - run: cargo test --locked --no-run
       - run: .ci/language-packages target/debug
