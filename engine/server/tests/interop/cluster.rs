@@ -385,7 +385,8 @@ fn a_command_that_takes_longer_than_the_node_timeout_is_no_death() {
     let tag = nodes.key_of(0);
     let [one, other] = ["one", "other"].map(|name| format!("{{{tag}}}{name}"));
     let mut client = nodes.servers[0].client();
-    let long = "0123456789".repeat(1_000);
+    // One comparison has to be short even without optimisation, since a node is only spared for four node timeouts.
+    let long = "0123456789".repeat(150);
     client.done(&["MSET", &one, &long, &other, &long.replace("7", "xyz")]);
     let compare = ["LCS", &one, &other, "LEN"];
     let mut times = 1;
