@@ -154,8 +154,7 @@ impl Proxy {
         if !matches!(entry.kind.parts()[ticket.part].state, State::InFlight) {
             return;
         }
-        // A script can return any error, also at a healthy server.
-        if waits::tells_of_trouble(&reply) && entry.kind.parts()[ticket.part].scripts.is_empty() {
+        if waits::tells_of_trouble(&reply) && !waits::runs_script(&entry.kind.parts()[ticket.part].request) {
             self.waits.note(engine.data.now.mono);
         }
         if reply[0] == b'!' {

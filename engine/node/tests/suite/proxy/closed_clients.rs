@@ -43,6 +43,22 @@ fn a_proxy_whose_clients_keep_giving_up_says_so_until_it_has_a_primary() {
 }
 
 #[test]
+fn errors_of_the_primary_limit_the_health_of_a_proxy_but_those_of_scripts_do_not() {
+    let mesh = &mut replicated(&[]);
+    let mut client = Plain::at(mesh, B);
+    let mut health_after = |mesh: &mut Mesh, request: &str| {
+        for _ in 0..8 {
+            assert!(client.ask(mesh, request).contains("NOREPLICAS"), "{request}");
+            mesh.run(Nanos::from_millis(500));
+        }
+        mesh.info(B, "squall_health")
+    };
+    assert_ne!(health_after(mesh, "EVAL return({err=[[NOREPLICAS]]..string.char(32,120)}) 0"), "limited");
+    order(mesh, A, "CONFIG SET min-replicas-to-write 5");
+    assert_eq!(health_after(mesh, "SET k v"), "limited");
+}
+
+#[test]
 fn a_paused_write_ends_with_its_client_at_every_proxy() {
     for at in [A, B] {
         let mesh = &mut replicated(&[]);
