@@ -25,7 +25,7 @@ pub(super) fn replace_course(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, 
     if has_groups(scenario) || !scenario.sites.is_empty() {
         scenario.expectations.push(unspanned(expect_zero("lost-writes")));
     }
-    if !groups(scenario).is_empty() && chance(family, 0.4) {
+    if has_any_group(scenario) && chance(family, 0.4) {
         shortened_log(variant, scenario);
     } else {
         stuck_disks(family, variant, scenario);
@@ -38,7 +38,7 @@ fn stuck_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut
     set(scenario, "appendfsync", Setting::Text(fsync.to_owned()));
     let busy_timeout_ms = *pick(family, &[3_000, 10_000]);
     let mut lasting_ms = 9_000;
-    if !groups(scenario).is_empty() {
+    if has_any_group(scenario) {
         set(scenario, "group-busy-timeout", Setting::Number(busy_timeout_ms as i64));
         lasting_ms += busy_timeout_ms;
     }
@@ -115,8 +115,13 @@ fn node_names(scenario: &Scenario) -> Vec<String> {
     scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect()
 }
 
+/// Unlike [`has_groups`], this also counts the groups that are sites.
+pub(super) fn has_any_group(scenario: &Scenario) -> bool {
+    !groups(scenario).is_empty()
+}
+
 /// The members of each group, whether that is the whole set-up, a shard or a site.
-pub(super) fn groups(scenario: &Scenario) -> Vec<Vec<String>> {
+fn groups(scenario: &Scenario) -> Vec<Vec<String>> {
     if let Some(spec) = scenario.cluster.filter(|spec| spec.groups) {
         // A cluster lists its nodes as a1, a2, ..., b1, b2, ...
         let shards = usize::from(spec.primaries);

@@ -4,7 +4,7 @@
 use squall_scenario_format::file::{Order, Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
 
-use super::disks::groups;
+use super::disks::has_any_group;
 use super::swarm::pick;
 
 /// A parameter, the values to which it may be changed, and the set-ups in which it may.
@@ -22,10 +22,10 @@ const CHANGES: &[Change] = &[
     ("enable-debug-command", &["yes"], anywhere),
     ("enable-module-command", &["yes"], anywhere),
     ("enable-protected-configs", &["yes"], anywhere),
-    ("group-busy-timeout", &["0", "3000", "30000"], has_groups),
-    ("group-name", &["renamed"], has_groups),
+    ("group-busy-timeout", &["0", "3000", "30000"], has_any_group),
+    ("group-name", &["renamed"], has_any_group),
     ("group-sentinel-port", &["26379"], Scenario::has_group),
-    ("group-timeout", &["200", "400", "1000", "2500"], has_groups),
+    ("group-timeout", &["200", "400", "1000", "2500"], has_any_group),
     ("hash-seed", &["7"], anywhere),
     ("memcached-database", &["1"], may_move_items),
     // This opens the port that the simulator's clients use.
@@ -108,10 +108,6 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
 
 fn anywhere(_: &Scenario) -> bool {
     true
-}
-
-fn has_groups(scenario: &Scenario) -> bool {
-    !groups(scenario).is_empty()
 }
 
 /// Memcached's clients would lose sight of their items, and a cluster may have only one database.

@@ -51,7 +51,7 @@ pub(super) fn has_lossy_links(scenario: &Scenario) -> bool {
 
 impl Disturbances {
     pub(super) fn of(scenario: &Scenario, record: &RunRecord) -> Disturbances {
-        let faults = record.injected_faults.iter().map(|fault| fault.from..end_of_effects(fault, record));
+        let faults = effects_of_faults(record, |_| true);
         let causes = faults.chain(orders(scenario, record)).chain(planned_changes(scenario, record));
         let injected = with_recoveries(scenario, record, causes.collect());
         let stalls = with_recoveries(scenario, record, stalls(scenario, record));
@@ -65,9 +65,9 @@ impl Disturbances {
 /// The times in which a request that has been sent, or the close behind it, may be held up on its way or at a frozen server.
 /// Crashes and failovers are not among them.
 pub(super) fn delays_in_transit(scenario: &Scenario, record: &RunRecord) -> Periods {
-    let delays = |injected: &&InjectedFault| {
+    let delays = |fault: &Fault| {
         !matches!(
-            injected.fault,
+            fault,
             Fault::Crash { .. }
                 | Fault::PowerLoss { .. }
                 | Fault::Reset { .. }
@@ -77,12 +77,19 @@ pub(super) fn delays_in_transit(scenario: &Scenario, record: &RunRecord) -> Peri
                 | Fault::ClockDrift { .. }
         )
     };
-    let faults = record.injected_faults.iter().filter(delays);
-    let periods = faults.map(|fault| fault.from..end_of_effects(fault, record));
-    Periods::union(periods.chain(stalls(scenario, record)))
+    Periods::union(effects_of_faults(record, delays).chain(stalls(scenario, record)))
 }
 
-pub(super) fn end_of_effects(fault: &InjectedFault, record: &RunRecord) -> Mono {
+/// For each fault that `is_wanted` selects, the time from its beginning until its effects have ended.
+pub(super) fn effects_of_faults(
+    record: &RunRecord,
+    is_wanted: impl Fn(&Fault) -> bool,
+) -> impl Iterator<Item = Range<Mono>> {
+    let faults = record.injected_faults.iter().filter(move |injected| is_wanted(&injected.fault));
+    faults.map(|injected| injected.from..end_of_effects(injected, record))
+}
+
+fn end_of_effects(fault: &InjectedFault, record: &RunRecord) -> Mono {
     let Some(until) = fault.until else { return NEVER };
     match fault.fault {
         // A silent connection or a damaged file does its harm whenever it is used next.

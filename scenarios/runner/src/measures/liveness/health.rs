@@ -13,11 +13,12 @@ use std::ops::Range;
 use squall_clock::{Mono, Nanos};
 use squall_commands::Impact;
 use squall_scenario_format::file::Scenario;
-use squall_sim::{Action, FailedAttempt, Fault, OpId, Operation, WorkSpec};
+use squall_sim::{Action, FailedAttempt, Fault, OpId, Operation};
 
-use super::calm::{Disturbances, end_of_effects};
+use super::calm::{Disturbances, effects_of_faults};
 use super::commands::may_block;
 use super::periods::Periods;
+use super::replies::workloads_by_client;
 use crate::nodes::convergence::nodes_to_agree;
 use crate::run::run_record::RunRecord;
 
@@ -89,9 +90,7 @@ fn failures_in_outages<'a>(
     scenario: &'a Scenario,
     record: &'a RunRecord,
 ) -> BTreeMap<Answerable<'a>, Vec<Failure<'a>>> {
-    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
-    let workloads: BTreeMap<String, &WorkSpec> =
-        groups.flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect();
+    let workloads = workloads_by_client(scenario);
     // Reads and writes are kept apart, or served reads would hide that all writes fail.
     let requests_of = |operation: &'a Operation| (&operation.client, operation.action == Action::Read);
     let mut served: BTreeMap<_, Vec<Mono>> = BTreeMap::new();
@@ -184,8 +183,7 @@ fn network_faults_of(client: &str, record: &RunRecord) -> Periods {
             || leaves_dead_connections
             || left.iter().chain(&right).any(|name| [client, "*"].contains(name))
     };
-    let faults = record.injected_faults.iter().filter(|injected| hits_client(&injected.fault));
-    Periods::union(faults.map(|injected| injected.from..end_of_effects(injected, record)))
+    Periods::union(effects_of_faults(record, hits_client))
 }
 
 /// The times in which a server that made progress may have answered later than a client's timeout.
@@ -197,8 +195,7 @@ fn slow_times(scenario: &Scenario, record: &RunRecord) -> Periods {
         Fault::Disk { state, .. } => state.latency.is_some() || state.bandwidth.is_some(),
         _ => matches!(fault, Fault::Link { .. } | Fault::CpuStall { .. }),
     };
-    let faults = record.injected_faults.iter().filter(|injected| slows_down(&injected.fault));
-    let faults = faults.map(|injected| injected.from..end_of_effects(injected, record));
+    let faults = effects_of_faults(record, slows_down);
     /// A shorter computation makes no client time out.
     const STALL_MIN: Nanos = Nanos::from_millis(50);
     let busy = Periods::union(record.computing_periods().cloned());

@@ -52,8 +52,7 @@ pub(super) fn judge(
     found: &mut Liveness,
 ) {
     let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
-    let workloads: BTreeMap<String, &WorkSpec> =
-        groups.clone().flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect();
+    let workloads = workloads_by_client(scenario);
     // A blocked command also holds up all requests behind it on its connection, for a time that depends on the data.
     let mut blocking_clients = BTreeSet::new();
     for group in groups.filter(|group| may_block(&group.work.preceded_by)) {
@@ -127,9 +126,7 @@ pub(super) fn judge(
 /// have begun when the abandoned request and the close had had their time to arrive, since no server can recall a
 /// request that is on its way.
 pub(super) fn overtaken_writes(scenario: &Scenario, record: &RunRecord) -> Vec<OpId> {
-    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
-    let workloads: BTreeMap<String, &WorkSpec> =
-        groups.flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect();
+    let workloads = workloads_by_client(scenario);
     let delays = delays_in_transit(scenario, record);
     let busy = Periods::union(record.computing_periods().cloned());
     let links = SlowestLink::of(scenario);
@@ -155,6 +152,12 @@ pub(super) fn overtaken_writes(scenario: &Scenario, record: &RunRecord) -> Vec<O
         }
     }
     overtaken
+}
+
+/// The workload of each client, by the name of its machine.
+pub(super) fn workloads_by_client(scenario: &Scenario) -> BTreeMap<String, &WorkSpec> {
+    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
+    groups.flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect()
 }
 
 /// Until when a client has waited for a reply that it never recorded. A subscriber ignores the reply to its last
