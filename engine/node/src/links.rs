@@ -13,7 +13,7 @@ use squall_resp::OUTPUT_COPY_BYTES_MAX;
 pub enum LinkId {
     /// A link of the cluster bus, in either direction.
     Bus(BusLink),
-    /// The link to this replica's primary.
+    /// The link to this replica's primary, or to the one that the configuration names.
     Primary(u64),
     /// A link to another server, for queries and forwarded requests.
     Shard(u64),

@@ -32,6 +32,8 @@
 //! REPLCONF capa eof capa psync2        ->
 //! REPLCONF version 8.2.1               ->
 //!                                      <-  +OK for each; an error to a REPLCONF is ignored
+//! REPLCONF lineage <text>              ->                   (outside clusters and groups)
+//!                                      <-  +LINEAGE <text>  (the server decides whether to go on)
 //! PSYNC <replid> <offset + 1>          ->                   (PSYNC ? -1 without a history)
 //!                                      <-  \n \n            (while the primary prepares)
 //!                                      <-  +CONTINUE [<replid>]   the stream continues after <offset>
@@ -72,5 +74,6 @@ pub use primary::{
     WantedDataset,
 };
 pub use replica::{
-    EXPECT_NODE, LinkState, Replica, ReplicaEvent, ReplicaOptions, WRONG_NODE, check_plaintext,
+    EXPECT_NODE, LINEAGE, LINEAGE_OPTION, LinkState, Replica, ReplicaEvent, ReplicaOptions, WRONG_NODE,
+    check_plaintext,
 };

@@ -8,6 +8,7 @@ use crate::core::Core;
 use crate::group::Group;
 use crate::link::Request;
 use crate::peer::Peers;
+use crate::reconfiguration::role_timeout;
 use crate::server::Role;
 
 /// An answer about the primary counts for this many ask periods.
@@ -69,7 +70,14 @@ impl Group {
     /// A primary that says it is a replica serves no writes: it counts as down, unless it changes its mind soon.
     fn has_lost_its_role(&self, core: &Core, address: &Address) -> bool {
         let server = &self.servers[address];
-        let timeout = Nanos(self.down_after().0 + 2 * core.timings.info_period().0);
+        let has_successor =
+            !self.settings.is_redis_compatible && self.replicas().any(|other| self.leads_the_primary(other));
+        // A server that already leads loses nothing by a failover, so only a newer configuration is waited for.
+        let timeout = if has_successor {
+            role_timeout(core)
+        } else {
+            Nanos(self.down_after().0 + 2 * core.timings.info_period().0)
+        };
         *address == self.primary
             && self.failover.is_none()
             && server.reported == Role::Replica

@@ -5,7 +5,8 @@
 //! run for `failover-timeout` and a minute, its dataset is the group's. A replica that still has the former one keeps it,
 //! and an operator decides.
 //!
-//! A sentinel's REPLICAOF makes a replica take any dataset. So a replica that may have the last copy of another one gets none.
+//! A sentinel's REPLICAOF makes a replica take any dataset, unless both servers keep a lineage. So a replica that may have
+//! the last copy of another one gets none.
 //!
 //! The group's dataset id is in sentinel.conf, so that this works after a power cut that restarts the sentinels, too. Of
 //! servers that name no dataset, a sentinel has to see the restart itself.
@@ -62,12 +63,12 @@ impl Group {
     /// Whether the replica has the dataset that the primary has lost.
     pub fn has_former_dataset(&self, replica: &Server) -> bool {
         match (&replica.info.dataset, self.primary_has_other_dataset()) {
+            _ if replica.refuses_as_outdated(self.primary()) => true,
             (Some(_), true) => replica.info.dataset == self.dataset,
             // Redis names no dataset, and keeps its keys only until its next sync.
             (None, true) => {
                 replica.was_linked && replica.info.replication_id != self.primary().info.replication_id
             }
-            _ if replica.refuses_as_outdated(self.primary()) => true,
             _ => replica.info.refuses_dataset && replica.linked_at.is_some(),
         }
     }
@@ -81,6 +82,7 @@ impl Group {
                 || replica.info.dataset.is_none()
                 || replica.reported == Role::Primary;
             !replica.is_down()
+                && replica.info.configured_priority.is_none()
                 && refuses
                 && self.has_former_dataset(replica)
                 && self.has_fresh_data(core, replica)
@@ -96,6 +98,9 @@ impl Group {
     /// waits until a replica with the group's dataset has had its time to return.
     pub fn has_promotable_dataset(&self, core: &Core, replica: &Server) -> bool {
         if self.dataset.is_none() || replica.info.dataset.is_none() || replica.info.dataset == self.dataset {
+            return true;
+        }
+        if replica.refuses_as_outdated(self.primary()) || self.leads_the_primary(replica) {
             return true;
         }
         let primary = self.primary();
@@ -142,7 +147,9 @@ impl Group {
     /// Whether the replica must not be told to follow `primary`, because it would lose keys that no other server may have.
     pub fn spares_replica(&mut self, core: &mut Core, replica: &Address, primary: &Address) -> bool {
         let server = &self.servers[replica];
+        let judges_itself = server.info.has_lineage && self.servers[primary].info.has_lineage;
         let is_spared = server.info.keeps_dataset
+            && !judges_itself
             && server.has_other_data_than(&self.servers[primary])
             && !self.has_interim_dataset(server)
             && !self.settings.is_redis_compatible;

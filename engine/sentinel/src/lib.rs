@@ -28,6 +28,7 @@ mod clients;
 mod command_table;
 mod commands;
 mod config;
+mod conflicts;
 mod core;
 mod detection;
 mod effect;

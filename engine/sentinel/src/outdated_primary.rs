@@ -9,11 +9,12 @@ use crate::group::Group;
 use crate::server::{Role, Server};
 
 impl Server {
-    /// Whether it has later writes than `other` of the same dataset, and therefore does not follow it.
+    /// Whether it has writes that `other` has lost, and therefore does not follow it.
     pub fn refuses_as_outdated(&self, other: &Server) -> bool {
         let is_refused = self.info.outdated_history.as_ref() == Some(&other.info.replication_id);
         let is_same_dataset = self.info.dataset.is_some() && self.info.dataset == other.info.dataset;
-        !self.is_down() && is_refused && is_same_dataset
+        // With lineages, a replica names the primary only if that would follow it, whatever their datasets are.
+        !self.is_down() && is_refused && (is_same_dataset || self.info.has_lineage && other.info.has_lineage)
     }
 }
 
@@ -59,16 +60,54 @@ impl Group {
             && self.servers.values().any(|other| other.refuses_as_outdated(server))
     }
 
+    /// Learns the server that the group's primary follows, so that a failover can choose it. Otherwise:
+    ///
+    /// 1. B replaces A. Later all containers restart, and each sentinel.conf is made afresh and names A.
+    /// 2. A follows B, as it has recorded. The sentinels know no other server, and nobody takes writes.
+    pub fn learn_primary_of_primary(&mut self, core: &mut Core) {
+        let info = &self.primary().info;
+        let is_wanted = info.has_lineage && !self.settings.is_redis_compatible;
+        if let Some(address) = info.primary.clone().filter(|_| is_wanted) {
+            self.learn_replica(core, &address);
+        }
+    }
+
+    /// Whether the server leads, and the group's primary is its replica and in sync. It has all of the data then.
+    pub fn leads_the_primary(&self, server: &Server) -> bool {
+        let primary = self.primary();
+        // Addresses may differ, but the history does not.
+        (primary.reported, server.reported) == (Role::Replica, Role::Primary)
+            && primary.info.is_linked
+            && primary.info.replication_id == server.info.replication_id
+    }
+
     /// The group's primary calls itself a replica. If it has merely restarted with the `replicaof` of the time before its
-    /// promotion, it still has the latest writes, and leads again. `is_overdue`: no newer configuration is on its way.
+    /// promotion, it still has the latest writes, and leads again. So it does if the servers follow each other in a
+    /// circle, and no other can lead. `is_overdue`: no newer configuration is on its way.
     pub fn primary_is_replica(&mut self, core: &mut Core, is_overdue: bool) {
+        if !is_overdue || self.failover.is_some() || self.settings.is_redis_compatible {
+            return;
+        }
         let primary = self.primary();
         let follows_predecessor = self.replicas().any(|replica| primary.refuses_as_outdated(replica));
-        if follows_predecessor && is_overdue && self.failover.is_none() && !self.settings.is_redis_compatible
-        {
+        let is_last_resort =
+            primary.info.priority > 0 && self.is_primary_in_circle() && !self.has_candidate(core);
+        if follows_predecessor || is_last_resort {
             let address = self.primary.clone();
             self.order_role(core, &address, None);
             self.event_of_primary(core, LogLevel::Warning, "+fix-master-config", "");
         }
+    }
+
+    /// Whether the chain of the primary's own primaries leads back to it, through servers that wait for a stream.
+    fn is_primary_in_circle(&self) -> bool {
+        let next = |server: &&Server| {
+            let is_waiting =
+                server.reported == Role::Replica && server.commands.is_open() && !server.info.is_linked;
+            self.server_at(server.info.primary.as_ref().filter(|_| is_waiting)?)
+        };
+        let chain = std::iter::successors(Some(self.primary()), next).take(self.servers.len() + 1);
+        // A server that follows itself waits for its role on purpose.
+        chain.skip(1).position(|server| server.address == self.primary).is_some_and(|steps| steps > 0)
     }
 }

@@ -50,6 +50,12 @@ impl Group {
             server.led_at = Some(now);
         }
         let replicas = info.replicas.clone();
+        let new_conflicts: Vec<String> = info
+            .conflicts
+            .iter()
+            .filter(|conflict| !server.info.conflicts.contains(conflict))
+            .cloned()
+            .collect();
         (server.info, server.info_text, server.info_at) = (info, text, Some(now));
         if has_restarted {
             self.event_of_server(core, LogLevel::Warning, "+reboot", address, "");
@@ -70,6 +76,10 @@ impl Group {
                 }
             }
         }
+        if is_primary && role == Role::Replica {
+            self.learn_primary_of_primary(core);
+        }
+        self.log_conflicts(core, address, &new_conflicts);
         self.note_interim_dataset(address);
         self.warn_of_lost_dataset(core, address);
         self.note_sync_of_replaced_primary(core, address);
@@ -166,6 +176,10 @@ impl Group {
 
 /// Whether the server has reported its role for so long that a newer configuration would have arrived by now.
 fn has_kept_role(core: &Core, server: &Server) -> bool {
-    let timeout = Nanos(ROLE_TIMEOUT_PERIODS * core.timings.publish_period().0);
-    core.now.mono.since(server.reported_at) > timeout && !server.is_down()
+    core.now.mono.since(server.reported_at) > role_timeout(core) && !server.is_down()
+}
+
+/// The time within which a sentinel hears of another one's failover.
+pub(crate) fn role_timeout(core: &Core) -> Nanos {
+    Nanos(ROLE_TIMEOUT_PERIODS * core.timings.publish_period().0)
 }

@@ -96,7 +96,9 @@ impl Sentinel {
                 let credentials = &group.settings.credentials;
                 server.resolved = (address.host != peer && !peer.is_empty()).then(|| peer.to_owned());
                 if is_feed {
-                    server.feed.opened(&mut self.core, local, credentials, "pubsub");
+                    // The name tells a replica that it will be promoted if its primary loses writes.
+                    let purpose = if group.settings.is_redis_compatible { "pubsub" } else { "pubsub-squall" };
+                    server.feed.opened(&mut self.core, local, credentials, purpose);
                     let subscribe = group.settings.command("SUBSCRIBE");
                     server.feed.send(&mut self.core, &[subscribe, CHANNEL], Request::Other);
                 } else {

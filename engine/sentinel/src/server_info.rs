@@ -20,19 +20,25 @@ pub(crate) struct ServerInfo {
     pub has_started_empty: bool,
     /// It is a primary that has just started without shared settings, and cannot tell whether it has lost them.
     pub may_lack_settings: bool,
-    /// Replicas that a primary lists.
+    /// It keeps a lineage, and so judges by itself whether it may follow another server that keeps one.
+    pub has_lineage: bool,
+    /// The conflicts that it reports, in its own words.
+    pub conflicts: Vec<String>,
+    /// Replicas that a primary lists, including those that refuse it.
     pub replicas: Vec<Address>,
     pub primary: Option<Address>,
     pub is_linked: bool,
     /// The replica keeps its dataset, because its primary offers another one.
     pub refuses_dataset: bool,
-    /// The replication id of that primary, if it has an older state of the replica's own dataset.
+    /// The replication id of that primary, if promoting the replica would end the refusal.
     pub outdated_history: Option<String>,
     /// It would refuse another dataset.
     pub keeps_dataset: bool,
     /// How long the link to the primary has been down. `None` if it is up, or has never been up.
     pub link_down_seconds: Option<u64>,
     pub priority: u32,
+    /// The priority that it would have, if it reports zero because its data is outdated or not saved yet.
+    pub configured_priority: Option<u32>,
     /// The end of the stream that the server has.
     pub offset: u64,
     /// `replica-announced`: whether clients are told of this replica.
@@ -50,6 +56,8 @@ impl Default for ServerInfo {
             uptime_seconds: 0,
             has_started_empty: false,
             may_lack_settings: false,
+            has_lineage: false,
+            conflicts: Vec::new(),
             replicas: Vec::new(),
             primary: None,
             is_linked: false,
@@ -58,6 +66,7 @@ impl Default for ServerInfo {
             keeps_dataset: false,
             link_down_seconds: None,
             priority: 100,
+            configured_priority: None,
             offset: 0,
             is_announced: true,
         }
@@ -98,7 +107,13 @@ impl ServerInfo {
                 "slave_repl_offset" => replica_offset = value.parse().ok(),
                 "master_repl_offset" => info.offset = value.parse().unwrap_or_default(),
                 "replica_announced" => info.is_announced = value != "0",
-                _ if is_replica_line(name) => info.replicas.extend(replica(value)),
+                "slave_configured_priority" => info.configured_priority = value.parse().ok(),
+                "lineage_epoch" => info.has_lineage = true,
+                _ if is_numbered(name, "slave") => info.replicas.extend(replica(value)),
+                _ if is_numbered(name, "conflict") => {
+                    info.replicas.extend(refusing_replica(value));
+                    info.conflicts.push(value.to_owned());
+                }
                 _ => {}
             }
         }
@@ -108,15 +123,24 @@ impl ServerInfo {
     }
 }
 
-fn is_replica_line(name: &str) -> bool {
-    let number = name.strip_prefix("slave").unwrap_or_default();
+fn is_numbered(name: &str, prefix: &str) -> bool {
+    let number = name.strip_prefix(prefix).unwrap_or_default();
     !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// A part of a value such as `ip=10.0.0.1,port=6379`.
+pub(crate) fn part_of<'a>(value: &'a str, name: &str) -> Option<&'a str> {
+    value.split(',').find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// The replica of a conflict that its primary reports. In the replica's own report, the target is `self`.
+fn refusing_replica(conflict: &str) -> Option<Address> {
+    part_of(conflict, "send_to").filter(|_| part_of(conflict, "kind") == Some("refused-sync"))?.parse().ok()
 }
 
 /// `ip=10.0.0.1,port=6379,state=online,...`, or `10.0.0.1,6379,online` of Redis 2.6.
 fn replica(value: &str) -> Option<Address> {
-    let field = |name: &str| value.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
-    match (field("ip"), field("port")) {
+    match (part_of(value, "ip"), part_of(value, "port")) {
         (Some(host), Some(port)) => Address::from_words(host, port),
         _ => {
             let mut words = value.split(',');

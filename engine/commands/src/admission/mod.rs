@@ -244,11 +244,10 @@ impl Engine {
             // The request needs no data, or it would have been forwarded.
             return Ok(());
         }
-        let stale = self.node_status.primary_link_down && !self.config.replica_serve_stale_data;
-        if stale && request.any_flags(|flags| !flags.has(Flag::Stale)) {
-            return Err(CommandError::line(
-                "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
-            ));
+        if let Some(error) = self.node_status.staleness(&self.config)
+            && request.any_flags(|flags| !flags.has(Flag::Stale))
+        {
+            return Err(CommandError::line(error));
         }
         if self.data.loading && request.any_flags(|flags| !flags.has(Flag::Loading)) {
             return Err(CommandError::line(LOADING));

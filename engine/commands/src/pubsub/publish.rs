@@ -1,5 +1,8 @@
 //! PUBLISH, SPUBLISH and PUBSUB.
 
+use squall_base::host_of;
+
+use crate::state::publishing::SENTINEL_CHANNEL;
 use crate::state::subscriptions::SubscriptionKind;
 use crate::{CommandError, CommandResult, Context};
 
@@ -7,9 +10,25 @@ use crate::{CommandError, CommandResult, Context};
 pub(super) fn publish(context: &mut Context<'_>) -> CommandResult {
     let (channel, message) = (context.arg(1), context.arg(2));
     let receivers = context.engine.publish(channel, message);
+    if channel == SENTINEL_CHANNEL && !context.session.is_primary_link() {
+        context.engine.node_status.is_named_by_sentinel = names_this_server(context, message);
+    }
     forward(context, false);
     context.reply.integer(receivers as i64);
     Ok(())
+}
+
+/// Whether a sentinel's hello message names this server as the primary. Its sixth and seventh fields are the
+/// primary's host and port.
+#[cold]
+fn names_this_server(context: &Context<'_>, hello: &[u8]) -> bool {
+    let hello = String::from_utf8_lossy(hello);
+    let mut fields = hello.split(',').skip(5);
+    let Some((host, port)) = fields.next().zip(fields.next()) else { return false };
+    let config = &context.engine.config;
+    let is_own_host = host == host_of(&context.session.local_address) || host == config.replica_announce_ip;
+    let own_ports = [config.port, config.tls_port, config.replica_announce_port];
+    is_own_host && port.parse().is_ok_and(|port| own_ports.contains(&port))
 }
 
 pub(super) fn spublish(context: &mut Context<'_>) -> CommandResult {

@@ -292,10 +292,7 @@ impl Engine {
         if session.is_primary_link() {
             return Ok(row);
         }
-        if self.node_status.primary_link_down
-            && !self.config.replica_serve_stale_data
-            && !command_flags.has(Flag::Stale)
-        {
+        if self.node_status.staleness(&self.config).is_some() && !command_flags.has(Flag::Stale) {
             return Err(CommandError::line("ERR Can not execute the command on a stale replica"));
         }
         let call = Call::new(row, args);
@@ -427,13 +424,10 @@ impl ScriptFlags {
         if self.has(flags::NO_CLUSTER) && engine.config.cluster_enabled {
             return Err(CommandError::line("ERR Can not run script on cluster, 'no-cluster' flag is set."));
         }
-        if engine.node_status.primary_link_down
-            && !engine.config.replica_serve_stale_data
+        if let Some(error) = engine.node_status.staleness(&engine.config)
             && !self.has(flags::ALLOW_STALE)
         {
-            return Err(CommandError::line(
-                "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
-            ));
+            return Err(CommandError::line(error));
         }
         if !self.has(flags::NO_WRITES) {
             self.check_may_write(engine, session, read_only)?;

@@ -15,6 +15,12 @@ pub struct NodeStatus {
     /// Set on a replica while the link to its primary is down. With `replica-serve-stale-data no`, most
     /// commands are answered with `-MASTERDOWN`.
     pub primary_link_down: bool,
+    /// Set on a replica that has refused its primary's data for so long that its own must not be read.
+    pub is_outdated: bool,
+    /// The changes of the dataset that snapshots have taken off its count of unsaved ones.
+    pub saved_changes: u64,
+    /// Whether the latest hello message that a sentinel has published here names this server as the primary.
+    pub is_named_by_sentinel: bool,
     /// The number of online replicas that acknowledged recently, for `min-replicas-to-write`.
     pub good_replicas: u32,
     pub replication_buffers: ReplicationBuffers,
@@ -45,6 +51,22 @@ impl NodeStatus {
     /// False if the shard is a group that this node does not lead.
     pub(crate) fn leads_shard(&self) -> bool {
         !matches!(self.group, Some(GroupService::Replica { .. } | GroupService::Removed))
+    }
+
+    /// The error for a command that needs current data, if this replica must not serve what it has.
+    pub fn staleness(&self, config: &Config) -> Option<&'static str> {
+        if !self.primary_link_down {
+            None
+        } else if self.is_outdated {
+            Some(
+                "MASTERDOWN This replica is outdated, because it keeps writes that its primary lacks. INFO \
+                 replication names the command that ends this.",
+            )
+        } else if !config.replica_serve_stale_data {
+            Some("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
+        } else {
+            None
+        }
     }
 
     /// Fails while the append-only file cannot be written. Whatever this server takes then piles up in its memory.

@@ -11,6 +11,9 @@ use super::subscriptions::{SubscriptionKind, Subscriptions};
 use crate::config::EventClass;
 use crate::{ClientId, Clients, Config, Session};
 
+/// The channel on which sentinels announce themselves and their primary.
+pub(crate) const SENTINEL_CHANNEL: &[u8] = b"__sentinel__:hello";
+
 impl Subscriptions {
     /// Publishes the event of a key, in the forms that `notify-keyspace-events` asks for. `subkeys`: the fields of the
     /// hash that it is about. Other nodes of a cluster do not get it.
@@ -120,8 +123,12 @@ impl Subscriptions {
     }
 
     /// Sentinels subscribe to their hello channel at each server that they monitor.
+    pub fn sentinels(&self) -> impl Iterator<Item = ClientId> {
+        self.subscribers(SubscriptionKind::Channel, SENTINEL_CHANNEL)
+    }
+
     pub fn is_watched_by_sentinel(&self) -> bool {
-        self.subscribers(SubscriptionKind::Channel, b"__sentinel__:hello").next().is_some()
+        self.sentinels().next().is_some()
     }
 
     /// Unsubscribes all clients from the shard channels of a slot that another node has taken over, and tells

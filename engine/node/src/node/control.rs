@@ -43,7 +43,7 @@ impl ReplicationControl for Subsystems {
             ));
         }
         self.due.mark(Phase::Role);
-        self.replication.replica_of(engine, &self.persistence, session, primary, reply)
+        self.replication.replica_of(engine, &self.persistence, &mut self.effects, session, primary, reply)
     }
 
     fn failover(

@@ -59,6 +59,7 @@ impl Subsystems {
         }
         engine.stats.sample_rates(engine.data.now.mono);
         self.replication.timeout(engine, &mut self.persistence, &mut self.effects);
+        self.replication.review(engine, &self.persistence, &mut self.effects);
         self.persistence.log.watch_disk(engine.config.appendfsync, period(engine), &mut self.effects);
         engine.forget_outdated_copies(slice::KEYS);
         self.cron.is_expiry_due = true;

@@ -64,7 +64,7 @@ impl Subsystems {
             // 2. The rolling update replaces the primary, which had the only copy of the data.
             self.replication.check_readiness(engine),
             unless(
-                engine.node_status.primary_link_down && !engine.config.replica_serve_stale_data,
+                engine.node_status.staleness(&engine.config).is_some(),
                 Trouble::outage("the link to the primary is down"),
             ),
             // Clients that a load balancer sent here now would be checked against outdated users.

@@ -20,7 +20,7 @@ use super::scripts::SlowScript;
 use super::securing::Securing;
 use super::shared_settings::SharedFile;
 use super::shutdown::{self, Restart, Shutdown};
-use super::turn::Due;
+use super::turn::{Due, Phase};
 use crate::acl_file::AclFile;
 use crate::admission::{ClosedClients, MemberReserve};
 use crate::cluster::ClusterPart;
@@ -321,7 +321,15 @@ impl Subsystems {
             LinkId::Migrate(_) => self.migrate_jobs.data(engine, &mut self.effects, id, input),
             LinkId::SlotMigration(_) => self.slot_migration_data(engine, id, input),
             LinkId::Member(_) => self.group_state.link_data(engine, &mut self.effects, id, input),
-            LinkId::Primary(_) => self.primary_data(engine, id, input),
+            LinkId::Primary(_) => {
+                if !self.replication.inquiry_data(engine, &mut self.effects, id, input) {
+                    self.primary_data(engine, id, input);
+                }
+                // The other server's lineage may have shown that this one has the wrong role.
+                if self.replication.has_role_change() {
+                    self.due.mark(Phase::Role);
+                }
+            }
             LinkId::Metrics(_) => self.metrics_data(engine, id, input),
             LinkId::Site(number) => match &mut self.site {
                 Some(site) => site.link_data(engine, &mut self.effects, number, input),

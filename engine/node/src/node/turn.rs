@@ -211,6 +211,7 @@ impl Subsystems {
     /// in `unlogged` are only for the replicas.
     fn record_writes(&mut self, engine: &mut Engine, stream: &[Bytes], unlogged: &[Range<usize>]) {
         let follows = self.replication.is_following();
+        self.replication.log_lineage(engine, &mut self.persistence);
         // A writable replica keeps its own writes out of the stream, whose offsets must match its primary's.
         if !follows {
             self.replication.feed(engine, &mut self.effects, stream);
@@ -218,6 +219,9 @@ impl Subsystems {
         let ends_in = engine.data.propagation.stream_database();
         let position = self.replication.position();
         let recorded = Recorded { stream, unlogged, begins_in: None, ends_in, position };
+        if !follows && (unlogged.is_empty() || !recorded.is_for_replicas_alone()) {
+            self.replication.note_write();
+        }
         self.persistence.record(engine, &mut self.effects, &recorded);
         if follows {
             // The primary's commands go to the same file and may select another database there, so the next
@@ -292,6 +296,7 @@ impl Subsystems {
     fn persist(&mut self, engine: &mut Engine) {
         self.save_shared_settings(engine);
         self.persistence.note_position(self.replication.position());
+        self.replication.log_lineage(engine, &mut self.persistence);
         if self.securing.is_busy() {
             self.poll_securing(engine);
         }
@@ -300,7 +305,7 @@ impl Subsystems {
         let log = &self.persistence.log;
         self.replication.log_reached(engine, &mut self.effects, log.durable(), log.durable_position());
         if self.is_up {
-            self.replication.poll_decisions(engine, &mut self.effects);
+            self.replication.poll_decisions(engine, &self.persistence, &mut self.effects);
             // The branches below end the node's start. A later load, such as that of a primary's dataset,
             // must not take them.
         } else if self.persistence.log.is_published() {

@@ -57,6 +57,8 @@ pub(crate) enum Purpose {
     ForeignSlotMigration(Option<BusSecret>),
     Group,
     Site,
+    /// A question to the primary that the configuration names, while this server leads.
+    Lineage,
 }
 
 /// One connection to another server.
@@ -103,7 +105,7 @@ impl Purpose {
 
     /// Whether `tls-replication` applies to the link even in a cluster.
     fn follows_tls_replication(self) -> bool {
-        matches!(self, Purpose::Group | Purpose::Site)
+        matches!(self, Purpose::Group | Purpose::Site | Purpose::Lineage)
     }
 }
 
@@ -117,6 +119,7 @@ impl PeerLink {
             Purpose::SlotMigration | Purpose::ForeignSlotMigration(_) => LinkId::SlotMigration,
             Purpose::Group => LinkId::Member,
             Purpose::Site => LinkId::Site,
+            Purpose::Lineage => LinkId::Primary,
         });
         let source = if purpose == Purpose::Migrate { "" } else { &config.bind_source_addr };
         let is_within_one_shard =

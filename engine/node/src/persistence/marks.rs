@@ -12,8 +12,12 @@ pub(crate) enum Mark {
     ImportLog,
     /// The replication id, in a snapshot that has no replication offset.
     History,
-    /// The server went on after the snapshot, so replicas may have later writes.
-    Interim,
+    /// The lineage of a plain server's data.
+    Lineage,
+    /// Only for a loaded log: commands follow its last lineage. The value is the offset after them, or `-`.
+    LaterWrite,
+    /// Only for a loaded log: it was in use until its server stopped.
+    OpenLog,
     /// The server had an append-only file in use, which has all later writes, too.
     BesideLog,
 }
@@ -23,7 +27,9 @@ impl Mark {
         match self {
             Mark::ImportLog => "import-log",
             Mark::History => "history",
-            Mark::Interim => "interim",
+            Mark::Lineage => "lineage",
+            Mark::LaterWrite => "later-write",
+            Mark::OpenLog => "open-log",
             Mark::BesideLog => "beside-log",
         }
     }

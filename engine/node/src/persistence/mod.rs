@@ -119,6 +119,8 @@ pub(crate) struct Persistence {
     has_snapshot: bool,
     /// A full sync has replaced the dataset, and no snapshot has been saved since.
     has_unsaved_dataset: bool,
+    /// The latest save has begun after the latest sync.
+    saves_current_dataset: bool,
     /// `appendonly` was on when this process began.
     has_started_with_log: bool,
     set_aside: Option<SetAside>,
@@ -157,6 +159,7 @@ impl Persistence {
             has_loaded_log: false,
             has_snapshot: false,
             has_unsaved_dataset: false,
+            saves_current_dataset: false,
             has_started_with_log: engine.config.appendonly,
             set_aside: None,
         }
@@ -235,9 +238,6 @@ impl Persistence {
             // The field tells a reader that this server wrote the commands after the snapshot.
             aux.dataset_id.get_or_insert_with(|| NO_DATASET_ID.to_owned());
         }
-        if !is_last && aux.replication.is_some() {
-            Mark::Interim.put(&mut aux, "yes");
-        }
         // The mark makes a backup prefer the log to this snapshot. That would be wrong while the log still
         // waits for its base, because the manifest is then missing, or belongs to an abandoned log.
         if engine.config.appendonly && self.log.durable().is_some() {
@@ -250,6 +250,7 @@ impl Persistence {
         };
         let save = Save::begin(engine, effects, &aux, purpose, target)?;
         self.dirty_at_start = engine.data.dirty;
+        self.saves_current_dataset = true;
         self.saving = Some(save);
         self.scheduled = false;
         Ok(())
@@ -295,12 +296,24 @@ impl Persistence {
     /// 3. The replica is killed before it reaches a save point, and restarts empty.
     pub fn dataset_received(&mut self, engine: &Engine) -> bool {
         self.has_unsaved_dataset = true;
+        self.saves_current_dataset = false;
         self.wants_snapshot_after_sync(engine)
     }
 
-    /// An append-only file gets a new base instead. A server without save points is not meant to write snapshots.
+    /// An append-only file gets a new base instead. A server without save points is not meant to write snapshots,
+    /// but must not keep one of the data that it has replaced.
     fn wants_snapshot_after_sync(&self, engine: &Engine) -> bool {
-        self.has_unsaved_dataset && !engine.config.appendonly && !engine.config.save.is_empty()
+        self.has_unsaved_dataset && !engine.config.appendonly && self.keeps_files(engine)
+    }
+
+    /// Whether a restart would still find the data from before the last full sync or rewind.
+    pub fn lacks_last_sync(&self, engine: &Engine) -> bool {
+        if engine.config.appendonly { !self.log.is_settled() } else { self.wants_snapshot_after_sync(engine) }
+    }
+
+    /// Whether the last attempt to write the data files has failed.
+    pub fn is_failing(&self, engine: &Engine) -> bool {
+        if engine.config.appendonly { self.log.is_failing() } else { !self.last_save_ok }
     }
 
     /// Starts a save that the save points, a `BGSAVE SCHEDULE`, the import log or a full sync ask for.
@@ -395,9 +408,9 @@ impl Persistence {
         match &result {
             Ok(()) => {
                 self.saves += 1;
-                self.has_unsaved_dataset = false;
+                self.has_unsaved_dataset &= !self.saves_current_dataset;
                 self.last_save = engine.data.now.unix_ms();
-                engine.data.dirty = engine.data.dirty.saturating_sub(self.dirty_at_start);
+                count_as_saved(engine, self.dirty_at_start);
                 effects.notice(match save.purpose {
                     SaveFor::Background => "Background saving terminated with success",
                     SaveFor::ImportLog => "DB saved on disk, because keys move to this node",
@@ -556,8 +569,15 @@ impl Persistence {
         warn_of_skipped_modules(effects, &loaded.aux);
         self.last_load_keys = loaded.keys;
         self.last_load_expired_keys = loaded.expired_keys;
-        engine.data.dirty = 0;
+        count_as_saved(engine, engine.data.dirty);
     }
+}
+
+/// Moves changes from the count of unsaved ones to that of saved ones.
+fn count_as_saved(engine: &mut Engine, changes: u64) {
+    let changes = changes.min(engine.data.dirty);
+    engine.data.dirty -= changes;
+    engine.node_status.saved_changes += changes;
 }
 
 /// Warns about data of modules that was not loaded.

@@ -21,11 +21,6 @@ impl Persistence {
         engine.config.appendonly || self.keeps_snapshots(engine)
     }
 
-    /// Whether data files exist already, or are being written.
-    pub fn has_written_files(&self, engine: &Engine) -> bool {
-        engine.config.appendonly || self.has_snapshot || self.is_saving()
-    }
-
     /// Whether a restart may find a snapshot. Even a node without save points has one after SAVE.
     fn keeps_snapshots(&self, engine: &Engine) -> bool {
         !engine.config.save.is_empty() || self.has_snapshot

@@ -20,6 +20,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Hold};
 use squall_resp::Reply;
 
 use super::Replication;
+use super::lineage::Order;
 use super::primary_link::FollowReason;
 use crate::effect::Effects;
 use crate::probes::Probe;
@@ -130,7 +131,7 @@ impl Replication {
         self.primary.suppress_pings(false);
         self.decide_on_writes(engine);
         if matches!(failover, Failover::InProgress) {
-            self.obey_promotion(engine, effects);
+            self.obey_promotion(engine, effects, Order::Operator);
             self.serve(engine, effects);
         }
     }
@@ -138,6 +139,7 @@ impl Replication {
     fn promote_successor(&mut self, engine: &mut Engine, effects: &mut Effects, successor: Address) {
         effects.notice(format!("FAILOVER to {successor}: asking it to take over."));
         self.failover = Some(Failover::InProgress);
+        self.end_doubt(effects);
         self.follow(engine, effects, successor, FollowReason::Failover);
     }
 

@@ -1,27 +1,25 @@
 //! The generation of a history, outside clusters and groups: how many promotions it has seen, and whether its
-//! primary has restarted from a snapshot that may lack writes. With it, a replica recognises a primary that
-//! is an *ancestor* of its own history, and does not give up its later writes for that primary's older data.
+//! primary has restarted from a snapshot that may lack writes. It is a short form of the lineage, for backups and
+//! for servers that have none: with it, a replica recognises a primary of an earlier release that is an *ancestor*
+//! of its own history.
 //!
-//! Clusters have epochs for this, and groups have terms. Plain replication has only the replication id, which
-//! travels with the data everywhere: in handshakes, snapshots and append-only files, also through Redis and
-//! earlier releases. So the generation is written into the end of each new id. The 26 digits before it stay
-//! random.
+//! The replication id travels with the data everywhere, also through Redis and earlier releases. So the
+//! generation is written into the end of each new id. The 26 digits before it stay random.
 //!
 //! ```text
-//!   <26 random digits> <7 digits: MARKER> <6 digits: promotions> <1 digit: 1 if restarted from an interim snapshot>
+//!   <26 random digits> <7 digits: MARKER> <6 digits: promotions> <1 digit: 1 if restarted from a snapshot>
 //! ```
 //!
 //! A restore goes back to fewer promotions, and yet its history has to outrank all earlier ones. So from a
 //! restore on, its Unix time takes the place of the last 8 random digits, and the last digit is higher by 2.
 
-use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
 use squall_replication::{Position, ReplId};
 use squall_store::rdb::Aux;
 
 use super::dataset_id::is_guarded;
+use super::lineage::Cause;
 use super::{Replication, fresh_id};
-use crate::effect::Effects;
 use crate::persistence::Mark;
 
 const RANDOM_DIGITS: usize = 26;
@@ -30,18 +28,14 @@ const RESTORE_DIGITS: usize = 8;
 const MARKER: &str = "5c0a11d";
 const PROMOTIONS_MAX: u32 = 0xff_ffff;
 
-/// How long a replica gives the sentinels to replace a primary that has lost writes in a restart. If they do
-/// not, that primary has taken new writes for so long that it is better to follow it.
-const WAIT_FOR_FAILOVER: Nanos = Nanos::from_secs(60);
-
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Generation {
     /// The Unix second of the latest restore in this history, or zero. Each restore raises it.
     pub restored_at: u32,
     promotions: u32,
-    /// The primary began this history from a snapshot after which its previous process kept running. The
-    /// writes of that time are lost at the primary, but its replicas may have them.
-    follows_interim_snapshot: bool,
+    /// The primary began this history from a snapshot. Any writes after that snapshot are lost at the primary,
+    /// but its replicas may have them.
+    follows_snapshot: bool,
 }
 
 impl Generation {
@@ -56,29 +50,33 @@ impl Generation {
             }
             _ => 0,
         };
-        Some(Generation { restored_at, promotions, follows_interim_snapshot: matches!(flag, "1" | "3") })
+        Some(Generation { restored_at, promotions, follows_snapshot: matches!(flag, "1" | "3") })
     }
 
     /// The generation of a primary that starts with this file.
     pub fn of_file(aux: &Aux) -> Generation {
         let earlier = history_of_file(aux).and_then(Generation::of).unwrap_or_default();
-        earlier.after_restart(Mark::Interim.of(aux).is_some())
+        earlier.after_restart(Mark::OpenLog.of(aux).is_none())
     }
 
     pub fn after_restart(self, may_lack_writes: bool) -> Generation {
-        Generation { follows_interim_snapshot: may_lack_writes, ..self }
+        Generation { follows_snapshot: may_lack_writes, ..self }
     }
 
     /// The generation that begins when data of this one is restored at that time.
     pub fn restored(self, unix_seconds: u64) -> Generation {
         let time = u32::try_from(unix_seconds).unwrap_or(u32::MAX);
         let restored_at = time.max(self.restored_at.saturating_add(1));
-        Generation { restored_at, follows_interim_snapshot: false, ..self }
+        Generation { restored_at, follows_snapshot: false, ..self }
     }
 
     /// Whether this history has seen a restore or a promotion that `other` has missed.
     pub fn outranks(self, other: Generation) -> bool {
-        (self.restored_at, self.promotions) > (other.restored_at, other.promotions)
+        self.rank() > other.rank()
+    }
+
+    pub fn rank(self) -> (u32, u32) {
+        (self.restored_at, self.promotions)
     }
 
     /// The digits that all replication ids have in common since the latest restore.
@@ -87,11 +85,7 @@ impl Generation {
     }
 
     pub fn promoted(self) -> Generation {
-        Generation {
-            promotions: (self.promotions + 1).min(PROMOTIONS_MAX),
-            follows_interim_snapshot: false,
-            ..self
-        }
+        Generation { promotions: (self.promotions + 1).min(PROMOTIONS_MAX), follows_snapshot: false, ..self }
     }
 
     /// A new replication id of this generation.
@@ -103,7 +97,7 @@ impl Generation {
     fn stamp(self, random: ReplId) -> ReplId {
         let restore = self.restore_stamp().unwrap_or_default();
         let digits = &random.as_str()[..RANDOM_DIGITS - restore.len()];
-        let flag = u8::from(self.follows_interim_snapshot) + 2 * u8::from(self.restored_at > 0);
+        let flag = u8::from(self.follows_snapshot) + 2 * u8::from(self.restored_at > 0);
         let text = format!("{digits}{restore}{MARKER}{:06x}{flag}", self.promotions);
         ReplId::parse(text.as_bytes()).expect("these are forty digits")
     }
@@ -131,11 +125,11 @@ pub(super) fn is_plain(engine: &Engine) -> bool {
 impl Replication {
     /// The generation of this server's history, for an id that continues it.
     pub(super) fn generation(&self) -> Generation {
-        Generation { follows_interim_snapshot: false, ..self.generation_to_serve() }
+        Generation { follows_snapshot: false, ..self.generation_to_serve() }
     }
 
     /// The generation for the id with which this server begins to count its offset, when its first replica
-    /// attaches. It keeps the flag of an interim snapshot, by which that replica learns that this server may
+    /// attaches. It keeps the flag of a start from a snapshot, by which that replica learns that this server may
     /// have lost writes in its restart.
     pub(super) fn generation_to_serve(&self) -> Generation {
         Generation::of(self.primary.history().id).unwrap_or_default()
@@ -149,69 +143,34 @@ impl Replication {
         }
     }
 
-    /// Disconnects from the primary, and returns true, if its history is an ancestor whose data must not
-    /// replace this server's. To be called when the primary, at `theirs`, does not continue this replica's
-    /// history and may lack some of its writes.
-    pub(super) fn refuse_ancestor(
-        &mut self,
-        engine: &Engine,
-        effects: &mut Effects,
-        theirs: Position,
-    ) -> bool {
-        let now = engine.data.now.mono;
+    /// Disconnects from a primary without a lineage, and returns true, if its history is an ancestor whose data
+    /// must not replace this server's. To be called when the primary, at `theirs`, does not continue this replica's
+    /// history and may lack some of its writes. These are the rules of `may_follow`, as far as two ids tell them.
+    pub(super) fn refuse_ancestor(&mut self, engine: &Engine, theirs: Position) -> bool {
         let own_id = self.primary.history().id;
+        let is_watched = self.is_watched(engine);
         let Some(link) = self.upstream.link_mut() else { return false };
         let (Some(own), Some(other)) = (Generation::of(own_id), Generation::of(theirs.id)) else {
             return false;
         };
-        if !is_plain(engine) || !is_guarded(engine, link.consent()) || theirs.id == own_id {
-            return false;
-        }
-        // This server has given up its later writes before, and has them only from an outdated file.
-        if self.decisions.abandoned_data.is_some() {
-            return false;
-        }
-        // Without a record of the role, `replicaof` outlives the failover that has outdated it:
-        // 1. P fails. R is promoted and takes writes.
-        // 2. Both restart with their original command lines, so R follows P again.
-        // 3. R loads P's dataset, and all writes since the failover are lost.
-        let has_missed_failover =
-            link.is_as_configured() && !self.decisions.has_open_order() && own.outranks(other);
-        // A primary can return with old data before anybody has replaced it:
-        // 1. P saves a snapshot, and then takes more writes, which R applies.
-        // 2. P crashes and restarts from the snapshot.
-        // 3. R loads P's dataset, and loses writes that its promotion would have kept.
-        let has_lost_writes = other.follows_interim_snapshot && !other.outranks(own);
-        let keys = engine.data.keyspace.len();
-        let reason = if has_missed_failover {
-            format!(
-                "its data is older than a failover or a restore that mine has seen. I keep my {keys} keys. To lead with them, send \
-                 REPLICAOF NO ONE; to take its data, REPLICAOF with its address again; 'replica-keep-dataset no' never asks"
-            )
-        } else if !has_lost_writes {
-            return false;
-        } else if engine.subscriptions.is_watched_by_sentinel()
-            && awaits_failover(&mut link.refusing_since, now)
+        let has_abandoned_data = self.decisions.abandoned_data.is_some();
+        if !is_plain(engine)
+            || !is_guarded(engine, link.consent())
+            || theirs.id == own_id
+            || has_abandoned_data
         {
-            format!(
-                "it has restarted from a snapshot that lacks my latest writes. I keep my {keys} keys, so that the sentinels \
-                 can promote me"
-            )
+            return false;
+        }
+        let cause = if own.outranks(other) && !link.has_been_in_sync {
+            Cause::MissedDecision
+        } else if other.follows_snapshot && !other.outranks(own) && is_watched {
+            Cause::LostWrites
         } else {
-            effects.warning(
-                "The primary has restarted from a snapshot, and this replica gives up the writes that it has got since. \
-                 With 'appendonly yes' at the primary, or with Squall's Sentinel, they would have been kept.",
-            );
             return false;
         };
-        link.refuse_history(theirs.id, &reason, now);
+        link.refuse(Some(theirs.id), &cause.explain(engine), engine.data.now.mono);
         true
     }
-}
-
-/// Whether the sentinels still have time to promote this replica. The first call starts the wait.
-fn awaits_failover(refusing_since: &mut Option<Mono>, now: Mono) -> bool {
-    now.since(*refusing_since.get_or_insert(now)) < WAIT_FOR_FAILOVER
 }
 
 #[cfg(test)]

@@ -10,17 +10,19 @@
 //! - The **upstream** is the server that this one follows, and the **link** is the connection to it.
 //! - A server is **plain** if it is in no cluster and no group, so that operators or sentinels choose its
 //!   role.
-//! - The **dataset id** names the data through all promotions, and the **generation** counts those
-//!   promotions. With them a replica recognises a primary that has lost data.
+//! - The **lineage** of a plain server lists the ids that its data has passed through. With it a replica
+//!   recognises a primary that has lost data. Other servers have only the **dataset id**, which names the data
+//!   through all promotions, and the **generation**, which counts those promotions.
 //!
 //! # The normal course
 //!
 //! 1. The server loads its files, and takes over the position that they name (`restore`, `start`).
-//! 2. A replica connects to its primary and sends PSYNC with its position (`primary_link`).
+//! 2. A replica connects to its primary (`primary_link`), and checks that it may follow it (`lineage`). Then it
+//!    sends PSYNC with its position.
 //! 3. The primary continues from its backlog if it can (`replicas`). If the histories have parted, it sends
 //!    the keys that differ (`rewind`). Otherwise it sends its dataset (`full_sync`, `snapshot_file`).
-//! 4. The replica loads that dataset beside its own (`incoming_dataset`), checks that it may replace the old
-//!    one (`dataset_id`, `generation`), and switches over (`upstream`).
+//! 4. The replica loads that dataset beside its own (`incoming_dataset`), and switches over (`upstream`). If the
+//!    primary has no lineage, this is when the replica judges it (`dataset_id`, `generation`).
 //! 5. From then on, `feed` appends the writes of the primary's clients to the stream. The replica executes
 //!    them (`stream`), logs them, and passes the stream on to its own replicas byte for byte.
 //! 6. The replica acknowledges its offset, which answers the clients in WAIT and WAITAOF (`wait`).
@@ -46,6 +48,7 @@ mod full_sync;
 mod generation;
 mod group;
 mod incoming_dataset;
+mod lineage;
 mod options;
 mod primary_link;
 mod replicas;
@@ -58,7 +61,7 @@ mod upstream;
 mod wait;
 mod write_delay;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use rand_core::Rng;
@@ -67,17 +70,18 @@ use squall_clock::{Mono, Nanos, soonest};
 use squall_commands::Role;
 use squall_commands::node_status::GroupService;
 use squall_commands::{CommandError, CommandResult, Engine, REDIS_VERSION, Session};
-use squall_replication::{LinkState, Position, Primary, ReplId, ReplOffset};
+use squall_replication::{LinkState, Position, Primary, ReplId, ReplOffset, ReplicaKey};
 use squall_resp::Reply;
 use squall_store::rdb::{Aux, Loaded, ReplicationAux};
 
 use self::dataset_id::{DatasetId, Origin};
 pub use self::decisions::decisions_file;
-use self::decisions::{Abandoned, Decisions};
+use self::decisions::{Abandoned, Decisions, UnsavedSync};
 use self::empty_start::EmptyStart;
 use self::failover::Failover;
 use self::full_sync::FullSync;
 use self::generation::{Generation, is_plain};
+use self::lineage::{Conflicts, Doubt, Order, Tracker, is_watched_by_squall};
 use self::primary_link::{FollowReason, PrimaryLink};
 use self::rewind::Rewind;
 pub(crate) use self::stream::StreamInput;
@@ -98,6 +102,13 @@ pub(crate) struct Replication {
     primary: Primary,
     upstream: Upstream,
     pub decisions: Decisions,
+    tracker: Tracker,
+    conflicts: Conflicts,
+    doubt: Option<Doubt>,
+    /// The last sync, while the data files of this plain server lack it.
+    unsaved_sync: Option<UnsavedSync>,
+    /// The connections that have asked for this server's lineage.
+    replicas_with_lineage: BTreeSet<ReplicaKey>,
     full_sync: Option<FullSync>,
     /// Replicas that wait for the keys that differ.
     rewinds: VecDeque<Rewind>,
@@ -145,14 +156,18 @@ pub(crate) struct Replication {
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum RoleChange {
     /// REPLICAOF has named this primary.
-    Follow(Address),
+    Follow(Address, Order),
     /// The cluster has assigned this primary.
     FollowNode(AssignedPrimary),
-    Promote,
+    Promote(Order),
     /// Like `Promote`, but this server also gives up its dataset.
     StartEmpty,
     /// This primary was told to follow itself, and continues as a primary.
     ResumePrimary,
+    /// The configured primary has succeeded this server, whose recorded promotion is outdated.
+    Yield(Address),
+    /// This server leads as it is configured, because its recorded primary waits for it.
+    Reclaim,
 }
 
 /// How often the good replicas are counted: their lag grows without an event.
@@ -165,6 +180,11 @@ impl Replication {
             primary: Primary::new(options::primary_options(&engine.config), id, engine.data.now.mono),
             upstream: Upstream::None,
             decisions: Decisions::new(&engine.config),
+            tracker: Tracker::default(),
+            conflicts: Conflicts::default(),
+            doubt: None,
+            unsaved_sync: None,
+            replicas_with_lineage: BTreeSet::new(),
             full_sync: None,
             rewinds: VecDeque::new(),
             has_streamed: false,
@@ -219,10 +239,19 @@ impl Replication {
             // This id stays if the history cannot be continued.
             self.primary.reset_replication_id(self.generation_at_start.new_id(engine));
         }
+        if let Some(loaded) = loaded {
+            self.restore_position(effects, loaded);
+        }
+        if is_plain(engine) {
+            self.load_lineage(engine, loaded.map(|loaded| &loaded.aux));
+            self.decisions.check_last_sync(self.lineage(engine).as_ref());
+        }
+    }
+
+    fn restore_position(&mut self, effects: &mut Effects, loaded: &Loaded) {
         // If expired keys were left out, this server would have other data than a replica at the same
         // position, and a partial sync would never mend that.
-        let Some(loaded) = loaded.filter(|loaded| loaded.expired_keys == 0) else { return };
-        let Some(aux) = &loaded.aux.replication else { return };
+        let Some(aux) = loaded.aux.replication.as_ref().filter(|_| loaded.expired_keys == 0) else { return };
         if let Some(id) = ReplId::parse(aux.id.as_bytes()) {
             effects.probe(Probe::HistoryRestored);
             self.primary.restore(Position { id, offset: ReplOffset(aux.offset) });
@@ -241,16 +270,20 @@ impl Replication {
     /// The dataset is loaded. Follows the configured primary, or becomes one.
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.will_follow(engine, None);
-        self.note_lineage();
+        self.doubt = self.decisions.doubt_at_start(&engine.config.replicaof, engine.data.now.mono);
         match (engine.config.replicaof.clone(), self.decisions.objection_to_leading()) {
             (Some((host, port)), _) => {
                 self.follow(engine, effects, Address { host, port }, FollowReason::Configured);
-                if self.decisions.abandoned_data == Some(Abandoned::Dataset) {
-                    self.accept_any_dataset(engine.data.now.mono);
+                let has_abandoned_dataset = self.decisions.abandoned_data == Some(Abandoned::Dataset);
+                let order =
+                    if has_abandoned_dataset { Some(Order::Operator) } else { self.decisions.open_order() };
+                if let Some(link) = self.upstream.link_mut() {
+                    link.order = order;
                 }
             }
             (None, Some(objection)) => {
                 effects.warning(objection);
+                self.doubt = None;
                 self.prepare_to_follow(engine, effects);
                 self.upstream = Upstream::Awaited { since: engine.data.now.mono };
                 self.apply_role(engine, effects);
@@ -264,6 +297,26 @@ impl Replication {
             }
             (None, None) => self.record_role(engine, effects),
         }
+        if self.upstream.is_none() && self.decisions.leads_with_restore {
+            let epoch = self.decide_lineage(engine, self.decisions.restore_epoch(), false);
+            self.decisions.note_restore_epoch(epoch);
+            self.record_role(engine, effects);
+        }
+        self.review_doubt(engine, effects);
+        self.decide_on_writes(engine);
+    }
+
+    /// Does the periodic work of a plain server.
+    pub fn review(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
+        if !is_plain(engine) {
+            return;
+        }
+        if is_watched_by_squall(engine) {
+            self.decisions.set_watched(true, persistence.keeps_files(engine));
+        }
+        self.review_conflicts(engine, effects);
+        self.review_doubt(engine, effects);
+        self.decide_on_writes(engine);
     }
 
     #[inline(always)]
@@ -295,6 +348,7 @@ impl Replication {
             // The protocol has no randomness of its own. It needs this id if it drops an idle backlog.
             let own = self.generation().new_id(engine);
             self.primary.timeout(own, now);
+            self.extend_lineage(engine);
         }
         if !self.is_recording_handover() {
             self.upstream_timeout(engine, persistence, effects);
@@ -394,6 +448,7 @@ impl Replication {
             ..Aux::default()
         };
         self.mark_generation(&mut aux);
+        self.mark_lineage(engine, &mut aux);
         aux
     }
 
@@ -409,6 +464,7 @@ impl Replication {
         &mut self,
         engine: &Engine,
         persistence: &Persistence,
+        effects: &mut Effects,
         session: &mut Session,
         primary: Option<(String, u16)>,
         reply: &mut Reply<'_>,
@@ -422,23 +478,32 @@ impl Replication {
         if self.failover.is_some() {
             return Err(CommandError::line("ERR REPLICAOF not allowed while failing over."));
         }
+        // Redis's sentinels name their connections in this way too.
+        let giver = if session.name.starts_with(b"sentinel-") { Order::Sentinel } else { Order::Operator };
+        let keeps_files = persistence.keeps_files(engine);
         let mut text = "OK";
         match primary.clone().map(|(host, port)| Address { host, port }) {
-            Some(primary) if self.follows(&primary) => {
+            Some(address) if self.follows(&address) => {
                 text = "OK Already connected to specified master";
-                self.accept_any_dataset(engine.data.now.mono);
+                // A command that changes nothing is no consent to a later loss. Scripts repeat it to enforce roles.
+                if self.refuses_dataset() || engine.node_status.is_outdated {
+                    self.take_order(giver, engine.data.now.mono);
+                    self.decisions.note_order(&primary, giver, keeps_files);
+                    // Sentinels that have been switched off must not make this replica refuse every restart.
+                    self.decisions.set_watched(is_watched_by_squall(engine), keeps_files);
+                }
             }
-            Some(primary) => self.role_change = Some(RoleChange::Follow(primary)),
+            Some(address) => {
+                self.role_change = Some(RoleChange::Follow(address, giver));
+                self.decisions.note_order(&primary, giver, keeps_files);
+            }
             None => {
-                self.role_change = Some(RoleChange::Promote);
+                self.role_change = Some(RoleChange::Promote(giver));
                 self.decisions.keep_loaded_data();
             }
         }
-        // After a crash before the sync, files that have seen a promotion could make this server refuse the
-        // primary that it was ordered to follow.
-        let awaits_sync = self.role_change.is_some() || self.upstream.is_broken();
-        if awaits_sync && persistence.keeps_files(engine) && self.generation() != Generation::default() {
-            self.decisions.note_order(&primary);
+        if self.role_change.is_some() {
+            self.end_doubt(effects);
         }
         self.decisions.decide(&primary, engine.data.now.mono);
         self.decisions.confirm(session, reply, text);
@@ -452,8 +517,12 @@ impl Replication {
     /// Lets the primary's next dataset replace this server's, because an operator has named that primary
     /// again.
     pub fn accept_any_dataset(&mut self, now: Mono) {
+        self.take_order(Order::Operator, now);
+    }
+
+    fn take_order(&mut self, order: Order, now: Mono) {
         if let Some(primary_link) = self.upstream.link_mut() {
-            primary_link.accept_any_dataset(now);
+            primary_link.take_order(order, now);
         }
     }
 
@@ -470,7 +539,7 @@ impl Replication {
                 return;
             }
             AssignedRole::Replica(primary) => Some(RoleChange::FollowNode(primary)),
-            AssignedRole::Primary => Some(RoleChange::Promote),
+            AssignedRole::Primary => Some(RoleChange::Promote(Order::Operator)),
             AssignedRole::EmptyPrimary => Some(RoleChange::StartEmpty),
         };
     }
@@ -483,9 +552,20 @@ impl Replication {
     pub fn change_role(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
         match self.role_change.take() {
             None => return,
-            Some(RoleChange::Follow(primary)) => {
+            Some(RoleChange::Follow(primary, order)) => {
                 effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
-                self.follow(engine, effects, primary, FollowReason::Ordered);
+                self.follow(engine, effects, primary, FollowReason::Ordered(order));
+            }
+            Some(RoleChange::Yield(primary)) => {
+                effects.probe(Probe::Demoted);
+                self.end_doubt(effects);
+                self.follow(engine, effects, primary, FollowReason::Configured);
+            }
+            // This is no promotion. A replica with later writes must be able to tell that this data is older.
+            Some(RoleChange::Reclaim) => {
+                self.end_doubt(effects);
+                let own = self.generation().after_restart(true).new_id(engine);
+                self.promote_as(engine, effects, own);
             }
             Some(RoleChange::FollowNode(primary)) => {
                 effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
@@ -494,8 +574,9 @@ impl Replication {
                 // 1. P and R lose power, and P returns without its data.
                 // 2. R finds P in its nodes.conf, and loads P's empty dataset over the last copy.
                 let link = self.link_to(&primary);
-                let is_ordered = link.map_or(!primary.is_from_file, |link| link.accepts_any_dataset);
-                let reason = if is_ordered { FollowReason::Ordered } else { FollowReason::Resumed };
+                let is_ordered = link.map_or(!primary.is_from_file, |link| link.order.is_some());
+                let reason =
+                    if is_ordered { FollowReason::Ordered(Order::Operator) } else { FollowReason::Resumed };
                 self.follow(engine, effects, primary.address, reason);
                 if let Some(link) = self.upstream.link_mut() {
                     link.expect_node(&engine.config, primary.id, primary.identity);
@@ -506,7 +587,7 @@ impl Replication {
                 self.primary.resume_as_primary();
                 self.become_primary(engine, effects);
             }
-            Some(RoleChange::Promote) => self.obey_promotion(engine, effects),
+            Some(RoleChange::Promote(order)) => self.obey_promotion(engine, effects, order),
             Some(RoleChange::StartEmpty) => {
                 if self.is_following() {
                     self.drop_dataset(engine, persistence, effects);
@@ -525,6 +606,7 @@ impl Replication {
     pub fn change_id(&mut self, engine: &mut Engine) {
         let own = self.generation().new_id(engine);
         self.primary.reset_replication_id(own);
+        self.extend_lineage(engine);
     }
 
     /// Makes this server a replica of `primary`. It keeps its data, and offers its position for a partial
@@ -558,13 +640,20 @@ impl Replication {
     }
 
     /// Makes this server a primary, under a new replication id of the next generation.
-    pub(super) fn promote(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    fn promote(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
         if !self.holds_dataset(engine) {
             effects.warning("This server becomes a primary without ever having had its primary's dataset");
         }
         let promoted = self.generation().promoted();
+        let is_restore = self.decisions.has_unused_restore();
         let own = self.decisions.use_restore(promoted).new_id(engine);
+        self.note_unsaved_promotion();
         self.promote_as(engine, effects, own);
+        let epoch = self.decide_lineage(engine, None, order == Order::Sentinel);
+        if is_restore {
+            self.decisions.note_restore_epoch(epoch);
+            self.record_role(engine, effects);
+        }
     }
 
     /// Makes this server a primary whose history continues under the id `own`.
@@ -572,16 +661,18 @@ impl Replication {
         if self.is_following() && self.dataset_id.is_none() {
             self.dataset_id = Some(DatasetId::new(fresh_id(engine)).created_at(self.origin));
         }
+        let lineage = self.lineage(engine);
         self.disconnect_primary(engine, effects);
         self.primary.promote(own, engine.data.now.mono);
+        self.begin_leading_lineage(engine, lineage);
         self.become_primary(engine, effects);
     }
 
     /// An operator or the cluster has made this server a primary.
-    fn obey_promotion(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    fn obey_promotion(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
         engine.set_replicaof(None);
         if self.is_following() {
-            self.promote(engine, effects);
+            self.promote(engine, effects, order);
             effects.probe(Probe::Promoted);
             effects.notice(if engine.config.cluster_enabled {
                 "MASTER MODE enabled (cluster)"
@@ -595,6 +686,7 @@ impl Replication {
     /// server nor this server as a replica.
     fn drop_dataset(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
         persistence.abort_saving(engine, effects);
+        self.drop_lineage(engine);
         self.end_history(engine, effects);
         self.dataset_id = None;
         engine.drop_dataset();
@@ -608,6 +700,7 @@ impl Replication {
     fn end_history(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let own = self.generation().new_id(engine);
         self.primary.dataset_lost(own, engine.data.now.mono);
+        self.extend_lineage(engine);
         self.abort_full_sync(engine, effects);
         self.serve(engine, effects);
         self.has_streamed = false;
@@ -628,6 +721,8 @@ impl Replication {
         let is_replica = self.is_following();
         engine.data.role = if is_replica { Role::Replica } else { Role::Primary };
         engine.node_status.primary_link_down = is_replica;
+        engine.node_status.is_outdated &= is_replica;
+        self.conflicts.forget();
         engine.data.propagation.feeds_replicas = !is_replica && self.primary.has_backlog();
         effects.role = if is_replica { 'S' } else { 'M' };
         self.record_role(engine, effects);
@@ -656,9 +751,14 @@ impl Replication {
     /// Whether this server follows that primary already, or is about to.
     fn follows(&self, primary: &Address) -> bool {
         match &self.role_change {
-            Some(RoleChange::Follow(next)) => next == primary,
+            Some(RoleChange::Follow(next, _) | RoleChange::Yield(next)) => next == primary,
             Some(RoleChange::FollowNode(next)) => next.address == *primary,
-            Some(RoleChange::Promote | RoleChange::StartEmpty | RoleChange::ResumePrimary) => false,
+            Some(
+                RoleChange::Promote(_)
+                | RoleChange::StartEmpty
+                | RoleChange::ResumePrimary
+                | RoleChange::Reclaim,
+            ) => false,
             None => self
                 .upstream
                 .link()

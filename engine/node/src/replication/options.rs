@@ -78,7 +78,7 @@ pub(super) fn replica_options(config: &Config, host: String, port: u16) -> Repli
 }
 
 /// The port under which other servers reach this one, with or without TLS as it connects to them.
-fn listening_port(config: &Config) -> u16 {
+pub(super) fn listening_port(config: &Config) -> u16 {
     if let Some(shard) = config.shard {
         return config.port_of_shard(shard.index);
     }

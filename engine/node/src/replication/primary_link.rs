@@ -13,6 +13,7 @@ use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent, Rep
 
 use super::dataset_id::Consent;
 use super::incoming_dataset::{IncomingDataset, ReceivedDataset};
+use super::lineage::{Lineage, Order, Report};
 use super::options;
 use super::rewind::{Changes, IncomingChanges};
 use super::stream::StreamApplier;
@@ -32,20 +33,26 @@ pub(super) struct PrimaryLink {
     complete_changes: Option<Changes>,
     /// How often the keys that differ have been requested since the link was in sync.
     pub(super) rewind_attempts: u32,
-    /// An operator, the cluster or the group has named this primary, and the link has not been in sync since.
-    pub(super) accepts_any_dataset: bool,
-    has_been_in_sync: bool,
-    /// The primary's last dataset was refused: it had another id, or was an ancestor of this server's.
+    /// Who has named this primary, if the link has not been in sync since. A cluster or a group counts as an operator.
+    pub(super) order: Option<Order>,
+    pub(super) has_been_in_sync: bool,
+    /// The primary's last dataset was refused: it had another id, or lacks writes of this server.
     pub(super) refuses_other_dataset: bool,
-    /// The replication id of the refused ancestor. It tells sentinels which server is meant, under whatever
+    /// The replication id of the refused primary. It tells sentinels which process is meant, under whatever
     /// address they know it.
-    pub(super) refused_ancestor: Option<ReplId>,
-    /// Since when this replica refuses a primary that has lost writes in a restart.
-    pub(super) refusing_since: Option<Mono>,
+    pub(super) refused_history: Option<ReplId>,
+    /// On this connection: what this server has told the primary of its lineage, until the answer has come.
+    pub(super) question: Option<Report>,
+    /// On this connection: the primary's lineage, if this server has agreed to follow it.
+    pub(super) accepted_lineage: Option<Lineage>,
+    /// The servers that the primary has last said it waits for, beginning with itself.
+    pub(super) awaited_servers: Vec<String>,
+    /// The address under which the primary knows this server.
+    pub(super) own_address: Option<Address>,
     /// The primary has named its history on this connection, and it may replace this server's.
     pub(super) has_judged_history: bool,
-    /// On this connection: the last position in common with the primary, if this server has writes beyond it.
-    pub(super) parted_at: Option<Position>,
+    /// On this connection: this server has writes beyond its last position in common with the primary.
+    pub(super) has_own_writes: bool,
     /// The executor of the stream. It is taken out while it runs, because commands call back into the node.
     pub(super) applier: Option<StreamApplier>,
     /// The primary has asked for an acknowledgement.
@@ -65,8 +72,10 @@ pub(super) struct PrimaryLink {
 
 /// What the link has brought for the rest of the server.
 pub(super) enum LinkEvent {
-    /// The stream goes on under another replication id.
-    Renamed(ReplId),
+    /// The primary has answered with its report: call `accept` or `refuse`.
+    Answered(String),
+    /// The stream goes on, under another replication id if one is given. The primary may have named its lineage.
+    Continued(Option<ReplId>, Option<Lineage>),
     /// The primary's history is another one, with these ids: call `request_difference`.
     Diverged(Vec<Position>),
     /// A dataset for this position follows: call `receive_dataset`.
@@ -120,7 +129,7 @@ pub(super) enum FollowReason {
     /// The configuration had `replicaof` at the start.
     Configured,
     /// REPLICAOF, or a decision of the cluster.
-    Ordered,
+    Ordered(Order),
     /// In a cluster: the same primary as before this node's restart, or at another address.
     Resumed,
     /// FAILOVER: the other server is to take over.
@@ -154,16 +163,20 @@ impl PrimaryLink {
             rewind_attempts: 0,
             // A member accepts its group's dataset under any id. Otherwise a founder that restarts from a
             // snapshot older than the group would refuse that dataset, and stay out.
-            accepts_any_dataset: matches!(
-                intent,
-                FollowReason::Ordered | FollowReason::Elected { is_member: true }
-            ),
+            order: match intent {
+                FollowReason::Ordered(order) => Some(order),
+                FollowReason::Elected { is_member: true } => Some(Order::Operator),
+                _ => None,
+            },
             has_been_in_sync: false,
             refuses_other_dataset: false,
-            refusing_since: None,
-            refused_ancestor: None,
+            refused_history: None,
+            question: None,
+            accepted_lineage: None,
+            awaited_servers: Vec::new(),
+            own_address: None,
             has_judged_history: false,
-            parted_at: None,
+            has_own_writes: false,
             applier: Some(applier),
             acknowledgement_wanted: false,
             securing_wanted: None,
@@ -202,7 +215,7 @@ impl PrimaryLink {
     /// Which other datasets may replace this server's.
     pub fn consent(&self) -> Consent {
         match self.reason {
-            _ if self.accepts_any_dataset => Consent::Any,
+            _ if self.order.is_some() || self.accepted_lineage.is_some() => Consent::Any,
             FollowReason::Resumed if !self.has_been_in_sync => Consent::OfFirstStart,
             _ => Consent::None,
         }
@@ -228,17 +241,20 @@ impl PrimaryLink {
         self.reason == FollowReason::Configured
     }
 
-    /// Whether the primary comes from the configuration and has not served this process yet. Nothing then
-    /// shows that the configuration is up to date.
-    pub fn is_as_configured(&self) -> bool {
-        self.is_configured() && !self.has_been_in_sync
+    /// Asks for the sync, because the primary's report allows it.
+    pub fn accept(&mut self, answer: Report) {
+        self.own_address = answer.receiver;
+        self.accepted_lineage = answer.lineage;
+        self.refuses_other_dataset = false;
+        self.refused_history = None;
+        self.replica.request_sync();
     }
 
     /// Leaves a primary whose history must not replace this server's.
-    pub fn refuse_history(&mut self, id: ReplId, reason: &str, now: Mono) {
+    pub fn refuse(&mut self, id: Option<ReplId>, reason: &str, now: Mono) {
         self.refuses_other_dataset = true;
-        self.refused_ancestor = Some(id);
-        self.replica.history_refused(reason, now);
+        self.refused_history = id;
+        self.replica.decline(reason, now);
     }
 
     /// The database that the stream has selected. `None` while a command of the stream is executed.
@@ -259,20 +275,20 @@ impl PrimaryLink {
         self.replica.poll_timeout()
     }
 
-    /// Accepts the primary's next dataset, whatever its id is.
-    pub fn accept_any_dataset(&mut self, now: Mono) {
-        self.accepts_any_dataset = true;
+    /// Notes that somebody has named this primary again, and tries at once.
+    pub fn take_order(&mut self, order: Order, now: Mono) {
+        self.order = self.order.max(Some(order));
         self.replica.retry_now(now);
     }
 
-    /// Notes that the replica is in sync. That uses up the consent to another dataset, or a REPLICAOF of long
+    /// Notes that the replica is in sync. That uses up the order, or a REPLICAOF of long
     /// ago would let a primary that restarts empty wipe this replica.
     pub fn mark_in_sync(&mut self) {
-        self.accepts_any_dataset = false;
+        self.order = None;
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
-        self.refused_ancestor = None;
-        self.refusing_since = None;
+        self.refused_history = None;
+        self.awaited_servers.clear();
         self.rewind_attempts = 0;
     }
 
@@ -311,7 +327,10 @@ impl PrimaryLink {
     pub fn closed(&mut self, engine: &mut Engine, effects: &mut Effects, reason: &str) {
         let now = engine.data.now.mono;
         match self.replica.link_state() {
-            LinkState::Connecting => self.replica.connect_failed(reason, now),
+            LinkState::Connecting => {
+                self.awaited_servers.clear();
+                self.replica.connect_failed(reason, now);
+            }
             _ => {
                 if self.incoming_dataset.is_some() {
                     effects.probe(Probe::SnapshotBroken);
@@ -339,7 +358,8 @@ impl PrimaryLink {
         self.acknowledgement_wanted = false;
         self.securing_wanted = None;
         self.has_judged_history = false;
-        self.parted_at = None;
+        self.has_own_writes = false;
+        self.accepted_lineage = None;
         self.incoming_changes = None;
         self.complete_changes = None;
         if let Some(applier) = &mut self.applier {
@@ -383,11 +403,10 @@ impl PrimaryLink {
                     effects.push(Effect::WakeLink(link));
                 }
                 ReplicaEvent::Disconnect => self.disconnect(engine, effects),
-                ReplicaEvent::Continued { id } => {
+                ReplicaEvent::Lineage(text) => return Some(LinkEvent::Answered(text)),
+                ReplicaEvent::Continued { id, lineage } => {
                     self.mark_in_sync();
-                    if let Some(id) = id {
-                        return Some(LinkEvent::Renamed(id));
-                    }
+                    return Some(LinkEvent::Continued(id, lineage.as_deref().and_then(Lineage::parse)));
                 }
                 ReplicaEvent::Diverged(ids) => return Some(LinkEvent::Diverged(ids)),
                 ReplicaEvent::SnapshotBegins { position, length_bytes, only_changes: true } => {

@@ -9,10 +9,14 @@ use squall_clock::{Mono, Nanos};
 use squall_commands::node_status::ReplicationBuffers;
 use squall_commands::session::Peer;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Hold, Session};
-use squall_replication::{Backlog, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, SyncRequest};
+use squall_replication::{
+    Backlog, LINEAGE_OPTION, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, SyncRequest,
+};
 use squall_resp::{Args, Reply};
 
 use super::empty_start::EmptyStart;
+use super::generation::is_plain;
+use super::lineage::Order;
 use super::{Replication, RoleChange};
 use crate::effect::{Effect, Effects};
 use crate::probes::Probe;
@@ -60,8 +64,14 @@ impl Replication {
         }
         let own = self.generation_to_serve().new_id(engine);
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
+        self.extend_lineage(engine);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
-            PsyncReply::Continue(text) => reply.simple(&text),
+            PsyncReply::Continue(text) => match self.lineage(engine) {
+                Some(lineage) if self.replicas_with_lineage.contains(&key) => {
+                    reply.simple(&format!("{text} {lineage}"))
+                }
+                _ => reply.simple(&text),
+            },
             // The replica chooses between a rewind and a full sync, and sends PSYNC again.
             PsyncReply::Diverged(text) => {
                 reply.simple(&text);
@@ -126,8 +136,11 @@ impl Replication {
             effects.warning(format!(
                 "REPLICAOF {host} {port} names this server itself: it goes on as a primary"
             ));
-            self.role_change =
-                Some(if primary_link.was_primary { RoleChange::ResumePrimary } else { RoleChange::Promote });
+            self.role_change = Some(if primary_link.was_primary {
+                RoleChange::ResumePrimary
+            } else {
+                RoleChange::Promote(Order::Operator)
+            });
         }
         CommandError::line("ERR a server cannot be the replica of itself")
     }
@@ -146,7 +159,8 @@ impl Replication {
         if !args.at(1).eq_ignore_ascii_case(self.primary.history().id.as_str().as_bytes()) {
             return Err(CommandError::line("ERR PSYNC FAILOVER replid must match my replid."));
         }
-        self.promote(engine, effects);
+        self.end_doubt(effects);
+        self.promote(engine, effects, Order::Operator);
         effects.notice(format!("MASTER MODE enabled (failover request from {})", session.peer_address));
         Ok(())
     }
@@ -163,6 +177,9 @@ impl Replication {
         if session.is_primary_link() {
             self.note_primary_question(args);
             return Ok(());
+        }
+        if args.len() == 3 && args.at(1).eq_ignore_ascii_case(LINEAGE_OPTION.as_bytes()) && is_plain(engine) {
+            return self.answer_lineage(engine, effects, session, args.at(2), reply);
         }
         let key = ReplicaKey(session.id.0);
         let host = host_of(&session.peer_address);
@@ -195,6 +212,7 @@ impl Replication {
 
     pub fn client_closed(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) {
         self.wait_clients.forget(id);
+        self.replicas_with_lineage.remove(&ReplicaKey(id.0));
         self.primary.connection_closed(ReplicaKey(id.0), engine.data.now.mono);
         self.serve(engine, effects);
     }
@@ -224,9 +242,10 @@ impl Replication {
         let is_failing_over = self.failover.is_some() || self.cluster_failover_started;
         let is_throttled = self.primary.awaited_replica().is_some();
         self.write_delay.set(engine, is_throttled);
-        // A new primary acknowledges no write while a restart would still take its promotion back.
-        let is_failing_over = is_failing_over || self.decisions.is_awaited() && self.upstream.is_none();
-        engine.data.write_holds.by_node = is_failing_over || is_throttled;
+        // A new primary acknowledges no write while a restart would still take its promotion back, nor a
+        // restarted one while it may learn that it has been replaced.
+        let is_unsure = self.decisions.is_awaited() && self.upstream.is_none() || self.awaits_first_answer();
+        engine.data.write_holds.by_node = is_failing_over || is_unsure || is_throttled;
     }
 
     /// The address of each replica that reads the stream, and the offset that it has acknowledged.

@@ -96,6 +96,8 @@ impl Replication {
             Err(Trouble::unsettled(
                 "this replica cannot save its role, and may restart as a primary: the log says why",
             ))
+        } else if self.is_following() && self.awaits_files() {
+            Err(Trouble::unsettled("this replica has not saved the data of its last sync yet"))
         } else if !self.upstream.is_broken() {
             Ok(())
         } else if self.decisions.is_role_unknown() {
@@ -104,7 +106,7 @@ impl Replication {
             Err(Trouble::outage(
                 "this server has restarted with data that it had given up, and waits for REPLICAOF",
             ))
-        } else if self.refuses_dataset() {
+        } else if self.refuses_dataset() || engine.node_status.is_outdated {
             Err(Trouble::outage("this replica refuses the dataset of its primary"))
         } else if !self.has_streamed || self.incoming().is_some() {
             Err(Trouble::unsettled("this replica has not finished its sync with the primary"))
@@ -207,6 +209,7 @@ impl Replication {
         }
         fields.add("master_failover_state", self.failover_state());
         fields.add("writes_throttled_ms", self.write_delay.total(engine.data.now.mono).as_millis());
+        self.info_of_conflicts(engine, &mut fields);
         self.info_of_history(engine, &mut fields);
     }
 
@@ -249,15 +252,23 @@ impl Replication {
         fields.add("master_current_sync_attempts", history.map_or(0, |history| history.attempts));
         fields.add("master_total_sync_attempts", history.map_or(0, |history| history.attempts_total));
         fields.add("total_disconnect_time_sec", down_total.as_secs());
-        // A replica that has never had the data must not be promoted, nor one whose data was given up.
-        // Sentinel reads this from priority zero.
-        let may_lead = self.holds_dataset(engine) && self.decisions.abandoned_data.is_none();
-        let priority = if may_lead { engine.config.replica_priority } else { 0 };
-        fields.add("slave_priority", priority);
+        // A replica must not be promoted if it has never had the data, if its data was given up or is outdated, or
+        // if a crash would take its data back. Sentinel reads this from priority zero.
+        let is_outdated = engine.node_status.is_outdated;
+        let has_data = self.holds_dataset(engine) && self.decisions.abandoned_data.is_none();
+        let may_lead = has_data && !is_outdated && !self.awaits_files();
+        fields.add("slave_priority", if may_lead { engine.config.replica_priority } else { 0 });
+        if has_data && !may_lead {
+            // An operator's SENTINEL FAILOVER may choose this replica all the same.
+            fields.add("slave_configured_priority", engine.config.replica_priority);
+        }
+        if is_outdated {
+            fields.add("replica_outdated", true);
+        }
         fields.add("slave_read_only", engine.config.replica_read_only);
         fields.add("replica_announced", engine.config.replica_announced);
         fields.add("master_dataset_refused", self.refuses_dataset());
-        if let Some(id) = primary_link.and_then(|link| link.refused_ancestor) {
+        if let Some(id) = primary_link.and_then(|link| link.refused_history).filter(|_| !is_outdated) {
             fields.add("master_outdated_replid", format_args!("{id}"));
         }
         fields.add(
@@ -275,6 +286,9 @@ impl Replication {
         }
         if let Some(dataset_id) = self.dataset_id {
             fields.add("dataset_id", format_args!("{}", dataset_id.name));
+        }
+        if let Some(lineage) = self.lineage(engine) {
+            fields.add("lineage_epoch", lineage.current().epoch.map_or(0, |epoch| epoch.at.0));
         }
         if self.upstream.is_none() && self.empty_start.as_ref().is_some_and(|start| !start.has_files) {
             fields.add("started_empty", true);

@@ -1,20 +1,23 @@
 //! The server that this one follows: the state of being a replica, and what the link to the primary means for
 //! the history, the dataset and the append-only file.
 
+use std::ops::Range;
+
 use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::{Engine, Session};
-use squall_replication::{LinkState, ToSecure, last_common_position};
+use squall_replication::{LinkState, ToSecure};
 use squall_resp::Args;
 
 use super::Replication;
 use super::dataset_id::{Guard, dataset_id_of};
 use super::incoming_dataset::ReceivedDataset;
+use super::lineage::Lineage;
 use super::primary_link::{LinkEvent, PrimaryLink};
 use super::rewind::Changes;
 use super::stream::{AppliedUnit, Progress, StreamApplier, StreamInput};
 use crate::effect::{Effects, LinkId};
-use crate::persistence::{Persistence, Recorded, warn_of_skipped_modules};
+use crate::persistence::{Mark, Persistence, Recorded, warn_of_skipped_modules};
 use crate::probes::Probe;
 
 #[derive(Default)]
@@ -90,6 +93,10 @@ impl Replication {
         if self.close_unless_logged(engine, persistence, effects, id) {
             return;
         }
+        self.inquiry_opened(effects, id);
+        if self.has_link(id) {
+            self.introduce_to_primary(engine);
+        }
         if let Some(link) = self.upstream.link_with(id) {
             link.opened(effects, local, engine.data.now.mono);
             self.poll_upstream(engine, persistence, effects);
@@ -130,6 +137,7 @@ impl Replication {
         id: LinkId,
         reason: &str,
     ) {
+        self.inquiry_closed(engine, id);
         if let Some(link) = self.upstream.link_with(id) {
             link.closed(engine, effects, reason);
             self.poll_upstream(engine, persistence, effects);
@@ -210,9 +218,13 @@ impl Replication {
             && let Some(event) = link.poll(engine, effects)
         {
             match event {
-                LinkEvent::Renamed(id) => {
-                    self.primary.change_replication_id(id);
-                    effects.probe(Probe::HistoryRenamed);
+                LinkEvent::Answered(text) => self.judge_primary(engine, effects, &text),
+                LinkEvent::Continued(id, lineage) => {
+                    if let Some(id) = id {
+                        self.primary.change_replication_id(id);
+                        effects.probe(Probe::HistoryRenamed);
+                    }
+                    self.adopt_continued_lineage(engine, lineage);
                     self.serve(engine, effects);
                 }
                 LinkEvent::Diverged(ids) => {
@@ -221,13 +233,12 @@ impl Replication {
                     // ancestor. If its changes are unknown, it has to assume that there are some.
                     let has_own_writes = changed.as_ref().is_none_or(|(_, keys)| !keys.is_empty());
                     let current = ids.first().copied().filter(|_| has_own_writes);
-                    if current.is_some_and(|theirs| self.refuse_ancestor(engine, effects, theirs)) {
+                    if current.is_some_and(|theirs| self.refuse_ancestor(engine, theirs)) {
                         continue;
                     }
                     if let Some(link) = self.upstream.link_mut() {
                         link.has_judged_history = true;
-                        link.parted_at =
-                            last_common_position(&self.primary.ids(), &ids).filter(|_| has_own_writes);
+                        link.has_own_writes = has_own_writes;
                         link.request_difference(changed.filter(|_| engine.config.repl_rewind));
                     }
                 }
@@ -238,7 +249,7 @@ impl Replication {
                     // so the replica checks here whether it is an ancestor.
                     let may_be_ahead =
                         !link.has_judged_history && held.is_none_or(|held| held.offset > position.offset);
-                    if may_be_ahead && self.refuse_ancestor(engine, effects, position) {
+                    if may_be_ahead && self.refuse_ancestor(engine, position) {
                         continue;
                     }
                     if let Some(link) = self.upstream.link_mut() {
@@ -255,6 +266,7 @@ impl Replication {
         engine.node_status.primary_link_down = self.upstream.is_broken();
         if self.upstream.link().is_some_and(PrimaryLink::is_streaming) {
             self.has_streamed = true;
+            engine.node_status.is_outdated = false;
             self.decisions.note_sync();
         }
     }
@@ -280,6 +292,8 @@ impl Replication {
     ) {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
         self.empty_start = None;
+        let own_lineage = self.lineage(engine);
+        let their_lineage = Mark::Lineage.of(&loaded.aux).and_then(Lineage::parse);
         // A member keeps the name of the dataset that its group was founded with, by which a backup target
         // recognises a restored group. What the member itself had before is of no interest.
         let old = self.dataset_id.filter(|_| engine.config.group_members.is_empty());
@@ -289,7 +303,8 @@ impl Replication {
         // A running save reads the keyspace that is about to be replaced.
         persistence.abort_saving(engine, effects);
         self.primary.adopt_history(position, engine.data.now.mono);
-        self.note_replaced_data(engine, persistence, effects);
+        let has_discarded = self.adopt_lineage(engine, own_lineage, their_lineage, position);
+        self.note_replaced_data(engine, persistence, effects, has_discarded || made_room);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
         self.advance_full_sync(engine, effects);
         engine.replace_keyspace(keyspace);
@@ -343,10 +358,13 @@ impl Replication {
     ) {
         let now = engine.data.now.mono;
         self.stream_db = applier.db();
+        self.log_lineage(engine, persistence);
         let link = self.upstream.link_mut().expect("no command of the stream ends its link");
         let (unit, broken) = link.applied(applier, progress, input, now);
         if let Some(AppliedUnit { stream, unlogged, commands, begins_in, ends_in, position }) = unit {
+            let last_write = end_of_writes(stream.len(), &unlogged).map(|end| self.offset() + end as u64);
             self.primary.feed(stream.clone(), commands, now);
+            self.note_stream(last_write, now);
             assert_eq!(position, self.primary.position(), "what was applied is the history");
             let begins_in = Some(begins_in);
             let ends_in = Some(ends_in);
@@ -376,4 +394,10 @@ impl Replication {
             link.securing_wanted = link.securing_wanted.max(args.get(2).and_then(ToSecure::parse));
         }
     }
+}
+
+/// The end of the last write in a part of the stream with this length, whose `unlogged` ranges are no writes.
+fn end_of_writes(len: usize, unlogged: &[Range<usize>]) -> Option<usize> {
+    let end = unlogged.iter().rev().fold(len, |end, range| if range.end == end { range.start } else { end });
+    (end > 0).then_some(end)
 }

@@ -79,7 +79,10 @@ fn a_crash_at_any_step_of_a_handover_leaves_no_second_primary() {
             match roles(&mut mesh).each_ref().map(String::as_str) {
                 ["slave", "master"] => {}
                 ["master", "slave"] => assert!(!has_written),
-                ["slave", "slave"] => assert!(!has_written && mesh.has_logged(A, "has to be promoted")),
+                // A server that has kept running has no configuration to go back to.
+                ["slave", "slave"] => {
+                    assert!(!has_written && crashing == B && mesh.has_logged(A, "has to be promoted"))
+                }
                 roles => panic!("{roles:?} after {steps} steps of server {crashing}"),
             }
         }

@@ -18,6 +18,7 @@ mod half_close;
 mod hostile_primary;
 mod index_versions;
 mod large_values;
+mod lineage;
 mod loading;
 mod log_policies;
 mod memcached;

@@ -10,14 +10,19 @@ use super::ReplicaOptions;
 use crate::{Position, ReplId, ReplOffset};
 
 /// The longest line of a handshake. A peer that sends a longer one is no primary, and must not fill the
-/// memory.
-pub(super) const LINE_BYTES_MAX: usize = 4096;
+/// memory. The longest lineage has to fit.
+pub(super) const LINE_BYTES_MAX: usize = 12 * 1024;
 
 /// `REPLCONF expect-node <identity>` begins every link within a cluster. Another node answers with the error
 /// code [`WRONG_NODE`] and closes the connection. Any other error comes from a server that does not know the
 /// option.
 pub const EXPECT_NODE: &str = "expect-node";
 pub const WRONG_NODE: &str = "WRONGNODE";
+
+/// `REPLCONF lineage <text>` tells the primary where the replica's data comes from. A primary that knows the
+/// option answers with [`LINEAGE`] and a text of its own. What these texts mean is the server's business.
+pub const LINEAGE_OPTION: &str = "lineage";
+pub const LINEAGE: &str = "LINEAGE";
 
 /// The first byte of what a server with TLS answers to a client without.
 const TLS_ALERT: u8 = 0x15;
@@ -45,6 +50,7 @@ enum PendingReply {
     ExpectNode,
     /// `REPLCONF` with this option.
     Replconf(&'static str),
+    Lineage,
     Psync {
         with_position: bool,
         failover: bool,
@@ -66,8 +72,11 @@ pub(super) enum HandshakeReply {
         warning: Option<String>,
         is_last: bool,
     },
+    /// The primary's lineage, which the server judges before PSYNC is sent.
+    Lineage(String),
     FullResync(Position),
-    Continue(Option<ReplId>),
+    /// The stream goes on. The primary may name its replication id, and after that its lineage.
+    Continue(Option<ReplId>, Option<String>),
     /// The primary's history is another one. Its replication ids, and where each ends.
     Diverged(Vec<Position>),
     /// The keys that differ follow, as they are at this position.
@@ -82,7 +91,7 @@ impl Handshake {
     }
 
     /// Encodes all commands between PING and PSYNC, to be sent at once. The replies come in the same order.
-    pub(super) fn auth_and_replconf(&mut self, options: &ReplicaOptions) -> Bytes {
+    pub(super) fn auth_and_replconf(&mut self, options: &ReplicaOptions, lineage: Option<&str>) -> Bytes {
         let mut bytes = BytesMut::new();
         let mut add = |reply, words: &[&[u8]]| {
             encode_command(&mut bytes, words.iter().copied());
@@ -117,6 +126,9 @@ impl Handshake {
         }
         add(PendingReply::Replconf("capa"), &capabilities);
         add(PendingReply::Replconf("version"), &[b"REPLCONF", b"version", options.version.as_bytes()]);
+        if let Some(lineage) = lineage {
+            add(PendingReply::Lineage, &[b"REPLCONF", LINEAGE_OPTION.as_bytes(), lineage.as_bytes()]);
+        }
         bytes.freeze()
     }
 
@@ -160,6 +172,12 @@ impl Handshake {
             PendingReply::Auth | PendingReply::ExpectNode => {
                 HandshakeReply::OptionAnswered { warning: None, is_last: self.expected.is_empty() }
             }
+            PendingReply::Lineage => match line[1..].strip_prefix(LINEAGE.as_bytes()) {
+                Some(text) => {
+                    HandshakeReply::Lineage(String::from_utf8_lossy(text.trim_ascii()).into_owned())
+                }
+                None => HandshakeReply::OptionAnswered { warning: None, is_last: true },
+            },
             // An older primary may not know an option. Replication works without it.
             PendingReply::Replconf(option) => {
                 let refused = line.starts_with(b"-");
@@ -200,9 +218,9 @@ pub(super) fn quoted(line: &[u8]) -> String {
 }
 
 /// Parses the reply to PING. It is sent before AUTH, so a refusal for lack of rights also shows a running
-/// primary.
+/// primary. A replica without a link may refuse PING, and still has to be asked whom it waits for.
 fn parse_ping_reply(line: &[u8]) -> Result<HandshakeReply, String> {
-    let accepted = [&b"+"[..], b"-NOAUTH", b"-NOPERM", b"-ERR operation not permitted"];
+    let accepted = [&b"+"[..], b"-NOAUTH", b"-NOPERM", b"-MASTERDOWN", b"-ERR operation not permitted"];
     if accepted.iter().any(|start| line.starts_with(start)) {
         Ok(HandshakeReply::Pong { wants_password: line.starts_with(b"-NOAUTH") })
     } else {
@@ -225,8 +243,12 @@ fn parse_psync_reply(line: &[u8], with_position: bool) -> Result<HandshakeReply,
             Ok(HandshakeReply::Diverged(ids.ok_or_else(unexpected)?))
         }
         Some(b"+CONTINUE") if with_position => match words.next() {
-            None => Ok(HandshakeReply::Continue(None)),
-            Some(id) => Ok(HandshakeReply::Continue(Some(ReplId::parse(id).ok_or_else(unexpected)?))),
+            None => Ok(HandshakeReply::Continue(None, None)),
+            Some(id) => {
+                let id = ReplId::parse(id).ok_or_else(unexpected)?;
+                let lineage = words.next().map(|text| String::from_utf8_lossy(text).into_owned());
+                Ok(HandshakeReply::Continue(Some(id), lineage))
+            }
         },
         // A crash in the middle of FAILOVER can leave two servers that follow each other.
         Some(b"-NOMASTERLINK") if line.ends_with(b"not connected with my master") => Err(format!(
@@ -286,7 +308,7 @@ mod tests {
         let mut input = BytesMut::from(replies);
         loop {
             match handshake.read(&mut input)?.expect("the replies are complete") {
-                HandshakeReply::Pong { .. } => _ = handshake.auth_and_replconf(options),
+                HandshakeReply::Pong { .. } => _ = handshake.auth_and_replconf(options, None),
                 HandshakeReply::OptionAnswered { is_last: true, .. } => {
                     handshake.expect_psync(with_position, false)
                 }
@@ -299,7 +321,7 @@ mod tests {
     #[test]
     fn auth_and_replconf_contain_the_options() {
         let sent = |user, password| {
-            let bytes = Handshake::new().auth_and_replconf(&options(user, password));
+            let bytes = Handshake::new().auth_and_replconf(&options(user, password), None);
             let words: Vec<_> = bytes.split(|byte| b"\r\n".contains(byte)).collect();
             let words = words
                 .iter()
@@ -330,9 +352,9 @@ mod tests {
         let accepted = "-NOAUTH Authentication required.\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n";
         let secret = options(None, Some("secret"));
         let psync_reply = |reply: &str| run_handshake(&secret, &format!("{accepted}{reply}\r\n"), true);
-        assert!(matches!(psync_reply("+CONTINUE"), Ok(HandshakeReply::Continue(None))));
+        assert!(matches!(psync_reply("+CONTINUE"), Ok(HandshakeReply::Continue(None, None))));
         assert!(
-            matches!(psync_reply(&format!("+CONTINUE {id}")), Ok(HandshakeReply::Continue(Some(other))) if other == position.id)
+            matches!(psync_reply(&format!("+CONTINUE {id}")), Ok(HandshakeReply::Continue(Some(other), None)) if other == position.id)
         );
         for refusal in
             ["-NOMASTERLINK no", "-LOADING", "-ERR", "+OK", "+CONTINUE x", "+FULLRESYNC", "garbage"]

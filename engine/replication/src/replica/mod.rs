@@ -34,7 +34,7 @@ use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos};
 use squall_resp::encode_command;
 
-pub use self::handshake::{EXPECT_NODE, WRONG_NODE, check_plaintext};
+pub use self::handshake::{EXPECT_NODE, LINEAGE, LINEAGE_OPTION, WRONG_NODE, check_plaintext};
 use self::handshake::{Handshake, HandshakeReply};
 pub use self::options::ReplicaOptions;
 use self::transfer::{Transfer, TransferPart};
@@ -73,9 +73,13 @@ pub enum ReplicaEvent {
     Send(Bytes),
     /// Close the connection and drop its input. `connection_closed` is not called for it.
     Disconnect,
+    /// The primary has told its lineage. The answer is `request_sync` or `decline`.
+    Lineage(String),
     /// The stream continues at the current position; `id`, if given, is the new replication id.
     Continued {
         id: Option<ReplId>,
+        /// The primary's lineage as it is now. A failover changes it after the first exchange.
+        lineage: Option<String>,
     },
     /// The primary's history is another one; its ids and their ends are given. The answer is `rewind` or
     /// `request_dataset`.
@@ -116,6 +120,8 @@ pub struct Replica {
     options: ReplicaOptions,
     /// The position of this server's dataset; `None` if it belongs to no known history.
     position: Option<Position>,
+    /// What the next handshake tells the primary with `REPLCONF lineage`.
+    lineage: Option<String>,
     state: State,
     failover_state: FailoverState,
     /// Whether the configured primary has turned out to be this server itself. No further connection is
@@ -170,6 +176,7 @@ impl Replica {
         Replica {
             options,
             position,
+            lineage: None,
             state: State::Idle { retry_at: now },
             failover_state: FailoverState::NotNeeded,
             follows_itself: false,
@@ -199,6 +206,11 @@ impl Replica {
     /// Passwords and announced values apply from the next connection on.
     pub fn set_options(&mut self, options: ReplicaOptions) {
         self.options = options;
+    }
+
+    /// Sets the text of `REPLCONF lineage`. Without one, the option is not sent.
+    pub fn set_lineage(&mut self, lineage: Option<String>) {
+        self.lineage = lineage;
     }
 
     pub fn poll_event(&mut self) -> Option<ReplicaEvent> {
@@ -309,12 +321,22 @@ impl Replica {
         self.disconnect_for(reason, RETRY_DELAY_AFTER_BAD_DATA, now);
     }
 
-    /// Reports that the history of `Diverged` or `SnapshotBegins` must not replace this server's, for example
-    /// because the primary has returned with older data.
-    pub fn history_refused(&mut self, reason: &str, now: Mono) {
+    /// Answers `Lineage` by going on with PSYNC.
+    pub fn request_sync(&mut self) {
         // The server answers events later. Meanwhile an invalid reply may have ended the connection.
-        if matches!(self.state, State::Handshake(_) | State::Transfer(_)) {
-            self.disconnect_for(reason, RETRY_DELAY_AFTER_BAD_DATA, now);
+        if matches!(self.state, State::Handshake(_)) {
+            self.send_psync();
+        }
+    }
+
+    /// Reports that the history of `Lineage`, `Diverged` or `SnapshotBegins` must not replace this server's, for
+    /// example because the primary has returned with older data.
+    pub fn decline(&mut self, reason: &str, now: Mono) {
+        match self.state {
+            State::Handshake(_) => self.fail_handshake(reason, now),
+            State::Transfer(_) => self.disconnect_for(reason, RETRY_DELAY_AFTER_BAD_DATA, now),
+            // An invalid reply has ended the connection since the event.
+            State::Idle { .. } | State::Connecting { .. } | State::Streaming => {}
         }
     }
 
@@ -498,7 +520,7 @@ impl Replica {
                 let State::Handshake(handshake) = &mut self.state else {
                     unreachable!("a reply belongs to a handshake")
                 };
-                let commands = handshake.auth_and_replconf(&self.options);
+                let commands = handshake.auth_and_replconf(&self.options, self.lineage.as_deref());
                 self.events.push_back(ReplicaEvent::Send(commands));
             }
             HandshakeReply::OptionAnswered { warning, is_last } => {
@@ -509,6 +531,7 @@ impl Replica {
                     self.send_psync();
                 }
             }
+            HandshakeReply::Lineage(text) => self.events.push_back(ReplicaEvent::Lineage(text)),
             HandshakeReply::FailoverRefused(reason) => self.refuse_failover(reason, now),
             HandshakeReply::FullResync(position) => {
                 self.accept_failover();
@@ -525,14 +548,14 @@ impl Replica {
                 self.accept_failover();
                 self.events.push_back(ReplicaEvent::Diverged(ids));
             }
-            HandshakeReply::Continue(id) => {
+            HandshakeReply::Continue(id, lineage) => {
                 self.accept_failover();
                 let position = self.position.as_mut().expect("+CONTINUE needs a position");
                 let new_id = id.filter(|id| *id != position.id && !self.options.renamed_by_stream);
                 position.id = new_id.unwrap_or(position.id);
                 let position = *position;
                 self.log(LogLevel::Notice, format!("the primary goes on from {position}"));
-                self.events.push_back(ReplicaEvent::Continued { id: new_id });
+                self.events.push_back(ReplicaEvent::Continued { id: new_id, lineage });
                 self.start_streaming(now);
             }
         }

@@ -10,7 +10,7 @@ use squall_replication::{
 use squall_resp::{Limits, OwnedArgs, Parsed, RequestParser};
 
 /// The longest line of a handshake, and one more piece.
-const LEFT_IN_INPUT_MAX: usize = 4096 + 200;
+const LEFT_IN_INPUT_MAX: usize = 12 * 1024 + 200;
 
 fn from_primary() -> impl Strategy<Value = Vec<u8>> {
     let id = "ab".repeat(20);
@@ -168,7 +168,7 @@ proptest! {
                 prop_assert_eq!(filled > 0, primary.stream_pending(online) > 0);
             }
             let held = primary.backlog().map_or(0, |backlog| backlog.memory_bytes());
-            prop_assert!(held <= 4096 + 300 + 2 * 16 * 1024, "{held} bytes held");
+            prop_assert!(held <= 12 * 1024 + 300 + 2 * 16 * 1024, "{held} bytes held");
         }
     }
 }

@@ -78,6 +78,9 @@ impl Sentinel {
                 address.port,
             );
         }
+        for (index, conflict) in self.groups.values().flat_map(Group::conflicts).enumerate() {
+            let _ = write!(text, "conflict{index}:{conflict}\r\n");
+        }
         text
     }
 }

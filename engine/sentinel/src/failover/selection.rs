@@ -1,9 +1,11 @@
-//! Which replica becomes the primary: the one with the lowest priority number, then the one that has received most,
+//! Which replica becomes the primary: the one that the primary itself follows, or else the one with the lowest priority number, then the one that has received most,
 //! then the one with the smallest run id.
 //!
 //! A replica is no candidate if its data may be much older than the primary's: if it was already without its primary's
 //! stream for longer than `down-after-milliseconds`, plus one period of INFO, when the primary was heard last. Only an
 //! operator can promote such a replica. A replica that follows a server outside of the group belongs to somebody else.
+
+use std::cmp::Reverse;
 
 use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
@@ -21,8 +23,13 @@ impl Group {
     /// The replica to promote. With `needs_fresh_data`, replicas with old data or another dataset are ignored.
     pub(super) fn best_replica(&self, core: &Core, needs_fresh_data: bool) -> Option<Address> {
         let needs_former_dataset = self.primary_has_lost_its_data(core);
+        // An operator may promote a replica whose data is outdated or unsaved, if there is no other.
+        let priority = |server: &Server| {
+            server.info.configured_priority.filter(|_| !needs_fresh_data).unwrap_or(server.info.priority)
+        };
         let is_candidate = |replica: &&Server| {
             self.is_reachable(core, replica)
+                && priority(replica) > 0
                 && !self.is_foreign(replica)
                 && (!needs_fresh_data || self.has_fresh_data(core, replica))
                 && (!needs_fresh_data || self.has_promotable_dataset(core, replica))
@@ -31,16 +38,25 @@ impl Group {
         };
         let candidates = self.replicas().filter(is_candidate);
         let best = candidates.min_by(|one, other| {
-            let key = |server: &Server| (server.info.priority, std::cmp::Reverse(server.info.offset));
+            let key = |server: &Server| {
+                let is_held_back = server.info.configured_priority.is_some();
+                (!self.leads_the_primary(server), is_held_back, priority(server), Reverse(server.info.offset))
+            };
             key(one).cmp(&key(other)).then_with(|| one.info.run_id.cmp(&other.info.run_id))
         });
         best.map(|replica| replica.address.clone())
+    }
+
+    /// Whether a failover without an operator would find a replica to promote.
+    pub(crate) fn has_candidate(&self, core: &Core) -> bool {
+        self.best_replica(core, true).is_some()
     }
 
     /// Logs why replicas that look healthy were ignored.
     pub(super) fn explain_missing_candidate(&self, core: &mut Core) {
         let stale: Vec<Address> = self
             .replicas()
+            .filter(|replica| replica.info.priority > 0)
             .filter(|replica| self.is_reachable(core, replica) && !self.has_fresh_data(core, replica))
             .map(|replica| replica.address.clone())
             .collect();
@@ -72,7 +88,6 @@ impl Group {
         };
         !replica.is_down()
             && replica.commands.is_open()
-            && replica.info.priority > 0
             && now.since(replica.health.available_at)
                 <= Nanos(SILENT_PERIODS_MAX * core.timings.ping_period().0)
             && replica.info_at.is_some_and(|at| now.since(at) <= info_age_max)
@@ -92,12 +107,7 @@ impl Group {
             Role::Primary => primary.health.available_at,
             Role::Replica => primary.led_at.unwrap_or(primary.reported_at),
         };
-        // The server that the primary itself replicates has all of its data. Addresses may differ, the history does
-        // not.
-        if (primary.reported, replica.reported) == (Role::Replica, Role::Primary)
-            && primary.info.is_linked
-            && primary.info.replication_id == replica.info.replication_id
-        {
+        if self.leads_the_primary(replica) {
             return true;
         }
         // A replica that restarts does not tell how long it was away, and its last report may be a period old.

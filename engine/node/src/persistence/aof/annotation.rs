@@ -1,5 +1,5 @@
 //! Annotations: the lines of the log that are not commands. Redis skips every line that begins with `#`, so
-//! it can still load a log that has them. This server writes nine kinds:
+//! it can still load a log that has them. This server writes ten kinds:
 //!
 //! ```text
 //! #TS:1700000000                     Redis's own: what follows was written in this second
@@ -8,6 +8,7 @@
 //! #ENDED:1700000000                  the last line of a log that the server gave up in this second
 //! #LINEAGE:<40 hex digits, or ->     at the front of a base that is no RDB file: which dataset it is
 //! #RECORD:<text>                     a piece of a consensus group's record; an empty piece ends the record
+//! #IDS:<text>                        a piece of a plain server's lineage, which ends in the same way
 //! #SYNCED:<16 hex digits>            a group begins; the file's durable length when it was written
 //! #ID:<40 hex digits, or ->          what follows belongs to the replication history of this id
 //! #AT:<offset, or ->:<16 hex digits> the group ends; it brought the history to this offset
@@ -45,8 +46,10 @@ pub(crate) enum Annotation {
         is_primary: bool,
     },
     Ended(u64),
-    /// A piece of a consensus group's record, whose text [`record_piece`] returns.
+    /// A piece of a consensus group's record, whose text [`piece_of`] returns.
     Record,
+    /// A piece of the lineage.
+    Lineage,
     /// An unknown or malformed line, which is taken for another program's and skipped.
     Other,
 }
@@ -55,6 +58,7 @@ pub(crate) enum Annotation {
 pub(crate) const LINE_BYTES_MAX: usize = 1024;
 
 const RECORD_PREFIX: &[u8] = b"#RECORD:";
+const LINEAGE_PREFIX: &[u8] = b"#IDS:";
 
 impl Annotation {
     /// Parses a line without its terminator.
@@ -80,6 +84,9 @@ impl Annotation {
         }
         if line.starts_with(RECORD_PREFIX) {
             return Some(Annotation::Record);
+        }
+        if line.starts_with(LINEAGE_PREFIX) {
+            return Some(Annotation::Lineage);
         }
         if line == b"#UNTIMED" {
             return Some(Annotation::Time(None));
@@ -137,19 +144,28 @@ pub(crate) fn put_history(log: &mut BytesMut, id: Option<ReplId>) {
     }
 }
 
-/// Writes a record of a consensus group in pieces, because a list of long host names would not fit into one line.
 pub(crate) fn put_record(log: &mut BytesMut, text: &str) {
+    put_in_pieces(log, RECORD_PREFIX, text);
+}
+
+pub(crate) fn put_lineage(log: &mut BytesMut, text: &str) {
+    put_in_pieces(log, LINEAGE_PREFIX, text);
+}
+
+/// Writes a text that may not fit into one line, such as a list of long host names. An empty piece ends it.
+fn put_in_pieces(log: &mut BytesMut, prefix: &[u8], text: &str) {
     for piece in text.as_bytes().chunks(LINE_BYTES_MAX / 2).chain([&b""[..]]) {
-        log.extend_from_slice(RECORD_PREFIX);
+        log.extend_from_slice(prefix);
         // The scanner would take a control character for damage.
         log.extend(piece.iter().filter(|byte| !byte.is_ascii_control()));
         log.extend_from_slice(b"\r\n");
     }
 }
 
-/// The text of the [`Annotation::Record`] with which `input` begins.
-pub(crate) fn record_piece(input: &[u8]) -> &[u8] {
-    input[RECORD_PREFIX.len()..].split(u8::is_ascii_control).next().unwrap_or_default()
+/// The text of the [`Annotation::Record`] or [`Annotation::Lineage`] with which `input` begins.
+pub(crate) fn piece_of(input: &[u8]) -> &[u8] {
+    let line = input.split(u8::is_ascii_control).next().unwrap_or_default();
+    line.splitn(2, |byte| *byte == b':').nth(1).unwrap_or_default()
 }
 
 /// Starts a group. The durable length has a fixed width, so that it can be filled in when the group ends.

@@ -8,7 +8,7 @@ use squall_store::Keyspace;
 use squall_store::access_clock::AccessClock;
 use squall_store::rdb::{Attachments, Aux, Dialect, LoadOptions, Loader, Loading, RdbError, ReplicationAux};
 
-use super::annotation::{begin_group, end_group, put_dataset_id, put_history};
+use super::annotation::{begin_group, end_group, put_dataset_id, put_history, put_lineage};
 use crate::key_copy::{Form, put_entry};
 use crate::persistence::Mark;
 
@@ -25,6 +25,8 @@ pub(crate) struct CommandEncoder {
     /// The replication position of the snapshot, which is written at the end of the base. It includes the
     /// selected database, on which the next command of the stream may rely.
     position: Option<ReplicationAux>,
+    /// The lineage, which follows the position, so that the base's commands do not count as later writes.
+    lineage: Option<String>,
     /// Commands that have not been handed out.
     commands: BytesMut,
 }
@@ -50,6 +52,7 @@ impl CommandEncoder {
             dialect,
             selected: None,
             position: aux.replication.clone(),
+            lineage: Mark::Lineage.of(aux).map(str::to_owned),
             commands,
         }
     }
@@ -72,6 +75,9 @@ impl CommandEncoder {
         {
             self.select(position.stream_db.unwrap_or(0) as usize);
             put_position(&position.id, Some(position.offset), &mut self.commands);
+        }
+        if let Some(lineage) = self.lineage.take_if(|_| matches!(loading, Loading::Done(_))) {
+            put_lineage(&mut self.commands, &lineage);
         }
         Ok(self.commands.split().freeze())
     }

@@ -335,6 +335,23 @@ impl AppendLog {
         }
     }
 
+    /// Notes the lineage of the data, which the commands after it continue.
+    pub fn note_lineage(&mut self, text: &str) {
+        if let Some(writer) = &mut self.writer {
+            writer.note_lineage(text);
+        }
+    }
+
+    /// Whether a restart would load this log, with all that `sync_soon` has asked for.
+    pub fn is_settled(&self) -> bool {
+        self.published && self.writer.as_ref().is_some_and(Writer::is_settled)
+    }
+
+    /// Whether the log cannot be written, or its last base could not.
+    pub fn is_failing(&self) -> bool {
+        self.write_error().is_some() || !self.published && !self.stats.last_rewrite_ok
+    }
+
     /// The position after the last recorded command.
     pub fn position(&self) -> LogPosition {
         self.writer.as_ref().map_or(self.last_end, Writer::end)

@@ -218,7 +218,12 @@ impl LogReader {
             Item::Role { is_primary } => self.now.times.is_primary = Some(is_primary),
             Item::History(id) => self.now.history.get_or_insert_default().rename(id.map(|id| id.to_string())),
             Item::Offset(offset) => self.now.history.get_or_insert_default().offset = offset,
-            Item::DatasetId(_) | Item::Synced(_) | Item::Ended | Item::Record | Item::Other => {}
+            Item::DatasetId(_)
+            | Item::Synced(_)
+            | Item::Ended
+            | Item::Record
+            | Item::Lineage
+            | Item::Other => {}
         }
         false
     }

@@ -9,7 +9,7 @@ use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{Args, Output};
 use squall_store::rdb::{Aux, NO_DATASET_ID, ReplicationAux};
 
-use super::annotation::record_piece;
+use super::annotation::piece_of;
 use super::scanner::{Damage, Item, Scanned, Scanner};
 use crate::persistence::Mark;
 
@@ -34,8 +34,12 @@ pub(super) struct Replay {
     db: usize,
     /// The metadata of the base, and the records of a consensus group that have followed it.
     base: Aux,
-    /// The pieces of the record that is being read.
+    /// The pieces of the record or the lineage that is being read.
     record: Vec<u8>,
+    /// The last lineage that the files have stated after the base.
+    lineage: Option<String>,
+    /// If commands have followed the last lineage: the offset after them, once a group's end has stated it.
+    later_write: Option<Option<u64>>,
     limits: TailLimits,
     /// The last item says that the server had given up this log.
     pub has_ended: bool,
@@ -77,6 +81,8 @@ impl Replay {
             db: 0,
             base: Aux::default(),
             record: Vec::new(),
+            lineage: None,
+            later_write: None,
             has_ended: false,
             limits: TailLimits {
                 truncated: engine.config.aof_load_truncated,
@@ -157,6 +163,15 @@ impl Replay {
         if let Some(id) = self.last_history.map(|id| id.to_string()).or(of_base) {
             Mark::History.put(&mut aux, &id);
         }
+        if let Some(lineage) = &self.lineage {
+            Mark::Lineage.put(&mut aux, lineage);
+        }
+        if let Some(offset) = self.later_write {
+            Mark::LaterWrite.put(&mut aux, &offset.map_or("-".to_owned(), |offset| offset.to_string()));
+        }
+        if !self.has_ended {
+            Mark::OpenLog.put(&mut aux, "yes");
+        }
         aux
     }
 
@@ -207,10 +222,17 @@ impl Replay {
     ) -> Result<(), String> {
         self.has_ended = item == Item::Ended;
         match item {
-            Item::Record => match record_piece(rest) {
+            Item::Record => match piece_of(rest) {
                 [] => {
                     let text = String::from_utf8(std::mem::take(&mut self.record));
                     self.base.attachments.group_records.extend(text.ok());
+                }
+                piece => self.record.extend_from_slice(piece),
+            },
+            Item::Lineage => match piece_of(rest) {
+                [] => {
+                    self.lineage = String::from_utf8(std::mem::take(&mut self.record)).ok();
+                    self.later_write = None;
                 }
                 piece => self.record.extend_from_slice(piece),
             },
@@ -230,8 +252,12 @@ impl Replay {
                 // Within a transaction, the offset would cover commands that are only queued so far.
                 let known = self.history.zip(offset).filter(|_| self.unit.is_none());
                 self.position = known.map(|(id, offset)| Position { id, offset: ReplOffset(offset) });
+                if let Some(unknown @ None) = &mut self.later_write {
+                    *unknown = known.map(|(_, offset)| offset);
+                }
             }
             Item::Command => {
+                self.later_write = Some(None);
                 let begins = self.scanner.offset();
                 if let Some(position) = self.position.filter(|_| self.unit.is_none()) {
                     engine.data.observer.journal.reached(position.offset.0);

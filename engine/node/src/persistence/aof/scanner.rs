@@ -63,6 +63,8 @@ pub(crate) enum Item {
     Ended,
     /// A piece of a consensus group's record.
     Record,
+    /// A piece of a plain server's lineage.
+    Lineage,
     /// Another annotation.
     Other,
 }
@@ -217,6 +219,7 @@ impl Scanner {
         }
         let item = match Annotation::parse(line) {
             Annotation::Record => Item::Record,
+            Annotation::Lineage => Item::Lineage,
             Annotation::Other => Item::Other,
             Annotation::Time(seconds) => Item::Time(seconds),
             Annotation::Role { is_primary } => Item::Role { is_primary },

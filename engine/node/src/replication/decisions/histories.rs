@@ -1,31 +1,31 @@
-//! The decisions about data: which histories this server has given up, and which restore it has acted on.
+//! The decisions about data: whether the files have the last sync, and which restore this server has acted on.
 //!
-//! The data files lag behind these decisions until the next snapshot or rewrite, and for ever without save
-//! points. So a starting server compares what it has loaded with the record. Otherwise:
+//! A sync that replaces data is complete only when the files have it. Until then the replica is not ready, and
+//! no sentinel promotes it. If it crashes before, the record tells that its files are outdated. Otherwise:
 //!
 //! 1. R is promoted by mistake, and saves. The operator sends it back to P, and it rewinds.
 //! 2. R crashes, and loads the snapshot of the abandoned history.
-//! 3. That history has seen more promotions than P's, so R refuses P for ever.
+//! 3. That history has seen a later promotion than P's, so R refuses P for ever.
 
+use squall_clock::UnixMs;
 use squall_commands::Engine;
-use squall_replication::{Position, ReplId, ReplOffset};
+use squall_replication::ReplId;
 use squall_store::rdb::Loaded;
 
+use super::Decisions;
 use super::record::RestoreUse;
-use super::{Decisions, Stage};
 use crate::effect::Effects;
 use crate::persistence::Persistence;
 use crate::replication::Replication;
-use crate::replication::generation::{Generation, history_of_file};
+use crate::replication::generation::{Generation, history_of_file, is_plain};
+use crate::replication::lineage::Lineage;
 
-/// The most entries in the lists of held and of abandoned histories.
-const HISTORIES_MAX: usize = 64;
-
-/// The names of a state of the data.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Lineage {
-    history: ReplId,
-    dataset: Option<ReplId>,
+/// A full sync or a rewind that the data files do not have yet.
+pub(in crate::replication) struct UnsavedSync {
+    /// The replication id that it has brought.
+    id: ReplId,
+    /// The disk fails, so nobody should wait for it. A replica in memory is better than none.
+    is_failing: bool,
 }
 
 /// How much of the loaded data this server had given up before it restarted.
@@ -50,21 +50,22 @@ impl Decisions {
             match self.record.restore.as_ref().filter(|(id, _)| *id == restore.id) {
                 None => {
                     // The operator may have restored the very data that was given up earlier.
-                    self.record.abandoned.clear();
+                    self.forget_abandoned();
                     self.unused_restore = Some(restore);
-                    let leads = engine.config.replicaof.is_none();
-                    return if leads { self.use_restore(of_file) } else { of_file };
+                    self.leads_with_restore = engine.config.replicaof.is_none();
+                    return if self.leads_with_restore { self.use_restore(of_file) } else { of_file };
                 }
                 // This is a restart, and no second restore. Without a log, only the replicas have the writes
                 // since the first start, so they must get their chance to take over.
                 Some((_, RestoreUse::Led)) => {
+                    // An earlier release has not recorded when it led, so the digits of the id have to do.
+                    self.leads_with_restore = self.record.restore_epoch.is_some();
                     return of_file.restored(restore.began).after_restart(!engine.config.appendonly);
                 }
                 Some((_, RestoreUse::Followed)) => {}
             }
         }
         let history = history_of_file(&loaded.aux);
-        self.held.extend(history.map(|history| Lineage { history, dataset }));
         let offset = loaded.aux.replication.as_ref().map_or(0, |position| position.offset);
         let is_abandoned = |id: Option<ReplId>| {
             self.record.abandoned.iter().any(|from| Some(from.id) == id && from.offset.0 <= offset)
@@ -86,106 +87,102 @@ impl Decisions {
     pub(in crate::replication) fn use_restore(&mut self, ordinary: Generation) -> Generation {
         let Some(restore) = self.unused_restore.take() else { return ordinary };
         self.record.restore = Some((restore.id, RestoreUse::Led));
+        self.record.restore_epoch = None;
         ordinary.restored(restore.began)
+    }
+
+    pub(in crate::replication) fn has_unused_restore(&self) -> bool {
+        self.unused_restore.is_some()
+    }
+
+    /// The epoch that this server has begun with the files of its restore. A restart from the same files must
+    /// not begin a later one, or the replicas would give up their writes since.
+    pub(in crate::replication) fn restore_epoch(&self) -> Option<UnixMs> {
+        self.record.restore_epoch
+    }
+
+    pub(in crate::replication) fn note_restore_epoch(&mut self, epoch: Option<UnixMs>) {
+        self.record.restore_epoch = epoch;
+    }
+
+    /// Compares the lineage of the loaded files with the last sync of the previous process.
+    pub(in crate::replication) fn check_last_sync(&mut self, lineage: Option<&Lineage>) {
+        let Some(id) = self.record.synced else { return };
+        if lineage.is_some_and(|lineage| lineage.find(id).is_some()) {
+            self.record.synced = None;
+        } else {
+            self.abandoned_data.get_or_insert(Abandoned::History);
+        }
     }
 
     /// The loaded data counts again: this server leads with it, or its primary has continued it.
     pub(in crate::replication) fn keep_loaded_data(&mut self) {
         self.record.is_role_unknown = false;
         if self.abandoned_data.take().is_some() {
-            for lineage in &self.held {
-                self.record.abandoned.retain(|from| !lineage.includes(from.id));
-            }
+            self.forget_abandoned();
         }
     }
 
-    /// This replica is in sync, which carries out the order to follow its primary.
+    fn forget_abandoned(&mut self) {
+        self.record.abandoned.clear();
+        self.record.synced = None;
+    }
+
+    /// This replica is in sync.
     pub(in crate::replication) fn note_sync(&mut self) {
         self.keep_loaded_data();
-        self.record.ordered = None;
         if let Some(restore) = self.unused_restore.take() {
             self.record.restore = Some((restore.id, RestoreUse::Followed));
         }
     }
-
-    fn abandon(&mut self, from: Position) {
-        if !self.record.abandoned.contains(&from) {
-            push_bounded(&mut self.record.abandoned, from);
-        }
-    }
-}
-
-impl Lineage {
-    fn includes(self, id: ReplId) -> bool {
-        self.history == id || self.dataset == Some(id)
-    }
-
-    /// Returns the id that a server gives up as a whole when it replaces this state with `next`.
-    fn abandoned_for(self, next: Lineage) -> Option<ReplId> {
-        if self.dataset.zip(next.dataset).is_some_and(|(own, other)| own != other) {
-            return self.dataset;
-        }
-        let own = Generation::of(self.history)?;
-        let other = Generation::of(next.history)?;
-        (own.outranks(other) || own.restored_at != other.restored_at).then_some(self.history)
-    }
 }
 
 impl Replication {
-    fn lineage(&self) -> Lineage {
-        Lineage { history: self.primary.history().id, dataset: self.dataset_id.map(|id| id.name) }
-    }
-
-    /// Notes the names of the current data, which may get into a file.
-    pub(in crate::replication) fn note_lineage(&mut self) {
-        let current = self.lineage();
-        if self.decisions.held.last() != Some(&current) {
-            push_bounded(&mut self.decisions.held, current);
-        }
-    }
-
-    /// Records what this replica has given up in the full sync or the rewind that has just ended.
+    /// Notes the full sync or the rewind that has just ended, and whether it has discarded writes or a decision.
     pub(in crate::replication) fn note_replaced_data(
         &mut self,
         engine: &mut Engine,
         persistence: &Persistence,
         effects: &mut Effects,
+        has_discarded: bool,
     ) {
-        let current = self.lineage();
-        let parted_at = self.upstream.link_mut().and_then(|link| link.parted_at.take());
-        let decisions = &mut self.decisions;
-        let had_abandoned_data = decisions.abandoned_data.take().is_some();
-        let is_wanted = matches!(decisions.stage, Stage::Running) && engine.config.replica_keep_dataset;
-        if !is_wanted || !persistence.has_written_files(engine) {
+        let had_abandoned_data = self.decisions.abandoned_data.take().is_some();
+        if !is_plain(engine) || !persistence.keeps_files(engine) {
             return;
         }
-        let whole = decisions.held.iter().filter_map(|held| held.abandoned_for(current));
-        let mut given_up: Vec<Position> = whole.map(|id| Position { id, offset: ReplOffset(0) }).collect();
-        // A former primary has also given up the writes that its successor never got. As a replica it would
-        // simply rewind them again, so they matter only if it can restart as the primary that it has become.
-        if let Some(common) = parted_at.filter(|_| decisions.remembers_role) {
-            given_up.push(Position { id: common.id, offset: ReplOffset(common.offset.0 + 1) });
-            let later = decisions.held.iter().map(|held| held.history).skip_while(|id| *id != common.id);
-            given_up
-                .extend(later.filter(|id| *id != common.id).map(|id| Position { id, offset: ReplOffset(0) }));
-        }
-        // A log is brought up to date at once. A snapshot would otherwise wait for the next save point.
-        let saves = !engine.config.save.is_empty() && !engine.config.appendonly;
-        engine.snapshot_requested |= saves && (had_abandoned_data || !given_up.is_empty());
-        for from in given_up {
-            decisions.abandon(from);
-        }
-        decisions.record.abandoned.retain(|from| !current.includes(from.id));
-        decisions.note_sync();
+        let id = self.primary.history().id;
+        self.unsaved_sync = Some(UnsavedSync { id, is_failing: false });
+        let record = &mut self.decisions.record;
+        let are_files_outdated = has_discarded || had_abandoned_data || record.synced.is_some();
+        record.synced = (are_files_outdated && engine.config.replica_keep_dataset).then_some(id);
         self.save_decisions(engine, effects);
     }
-}
 
-/// Appends to a list of bounded length. Files are most likely as old as the first entries, if the server
-/// never saves, or as new as the last ones, so an entry in the middle makes room.
-fn push_bounded<T>(list: &mut Vec<T>, entry: T) {
-    if list.len() >= HISTORIES_MAX {
-        list.remove(HISTORIES_MAX / 2);
+    /// Records that the files are outdated, if this server is promoted before they have its last sync. After a
+    /// crash it would otherwise lead with an empty directory, or with data from long ago.
+    pub(in crate::replication) fn note_unsaved_promotion(&mut self) {
+        if let Some(sync) = &self.unsaved_sync {
+            self.decisions.record.synced = Some(sync.id);
+        }
     }
-    list.push(entry);
+
+    /// Whether the data of the last sync is on its way to the disk.
+    pub(in crate::replication) fn awaits_files(&self) -> bool {
+        self.unsaved_sync.as_ref().is_some_and(|sync| !sync.is_failing)
+    }
+
+    /// Completes the last sync once the files have it. That also carries out the order to follow the primary.
+    pub(super) fn check_unsaved_sync(&mut self, engine: &Engine, persistence: &Persistence) {
+        if let Some(sync) = &mut self.unsaved_sync {
+            if persistence.lacks_last_sync(engine) {
+                sync.is_failing = persistence.is_failing(engine);
+                return;
+            }
+            self.unsaved_sync = None;
+            self.decisions.forget_abandoned();
+        }
+        if self.upstream.link().is_some_and(|link| link.is_streaming()) {
+            self.decisions.record.close_order();
+        }
+    }
 }

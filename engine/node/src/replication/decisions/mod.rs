@@ -20,6 +20,7 @@ mod record;
 mod restore;
 mod start;
 
+use squall_base::Address;
 use squall_clock::Mono;
 use squall_commands::config::Config;
 use squall_commands::{Engine, ReplyTicket, Session};
@@ -27,12 +28,13 @@ use squall_resp::Reply;
 
 use self::file::RecordFile;
 pub use self::file::decisions_file;
-pub(super) use self::histories::Abandoned;
-use self::histories::Lineage;
+pub(super) use self::histories::{Abandoned, UnsavedSync};
 use self::record::{Record, ReplicaOf};
 use self::restore::Restore;
 use super::Replication;
+use super::lineage::{Doubt, Order};
 use crate::effect::{DiskTicket, Effects, FileId};
+use crate::persistence::Persistence;
 use crate::state_file::StateFile;
 
 pub(crate) struct Decisions {
@@ -53,8 +55,10 @@ pub(crate) struct Decisions {
     restore: Option<Restore>,
     /// The restore whose data this server holds, until it leads with that data or follows a primary.
     unused_restore: Option<Restore>,
-    /// The states that this process has loaded or had. Its files may contain any of them.
-    held: Vec<Lineage>,
+    /// This process starts as a primary with the files of a restore.
+    pub(super) leads_with_restore: bool,
+    /// A sentinel of Squall has watched this server. The record says so too, if a restart would find data.
+    is_watched: bool,
     pub(super) abandoned_data: Option<Abandoned>,
 }
 
@@ -83,7 +87,8 @@ impl Decisions {
             clients: Vec::new(),
             restore: None,
             unused_restore: None,
-            held: Vec::new(),
+            leads_with_restore: false,
+            is_watched: false,
             abandoned_data: None,
         }
     }
@@ -123,13 +128,45 @@ impl Decisions {
         )
     }
 
-    /// Whether REPLICAOF has named the current primary, possibly before a restart, and awaits its sync.
-    pub(super) fn has_open_order(&self) -> bool {
-        self.record.ordered.is_some()
+    /// Who has named the current primary in an earlier process, if the files do not have its data yet.
+    pub(super) fn open_order(&self) -> Option<Order> {
+        let order = if self.record.is_ordered_by_operator { Order::Operator } else { Order::Sentinel };
+        self.record.ordered.as_ref().map(|_| order)
     }
 
-    pub(super) fn note_order(&mut self, primary: &ReplicaOf) {
-        self.record.ordered.clone_from(primary);
+    /// Records an order to follow `primary`. After a crash before the sync, this server's files could otherwise
+    /// make it refuse that primary.
+    pub(super) fn note_order(&mut self, primary: &ReplicaOf, order: Order, keeps_files: bool) {
+        if keeps_files {
+            let earlier = self.open_order().filter(|_| self.record.ordered == *primary);
+            self.record.is_ordered_by_operator = earlier.max(Some(order)) == Some(Order::Operator);
+            self.record.ordered.clone_from(primary);
+        }
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        self.is_watched || self.record.is_watched
+    }
+
+    /// Notes whether Squall's sentinels watch this server. A restart must remember that:
+    ///
+    /// 1. P and R lose power. P returns from a snapshot, and R from a log with later writes.
+    /// 2. R connects to P before a sentinel has connected to R, and gives up those writes.
+    pub(super) fn set_watched(&mut self, is_watched: bool, keeps_files: bool) {
+        self.is_watched = is_watched;
+        // Reading the record would overwrite the note, and the next call repeats it.
+        if matches!(self.stage, Stage::Running) {
+            self.record.is_watched = is_watched && keeps_files;
+        }
+    }
+
+    /// What there is to doubt about the role with which this server starts.
+    pub(super) fn doubt_at_start(&self, role: &ReplicaOf, now: Mono) -> Option<Doubt> {
+        match (self.configured.first().filter(|_| matches!(self.stage, Stage::Running))?, role) {
+            (Some((host, port)), None) => Some(Doubt::leads(Address::new(host, *port), now)),
+            (None, Some(_)) => Some(Doubt::follows()),
+            _ => None,
+        }
     }
 
     /// Records the role that this server takes, together with all else that has been decided.
@@ -140,7 +177,7 @@ impl Decisions {
             Stage::Off | Stage::ReadingRecord(_) | Stage::ReadingRestore(_) | Stage::Probing(..) => return,
         }
         if self.record.ordered != *role {
-            self.record.ordered = None;
+            self.record.close_order();
         }
         let has_led = std::mem::replace(&mut self.leads, role.is_none());
         self.file.lacks_demotion =
@@ -193,8 +230,8 @@ impl Replication {
     }
 
     /// Continues what has waited for the record. To be called after each disk result and each timer.
-    pub fn poll_decisions(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        self.note_lineage();
+    pub fn poll_decisions(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
+        self.check_unsaved_sync(engine, persistence);
         self.save_decisions(engine, effects);
         if !self.decisions.is_awaited() {
             for (client, text) in self.decisions.clients.drain(..) {

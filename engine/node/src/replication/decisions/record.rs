@@ -5,8 +5,12 @@
 //! role "10.0.0.2" 6379           the decided primary, or `no one`
 //! overrides no one               a configured `replicaof` that is older than that decision
 //! ordered "10.0.0.2" 6379        REPLICAOF has named this primary, and no sync has followed yet
-//! abandoned <id> <offset>        a history that was given up from this offset on, or a whole dataset
+//! ordered-by operator            that command was not a sentinel's
+//! synced <id>                    data files without this replication id are from before the last sync
+//! abandoned <id> <offset>        from releases up to 0.4: a history that was given up from this offset on
 //! restore "<id>" led|followed    what this server has done with the files of a restore
+//! restore-epoch <Unix ms>        when it has first led with them
+//! watched                        a sentinel of Squall has watched this server
 //! role-unknown                   a demotion may be missing here, so the server must not start as a primary
 //! ```
 //!
@@ -14,6 +18,7 @@
 
 use std::fmt;
 
+use squall_clock::UnixMs;
 use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{ArgRange, split_line};
 
@@ -28,8 +33,12 @@ pub(super) struct Record {
     pub overrides: Vec<ReplicaOf>,
     pub is_role_unknown: bool,
     pub ordered: ReplicaOf,
+    pub is_ordered_by_operator: bool,
+    pub synced: Option<ReplId>,
     pub abandoned: Vec<Position>,
     pub restore: Option<(String, RestoreUse)>,
+    pub restore_epoch: Option<UnixMs>,
+    pub is_watched: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,6 +50,11 @@ pub(super) enum RestoreUse {
 }
 
 impl Record {
+    pub fn close_order(&mut self) {
+        self.ordered = None;
+        self.is_ordered_by_operator = false;
+    }
+
     /// Returns `None` if the text is damaged. Unknown lines are skipped, so that later releases can add some.
     pub fn parse(text: &str) -> Option<Record> {
         let mut record = Record::default();
@@ -53,6 +67,10 @@ impl Record {
                 ["role-unknown"] => record.is_role_unknown = true,
                 ["overrides", host, port] => record.overrides.push(parse_role(host, port)?),
                 ["ordered", host, port] => record.ordered = parse_role(host, port)?,
+                ["ordered-by", "operator"] => record.is_ordered_by_operator = true,
+                ["synced", id] => record.synced = Some(ReplId::parse(id.as_bytes())?),
+                ["restore-epoch", at] => record.restore_epoch = Some(UnixMs(at.parse().ok()?)),
+                ["watched"] => record.is_watched = true,
                 ["abandoned", id, offset] => {
                     let id = ReplId::parse(id.as_bytes())?;
                     record.abandoned.push(Position { id, offset: ReplOffset(offset.parse().ok()?) });
@@ -82,6 +100,18 @@ impl fmt::Display for Record {
         }
         if self.ordered.is_some() {
             writeln!(f, "ordered {}", role_words(&self.ordered))?;
+        }
+        if self.is_ordered_by_operator {
+            writeln!(f, "ordered-by operator")?;
+        }
+        if let Some(id) = self.synced {
+            writeln!(f, "synced {id}")?;
+        }
+        if self.is_watched {
+            writeln!(f, "watched")?;
+        }
+        if let Some(at) = self.restore_epoch {
+            writeln!(f, "restore-epoch {}", at.0)?;
         }
         for Position { id, offset } in &self.abandoned {
             writeln!(f, "abandoned {id} {}", offset.0)?;

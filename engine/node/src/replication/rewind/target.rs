@@ -155,9 +155,13 @@ impl Replication {
     ) {
         let Changes { position, commands, stream_db, group_records } = changes;
         let now = engine.data.now.mono;
-        let had_own_writes = self.upstream.link().is_some_and(|link| link.parted_at.is_some());
+        let link = self.upstream.link();
+        let had_own_writes = link.is_some_and(|link| link.has_own_writes);
+        let their_lineage = link.and_then(|link| link.accepted_lineage.clone());
+        let own_lineage = self.lineage(engine);
         self.primary.adopt_history(position, now);
-        self.note_replaced_data(engine, persistence, effects);
+        let has_discarded = self.adopt_lineage(engine, own_lineage, their_lineage, position);
+        self.note_replaced_data(engine, persistence, effects, has_discarded);
         engine.data.observer.journal.forget_history();
         engine.data.observer.journal.reached(position.offset.0);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
@@ -183,6 +187,11 @@ impl Replication {
             position: Some(position),
         };
         persistence.record(engine, effects, &recorded);
+        // The lineage follows the changes, so that a torn end cannot leave it with the data from before them.
+        self.log_lineage(engine, persistence);
+        if self.unsaved_sync.is_some() {
+            persistence.log.sync_soon();
+        }
         let loss = if had_own_writes { ", without the writes that the primary never got" } else { "" };
         effects.notice(format!("This server is at {position}{loss}"));
         if let Some(link) = self.upstream.link_mut() {

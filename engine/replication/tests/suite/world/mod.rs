@@ -370,8 +370,9 @@ impl World {
                 }
             }
             ReplicaEvent::Disconnect => self.hang_up_uplink(at),
-            ReplicaEvent::Continued { id: Some(id) } => self.nodes[at].primary.change_replication_id(id),
-            ReplicaEvent::Continued { id: None } => {}
+            ReplicaEvent::Continued { id: Some(id), .. } => self.nodes[at].primary.change_replication_id(id),
+            ReplicaEvent::Continued { id: None, .. } => {}
+            ReplicaEvent::Lineage(_) => unreachable!("no replica of this world tells its lineage"),
             ReplicaEvent::Diverged(theirs) => {
                 let node = &mut self.nodes[at];
                 let from = last_common_position(&node.primary.ids(), &theirs);

@@ -1,6 +1,6 @@
-//! The annotations that the writer appends: notes of the time, the role and records, and the line that ends a log.
+//! The annotations that the writer appends: notes of the time, the role, the lineage and records, and the line that ends a log.
 
-use super::super::annotation::{put_ended, put_record, put_time};
+use super::super::annotation::{put_ended, put_lineage, put_record, put_time};
 use super::super::time_notes::{Stamp, TimeNotes};
 use super::Writer;
 
@@ -56,6 +56,13 @@ impl Writer {
         let target = self.last();
         target.begin_group(position.map(|position| position.id), position);
         put_record(&mut target.recorded, text);
+    }
+
+    pub fn note_lineage(&mut self, text: &str) {
+        let position = self.position;
+        let target = self.last();
+        target.begin_group(position.map(|position| position.id), position);
+        put_lineage(&mut target.recorded, text);
     }
 
     fn put_note(&mut self, now: Option<Stamp>) {

@@ -197,6 +197,7 @@ impl Page {
             "server",
             &format!("{server}, {version}, up for {}", duration(info.number("uptime_in_seconds"))),
         );
+        page.conflicts(info, server);
         if info.get("redis_mode") == "sentinel" {
             page.sentinel(info);
             return page;
@@ -281,6 +282,29 @@ impl Page {
             Some(lag) => format!("primary of {count} replicas, the slowest is {} behind", duration(lag)),
         };
         self.line("role", &text);
+    }
+
+    fn conflicts(&mut self, info: Info<'_>, server: &str) {
+        for conflict in info.numbered("conflict") {
+            let address =
+                |name| Some(part_of(conflict, name)).filter(|text| *text != "self").unwrap_or(server);
+            let target = address("send_to");
+            let other = Some(address("with")).filter(|other| *other != target).unwrap_or(server);
+            let cause = match part_of(conflict, "kind") {
+                "refused-sync" => format!("the replica {target} keeps writes that its primary {other} lacks"),
+                "second-primary" => {
+                    format!("{target} and {other} have different primaries, against the configuration")
+                }
+                "sentinels-name-a-replica" => "the sentinels take this replica for the primary".to_owned(),
+                "circle" => "the replicas follow each other in a circle".to_owned(),
+                "outdated-files" => format!("the files of {target} are older than its last sync"),
+                kind => kind.to_owned(),
+            };
+            let command = part_of(conflict, "command");
+            self.fault(format!(
+                "{cause}: '{command}' at {target} ends this, and can discard acknowledged writes"
+            ));
+        }
     }
 
     fn sentinel(&mut self, info: Info<'_>) {

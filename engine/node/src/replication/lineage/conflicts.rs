@@ -1,0 +1,247 @@
+//! Conflicts: states that only an operator or a failover can end, because each way out gives up writes. Every
+//! server that is involved reports the conflict in its log and in INFO, with one command that ends it.
+//!
+//! ```text
+//! conflict0:kind=refused-sync,with=10.0.0.2:6379,send_to=10.0.0.2:6379,command=REPLICAOF 10.0.0.1 6379
+//! ```
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use squall_base::Address;
+use squall_clock::{Mono, Nanos};
+use squall_commands::Engine;
+use squall_commands::administration::info::InfoFields;
+
+use super::report::{Report, Standing};
+use super::rules::{CANDIDACY_MS, may_follow, may_lead};
+use crate::effect::Effects;
+use crate::replication::Replication;
+use crate::replication::generation::is_plain;
+
+/// How long a conflict is reported after the other server has last asked, which it does every second or two.
+const REMEMBERED_FOR: Nanos = Nanos::from_secs(6);
+/// The most conflicts that are remembered. Any client with the right to REPLCONF can add one.
+const REMEMBERED_MAX: usize = 64;
+
+#[derive(Default)]
+pub(in crate::replication) struct Conflicts {
+    /// The conflicts with servers that this one has exchanged reports with, and when each was last confirmed.
+    by_server: BTreeMap<Address, (Conflict, Mono)>,
+    /// Since when this replica refuses its primary.
+    refusing_since: Option<Mono>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Conflict {
+    pub kind: Kind,
+    /// The other server.
+    pub with: Option<Address>,
+    /// The server that has to get the command. `None` stands for this one.
+    pub send_to: Option<Address>,
+    pub command: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// A replica keeps writes that its primary lacks.
+    RefusedSync,
+    /// A server leads as it has recorded, and the primary of its configuration does not follow it.
+    SecondPrimary,
+    /// Sentinels that cannot learn a recorded role take this replica for the primary.
+    SentinelsNameAReplica,
+    /// Replicas follow each other, and the sentinels do not promote any of them.
+    Circle,
+    /// The server has crashed before its files had the data of its last sync.
+    OutdatedFiles,
+}
+
+impl Conflicts {
+    /// Notes the outcome of an exchange with another server, and logs a new conflict.
+    pub(super) fn note(
+        &mut self,
+        effects: &mut Effects,
+        other: Address,
+        conflict: Option<Conflict>,
+        now: Mono,
+    ) {
+        let earlier = self.by_server.remove(&other);
+        let Some(conflict) = conflict.filter(|_| self.by_server.len() < REMEMBERED_MAX) else { return };
+        if earlier.is_none_or(|(earlier, _)| earlier != conflict) {
+            effects.warning(conflict.explanation());
+        }
+        self.by_server.insert(other, (conflict, now));
+    }
+
+    /// Forgets the conflicts with other servers, because this one has changed its role.
+    pub fn forget(&mut self) {
+        *self = Conflicts::default();
+    }
+}
+
+impl Replication {
+    /// Judges another server's question as that server will judge the answer. Returns whether it is a replica
+    /// that refuses this server.
+    pub(super) fn note_question(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        sender: Address,
+        question: &Report,
+        answer: &Report,
+    ) -> bool {
+        let is_refused = question.standing != Standing::Leads && !may_follow(question, answer);
+        let conflict = question.receiver.as_ref().and_then(|own_address| {
+            let with = Some(sender.clone());
+            if is_refused {
+                let command = follow(own_address);
+                return Some(Conflict { kind: Kind::RefusedSync, send_to: with.clone(), with, command });
+            }
+            let (send_to, command) = match judge_rivals(question, answer)? {
+                Yielding::Asking => (with.clone(), follow(own_address)),
+                Yielding::Answering => (None, follow(&sender)),
+            };
+            Some(Conflict { kind: Kind::SecondPrimary, with, send_to, command })
+        });
+        self.conflicts.note(effects, sender, conflict, engine.data.now.mono);
+        is_refused
+    }
+
+    /// Forgets conflicts that have ended, and lets a replica that has refused for a minute become outdated.
+    pub(in crate::replication) fn review_conflicts(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let now = engine.data.now.mono;
+        self.conflicts.by_server.retain(|_, (_, confirmed)| now.since(*confirmed) < REMEMBERED_FOR);
+        if !self.refuses_dataset() || !is_plain(engine) {
+            self.conflicts.refusing_since = None;
+            return;
+        }
+        let since = *self.conflicts.refusing_since.get_or_insert(now);
+        if now.since(since).as_millis() >= CANDIDACY_MS && !engine.node_status.is_outdated {
+            engine.node_status.is_outdated = true;
+            effects.warning(
+                "This replica has refused its primary for a minute, and is outdated: it answers reads with \
+                 MASTERDOWN, and no failover promotes it. REPLICAOF ends this",
+            );
+        }
+    }
+
+    /// Adds a line for each conflict to INFO.
+    pub(in crate::replication) fn info_of_conflicts(&self, engine: &Engine, fields: &mut InfoFields<'_>) {
+        if !is_plain(engine) {
+            return;
+        }
+        let of_others = self.conflicts.by_server.values().map(|(conflict, _)| conflict.clone());
+        let all =
+            self.own_conflict().into_iter().chain(self.conflict_with_sentinels(engine)).chain(of_others);
+        for (number, conflict) in all.enumerate() {
+            fields.add(&format!("conflict{number}"), conflict.to_string());
+        }
+    }
+
+    /// The conflict that keeps this server from following its primary, or from leading.
+    fn own_conflict(&self) -> Option<Conflict> {
+        if self.awaits_primary() && self.decisions.abandoned_data.is_some() {
+            return Some(Conflict {
+                kind: Kind::OutdatedFiles,
+                with: None,
+                send_to: None,
+                command: LEAD.to_owned(),
+            });
+        }
+        let (host, port) = self.upstream.link().filter(|link| link.refuses_other_dataset)?.primary_address();
+        let primary = Address::new(host, port);
+        Some(Conflict {
+            kind: Kind::RefusedSync,
+            command: follow(&primary),
+            with: Some(primary),
+            send_to: None,
+        })
+    }
+}
+
+/// Which of two rivals should follow the other.
+pub(super) enum Yielding {
+    /// The server that leads against its configuration.
+    Asking,
+    /// The primary that this configuration names.
+    Answering,
+}
+
+/// Judges a server that leads against its configuration, and the server that the configuration names. Returns
+/// `None` if they are no rivals, or if the former is about to yield by itself.
+pub(super) fn judge_rivals(question: &Report, answer: &Report) -> Option<Yielding> {
+    let asking = question.lineage.as_ref().filter(|_| question.standing == Standing::Leads)?;
+    let answering = answer.lineage.as_ref()?;
+    let is_rival = match answer.standing {
+        Standing::Leads => true,
+        // A replica may not have noticed yet that the asking server has restarted, and taken a new id.
+        Standing::Streams => asking.find(answering.current().id).is_none(),
+        Standing::Waits => false,
+    };
+    if !is_rival || !may_lead(asking, answering) {
+        return None;
+    }
+    // The configuration wins, as in Redis, unless the other way loses nothing or upholds a failover.
+    let is_failover = asking.current().epoch.is_some_and(|epoch| epoch.is_by_sentinel)
+        && asking.compare_decisions(answering).is_gt();
+    let has_better_claim = !answering.covers(asking) && (asking.covers(answering) || is_failover);
+    Some(if has_better_claim && answer.standing == Standing::Leads {
+        Yielding::Answering
+    } else {
+        Yielding::Asking
+    })
+}
+
+/// The command that makes a server a primary.
+pub(super) const LEAD: &str = "REPLICAOF NO ONE";
+
+/// The command that makes a server follow `primary`.
+pub(super) fn follow(primary: &Address) -> String {
+    format!("REPLICAOF {}", primary.words())
+}
+
+impl Conflict {
+    pub(super) fn explanation(&self) -> String {
+        let other = self.with.as_ref().map_or(String::new(), Address::to_string);
+        let cause = match self.kind {
+            Kind::RefusedSync => {
+                format!("The replica {other} refuses to sync, because it has writes that this server lacks")
+            }
+            Kind::SecondPrimary => format!(
+                "{other} and this server do not follow the same primary, against the configuration of one of them"
+            ),
+            Kind::SentinelsNameAReplica => {
+                format!("The sentinels take this server for the primary, but it follows {other}")
+            }
+            Kind::Circle => format!("This server follows {other}, which waits for this server in turn"),
+            Kind::OutdatedFiles => "This server's files are older than its last sync".to_owned(),
+        };
+        let target = self.send_to.as_ref().map_or("this server".to_owned(), Address::to_string);
+        let warning = match self.kind {
+            Kind::SentinelsNameAReplica => "",
+            _ => ", which can discard acknowledged writes",
+        };
+        format!("{cause}. To end this, send '{}' to {target}{warning}", self.command)
+    }
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            Kind::RefusedSync => "refused-sync",
+            Kind::SecondPrimary => "second-primary",
+            Kind::SentinelsNameAReplica => "sentinels-name-a-replica",
+            Kind::Circle => "circle",
+            Kind::OutdatedFiles => "outdated-files",
+        };
+        let address =
+            |address: &Option<Address>| address.as_ref().map_or("self".to_owned(), Address::to_string);
+        write!(
+            f,
+            "kind={kind},with={},send_to={},command={}",
+            address(&self.with),
+            address(&self.send_to),
+            self.command
+        )
+    }
+}

@@ -1,0 +1,254 @@
+//! A server that has started in its recorded role, against its configuration, checks whether that role still
+//! holds. A recorded decision can be outdated too:
+//!
+//! 1. R is promoted, and crashes. P is promoted again.
+//! 2. R starts with its configuration, which names P, and with the record of its promotion.
+//! 3. R is a second primary, and acknowledges writes that are lost.
+//!
+//! So a recorded primary asks the configured one for its lineage, and a recorded replica leads if it turns out
+//! to wait for itself.
+
+use bytes::BytesMut;
+use squall_base::Address;
+use squall_clock::{Mono, Nanos};
+use squall_commands::Engine;
+use squall_replication::{LINEAGE, LINEAGE_OPTION};
+use squall_resp::Value;
+
+use super::conflicts::{Conflict, Kind, LEAD, Yielding, follow, judge_rivals};
+use super::report::{Report, Standing};
+use super::rules::may_lead;
+use crate::effect::{Effects, LinkId};
+use crate::peers::{PeerLink, Purpose};
+use crate::replication::{Replication, RoleChange};
+
+/// How long writes wait for the first answer. The configured primary may be gone for good.
+const FIRST_ANSWER_WAIT: Nanos = Nanos::from_secs(2);
+const QUESTION_PERIOD: Nanos = Nanos::from_secs(1);
+const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(4);
+/// How long the sentinels have to name a replica before that counts as a conflict. They may be about to notice.
+const SENTINELS_PATIENCE: Nanos = Nanos::from_secs(10);
+
+/// How this server's role differs from its configuration, until somebody decides that role anew.
+pub(in crate::replication) enum Doubt {
+    /// The server leads, and its configuration names a primary.
+    Leads(Box<Inquiry>),
+    /// The server follows, and is configured as a primary. Sentinels may have named it as theirs since then.
+    Follows { named_since: Option<Mono>, is_logged: bool },
+}
+
+pub(in crate::replication) struct Inquiry {
+    configured: Address,
+    /// The connection, while a question is open. Each question has its own.
+    link: Option<PeerLink>,
+    next_question: Mono,
+    holds_writes_until: Option<Mono>,
+}
+
+impl Doubt {
+    pub fn leads(configured: Address, now: Mono) -> Doubt {
+        let holds_writes_until = Some(now + FIRST_ANSWER_WAIT);
+        Doubt::Leads(Box::new(Inquiry { configured, link: None, next_question: now, holds_writes_until }))
+    }
+
+    pub fn follows() -> Doubt {
+        Doubt::Follows { named_since: None, is_logged: false }
+    }
+}
+
+impl Replication {
+    /// Whether writes wait for the first answer of the configured primary.
+    #[inline]
+    pub(in crate::replication) fn awaits_first_answer(&self) -> bool {
+        matches!(&self.doubt, Some(Doubt::Leads(inquiry)) if inquiry.holds_writes_until.is_some())
+    }
+
+    /// Ends the doubt, because the role is decided anew or has been confirmed.
+    pub(in crate::replication) fn end_doubt(&mut self, effects: &mut Effects) {
+        if let Some(Doubt::Leads(inquiry)) = self.doubt.take()
+            && let Some(link) = inquiry.link
+        {
+            effects.close_link(link.id);
+        }
+    }
+
+    /// Asks the configured primary if that is due, or looks whether the sentinels are misled.
+    pub(in crate::replication) fn review_doubt(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let now = engine.data.now.mono;
+        match &mut self.doubt {
+            None => {}
+            Some(Doubt::Follows { named_since, .. }) => {
+                // Squall's sentinels find the primary by themselves.
+                let is_misleading = engine.node_status.is_named_by_sentinel
+                    && engine.subscriptions.is_watched_by_sentinel()
+                    && !is_watched_by_squall(engine);
+                *named_since = is_misleading.then(|| named_since.unwrap_or(now));
+                let conflict = self.conflict_with_sentinels(engine);
+                if let Some(Doubt::Follows { is_logged, .. }) = &mut self.doubt
+                    && !std::mem::replace(is_logged, conflict.is_some())
+                    && let Some(conflict) = conflict
+                {
+                    effects.warning(conflict.explanation());
+                }
+            }
+            Some(Doubt::Leads(inquiry)) => {
+                inquiry.holds_writes_until.take_if(|until| *until <= now);
+                let is_overdue =
+                    |link: &mut PeerLink| link.deadline(ANSWER_TIMEOUT).is_some_and(|at| at <= now);
+                if let Some(link) = inquiry.link.take_if(is_overdue) {
+                    effects.close_link(link.id);
+                }
+                if inquiry.link.is_none() && inquiry.next_question <= now {
+                    self.ask_configured_primary(engine, effects);
+                }
+            }
+        }
+    }
+
+    fn ask_configured_primary(&mut self, engine: &Engine, effects: &mut Effects) {
+        let Some(Doubt::Leads(inquiry)) = &self.doubt else { return };
+        let configured = inquiry.configured.clone();
+        let question = self.question(engine, configured.clone()).to_string();
+        let mut link = PeerLink::connect(engine, effects, Purpose::Lineage, configured);
+        link.command(effects, [b"REPLCONF", LINEAGE_OPTION.as_bytes(), question.as_bytes()].into_iter());
+        link.expect_replies(1, engine.data.now.mono);
+        if let Some(Doubt::Leads(inquiry)) = &mut self.doubt {
+            inquiry.link = Some(link);
+            inquiry.next_question = engine.data.now.mono + QUESTION_PERIOD;
+        }
+    }
+
+    /// The inquiry, if `id` is its connection.
+    fn inquiry_with(&mut self, id: LinkId) -> Option<&mut Inquiry> {
+        match &mut self.doubt {
+            Some(Doubt::Leads(inquiry)) if inquiry.link.as_ref().is_some_and(|link| link.id == id) => {
+                Some(inquiry)
+            }
+            _ => None,
+        }
+    }
+
+    pub(in crate::replication) fn inquiry_opened(&mut self, effects: &mut Effects, id: LinkId) {
+        if let Some(link) = self.inquiry_with(id).and_then(|inquiry| inquiry.link.as_mut()) {
+            link.opened(effects);
+        }
+    }
+
+    pub(in crate::replication) fn inquiry_closed(&mut self, engine: &mut Engine, id: LinkId) {
+        if let Some(inquiry) = self.inquiry_with(id) {
+            inquiry.link = None;
+            inquiry.holds_writes_until = None;
+            self.decide_on_writes(engine);
+        }
+    }
+
+    /// Reads the configured primary's answer. Returns false, and takes nothing, if `id` is another connection.
+    pub fn inquiry_data(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        id: LinkId,
+        input: &mut BytesMut,
+    ) -> bool {
+        let Some(inquiry) = self.inquiry_with(id) else { return false };
+        let configured = inquiry.configured.clone();
+        let answer = match inquiry.link.as_mut().expect("it has this connection").next_reply(input) {
+            Ok(None) => return true,
+            Ok(Some(reply)) => match reply.value {
+                Value::Simple(text) => {
+                    text.strip_prefix(LINEAGE).and_then(|text| Report::parse(text.trim_start()))
+                }
+                _ => None,
+            },
+            Err(_) => None,
+        };
+        input.clear();
+        effects.close_link(id);
+        inquiry.link = None;
+        // A server that still loads its files may turn out to be the successor.
+        if answer.as_ref().is_none_or(|answer| answer.lineage.is_some()) {
+            inquiry.holds_writes_until = None;
+        }
+        if let Some(answer) = answer.filter(|answer| answer.standing != Standing::Waits) {
+            self.judge_configured_primary(engine, effects, configured, &answer);
+        }
+        self.decide_on_writes(engine);
+        true
+    }
+
+    fn judge_configured_primary(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        configured: Address,
+        answer: &Report,
+    ) {
+        let question = self.question(engine, configured.clone());
+        let (Some(own), Some(theirs)) = (&question.lineage, &answer.lineage) else { return };
+        if theirs.current().id == own.current().id {
+            // The configured primary follows this server, so the recorded promotion stands.
+            self.conflicts.note(effects, configured, None, engine.data.now.mono);
+            return self.end_doubt(effects);
+        }
+        if !may_lead(own, theirs) {
+            effects.warning(format!(
+                "The configured primary {configured} has seen a later promotion than this server's, so this server follows it"
+            ));
+            self.role_change = Some(RoleChange::Yield(configured));
+            return;
+        }
+        let conflict = judge_rivals(&question, answer).and_then(|yielding| {
+            let (send_to, command) = match yielding {
+                Yielding::Asking => (None, follow(&configured)),
+                Yielding::Answering => (Some(configured.clone()), follow(answer.receiver.as_ref()?)),
+            };
+            Some(Conflict { kind: Kind::SecondPrimary, with: Some(configured.clone()), send_to, command })
+        });
+        self.conflicts.note(effects, configured, conflict, engine.data.now.mono);
+    }
+
+    /// Takes the configured role of a primary if the servers follow each other in a circle. Otherwise:
+    ///
+    /// 1. P hands its role to R, which then loses its disk, and with it the record of its promotion.
+    /// 2. R follows P as it is configured, and P follows R as it has recorded. Nobody leads, even after restarts.
+    pub(super) fn leave_circle(&mut self, engine: &Engine, effects: &mut Effects) {
+        let is_configured_to_lead = matches!(self.doubt, Some(Doubt::Follows { .. }));
+        if is_configured_to_lead
+            && self.is_in_circle(engine)
+            && self.decisions.objection_to_leading().is_none()
+        {
+            effects.warning(
+                "This server's primary waits for this server in turn, so it leads as it is configured",
+            );
+            self.role_change = Some(RoleChange::Reclaim);
+        }
+    }
+
+    pub(in crate::replication) fn is_in_circle(&self, engine: &Engine) -> bool {
+        self.upstream
+            .link()
+            .is_some_and(|link| link.awaited_servers.iter().skip(1).any(|id| *id == engine.run_id))
+    }
+
+    /// The conflict of a recorded replica whose sentinels have forgotten the failover, and cannot learn of it.
+    pub(super) fn conflict_with_sentinels(&self, engine: &Engine) -> Option<Conflict> {
+        let Some(Doubt::Follows { named_since: Some(since), .. }) = self.doubt else { return None };
+        let link =
+            self.upstream.link().filter(|_| engine.data.now.mono.since(since) >= SENTINELS_PATIENCE)?;
+        let (host, port) = link.primary_address();
+        let with = Some(Address::new(host, port));
+        if link.is_streaming() {
+            let command = format!("FAILOVER TO {}", link.own_address.as_ref()?.words());
+            Some(Conflict { kind: Kind::SentinelsNameAReplica, send_to: with.clone(), with, command })
+        } else {
+            let kind = if self.is_in_circle(engine) { Kind::Circle } else { Kind::SentinelsNameAReplica };
+            Some(Conflict { kind, with, send_to: None, command: LEAD.to_owned() })
+        }
+    }
+}
+
+/// Whether one of Squall's sentinels is connected, which says so in the name of its subscription.
+pub(in crate::replication) fn is_watched_by_squall(engine: &Engine) -> bool {
+    let mut sentinels = engine.subscriptions.sentinels().filter_map(|id| engine.clients.get(id));
+    sentinels.any(|client| client.session.name.ends_with(b"-pubsub-squall"))
+}

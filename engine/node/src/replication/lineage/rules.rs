@@ -1,0 +1,184 @@
+//! The rules for whose data counts, as pure functions of what two servers report. Both servers apply them,
+//! and so reach the same verdict.
+
+use std::cmp::Ordering;
+
+use squall_clock::UnixMs;
+use squall_replication::Position;
+
+use super::list::Lineage;
+use super::report::{LogPromise, Report};
+
+/// How long a replica that refuses its primary may still be read and promoted. After that time the primary has
+/// taken so many writes that a promotion would lose more than it saves.
+pub(super) const CANDIDACY_MS: u64 = 60_000;
+
+/// Who has named a replica's primary, if no sync has followed yet. The later variant allows more.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::replication) enum Order {
+    Sentinel,
+    Operator,
+}
+
+/// Whether the replica may give up its data for the primary's.
+pub(super) fn may_follow(replica: &Report, primary: &Report) -> bool {
+    let (Some(own), Some(theirs)) = (&replica.lineage, &primary.lineage) else { return true };
+    // A replica of a replica has nothing to protect that its primary has given up itself.
+    let is_given_up = primary.given_up.as_ref().is_some_and(|given_up| given_up.covers(own));
+    if theirs.covers(own) || is_given_up || replica.order == Some(Order::Operator) {
+        return true;
+    }
+    let is_sent_by_sentinel = replica.order == Some(Order::Sentinel);
+    if !own.is_related_to(theirs) {
+        // A former primary that has returned empty rejoins. But whichever server the sentinels have
+        // promoted, and however late its epoch is, it never erases the original dataset.
+        return is_sent_by_sentinel && own.first().began > theirs.first().began;
+    }
+    match theirs.compare_decisions(own) {
+        // A failover or a restore has given up the replica's writes.
+        Ordering::Greater => true,
+        // The primary has lost writes in a restart. Only Squall's sentinels would promote the replica for
+        // that, so without them it follows, as a replica of Redis does.
+        Ordering::Equal => !replica.is_watched || lacks_only_unconfirmed_writes(replica, primary),
+        // The primary has missed a decision. That is its own promotion if it has led this replica before, and
+        // has crashed back to an older snapshot. Otherwise the configuration is older than a failover, and all
+        // writes since would be lost. Sentinels may take back a promotion of their own, such as an aborted one.
+        Ordering::Less => {
+            let is_by_sentinel = own.current().epoch.is_some_and(|epoch| epoch.is_by_sentinel);
+            !replica.is_watched && replica.has_followed || is_sent_by_sentinel && is_by_sentinel
+        }
+    }
+}
+
+/// Whether a replica that may follow loses writes by it, and does so only because no sentinel watches it.
+pub(super) fn loses_writes_by_default(replica: &Report, primary: &Report) -> bool {
+    may_follow(replica, primary) && !may_follow(&Report { is_watched: true, ..replica.clone() }, primary)
+}
+
+/// Whether the primary's log lacks only writes that were on their way to it when its process died. No client was
+/// told that these are stored, so a failover would save nothing, and would lose writes:
+///
+/// 1. P sends a write to R, and is killed before its log has that write.
+/// 2. P restarts at once, and acknowledges new writes.
+/// 3. R refuses P, the sentinels promote R, and the new writes are lost.
+fn lacks_only_unconfirmed_writes(replica: &Report, primary: &Report) -> bool {
+    let (Some(own), Some(theirs)) = (&replica.lineage, &primary.lineage) else { return true };
+    let has = |write: Option<Position>| write.is_none_or(|write| theirs.reaches(write, own));
+    match primary.log {
+        None => false,
+        // A power failure may have taken writes from this log for which a client has waited.
+        Some(LogPromise::Written) => has(replica.settled_write) && has(replica.awaited_write),
+        Some(LogPromise::Synced) => has(replica.settled_write),
+    }
+}
+
+/// Whether promoting a replica that refuses this primary would end the conflict at a small loss. Otherwise the
+/// replica is outdated at once.
+pub(super) fn is_candidate(replica: &Report, primary: &Report) -> bool {
+    let (Some(own), Some(theirs)) = (&replica.lineage, &primary.lineage) else { return false };
+    // A replica that returns late must not displace a month of writes.
+    let is_recent = |began: UnixMs| primary.now.0.saturating_sub(began.0) < CANDIDACY_MS;
+    let has_just_forked = theirs.fork_from(own).is_some_and(|fork| is_recent(fork.began));
+    let would_be_followed = own.is_related_to(theirs) || theirs.first().began > own.first().began;
+    has_just_forked && would_be_followed
+}
+
+/// Whether a server that has recorded its promotion may go on leading, although its configuration names a
+/// primary with the lineage `theirs`. It yields only to a decision that was made in the knowledge of its own,
+/// because a copy that was split off on purpose must survive the later failovers of the original.
+pub(super) fn may_lead(own: &Lineage, theirs: &Lineage) -> bool {
+    theirs.compare_decisions(own) != Ordering::Greater || !theirs.knows_decision_of(own)
+}
+
+#[cfg(test)]
+mod tests {
+    use squall_replication::ReplId;
+
+    use super::*;
+
+    /// Continues a lineage under the id `number`, which also gives its time, and writes up to `end` if that is not zero.
+    fn went_on(earlier: &Lineage, number: u8, end: u64) -> Lineage {
+        let mut lineage = earlier.clone();
+        lineage.continue_as(ReplId::from_random([number; 20]), UnixMs(u64::from(number)));
+        lineage.current_mut().end = end;
+        lineage.current_mut().last_write = (end > 0).then_some(end);
+        lineage
+    }
+
+    fn promoted(earlier: &Lineage, number: u8, end: u64) -> Lineage {
+        let mut lineage = went_on(earlier, number, end);
+        lineage.current_mut().epoch = Some(earlier.next_epoch(UnixMs(u64::from(number)), false));
+        lineage
+    }
+
+    /// A dataset that has seen a promotion, under whose id it has writes up to `end`.
+    fn dataset(number: u8, end: u64) -> Lineage {
+        let empty = Lineage::new(ReplId::from_random([number; 20]), UnixMs(u64::from(number)));
+        promoted(&empty, number + 1, end)
+    }
+
+    fn report(lineage: &Lineage) -> Report {
+        Report { lineage: Some(lineage.clone()), is_watched: true, ..Report::default() }
+    }
+
+    #[test]
+    fn only_a_watched_replica_refuses_a_primary_that_has_lost_writes() {
+        let replica = report(&dataset(1, 100));
+        assert!(may_follow(&replica, &report(&went_on(&dataset(1, 100), 3, 0))));
+        let crashed = report(&went_on(&dataset(1, 99), 3, 500));
+        assert!(!may_follow(&replica, &crashed));
+        assert!(!may_follow(&Report { order: Some(Order::Sentinel), ..replica.clone() }, &crashed));
+        assert!(may_follow(&Report { order: Some(Order::Operator), ..replica.clone() }, &crashed));
+        assert!(may_follow(&Report { is_watched: false, ..replica.clone() }, &crashed));
+        assert!(is_candidate(&replica, &crashed));
+        assert!(!is_candidate(&replica, &Report { now: UnixMs(CANDIDACY_MS + 3), ..crashed }));
+    }
+
+    #[test]
+    fn a_log_may_lack_the_writes_that_nobody_has_waited_for() {
+        let crashed = |log| Report { log: Some(log), ..report(&went_on(&dataset(1, 99), 3, 0)) };
+        let replica = Report { settled_write: dataset(1, 50).last_write(), ..report(&dataset(1, 100)) };
+        assert!(may_follow(&replica, &crashed(LogPromise::Written)));
+        let awaited = Report { awaited_write: dataset(1, 100).last_write(), ..replica.clone() };
+        assert!(!may_follow(&awaited, &crashed(LogPromise::Written)));
+        assert!(may_follow(&awaited, &crashed(LogPromise::Synced)));
+        let settled = Report { settled_write: dataset(1, 100).last_write(), ..replica };
+        assert!(!may_follow(&settled, &crashed(LogPromise::Synced)));
+    }
+
+    #[test]
+    fn a_later_decision_gives_writes_up_and_an_earlier_one_does_not() {
+        let former = Report { is_watched: false, ..report(&dataset(1, 100)) };
+        let successor = Report { is_watched: false, ..report(&promoted(&dataset(1, 90), 3, 200)) };
+        assert!(may_follow(&former, &successor));
+        assert!(!may_follow(&successor, &former));
+        assert!(may_follow(&successor, &Report { given_up: successor.lineage.clone(), ..former }));
+    }
+
+    #[test]
+    fn a_sentinel_replaces_only_the_younger_of_two_datasets() {
+        let ordered = |lineage: &Lineage| Report { order: Some(Order::Sentinel), ..report(lineage) };
+        let original = dataset(1, 100);
+        let interim = dataset(10, 5);
+        assert!(may_follow(&ordered(&interim), &report(&original)));
+        assert!(!may_follow(&report(&interim), &report(&original)));
+        assert!(!may_follow(&ordered(&original), &report(&interim)));
+        assert!(!is_candidate(&report(&interim), &report(&original)));
+    }
+
+    #[test]
+    fn a_promotion_yields_only_to_a_successor_that_knew_of_it() {
+        let own = went_on(&promoted(&dataset(1, 100), 3, 200), 9, 0);
+        assert!(!may_lead(&own, &promoted(&promoted(&dataset(1, 100), 3, 150), 4, 0)));
+        assert!(may_lead(&own, &promoted(&dataset(1, 100), 4, 0)));
+        assert!(may_lead(&own, &dataset(1, 100)));
+    }
+
+    #[test]
+    fn a_crash_loop_does_not_make_a_primary_forget_its_writes() {
+        let replica = dataset(1, 100);
+        let primary = (3..=255).fold(replica.clone(), |lineage, number| went_on(&lineage, number, 0));
+        assert!(primary.covers(&replica));
+        assert_eq!(Lineage::parse(&primary.to_string()), Some(primary));
+    }
+}

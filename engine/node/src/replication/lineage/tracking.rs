@@ -1,0 +1,320 @@
+//! Keeps a plain server's lineage in step with its history: reads it from the files, adds an entry for each new
+//! replication id, notes the writes, and hands it to snapshots and the append-only file.
+
+use squall_clock::{Mono, Nanos, UnixMs};
+use squall_commands::Engine;
+use squall_commands::config::AppendFsync;
+use squall_replication::{Position, ReplId};
+use squall_store::rdb::Aux;
+
+use super::list::{Epoch, Lineage};
+use super::report::LogPromise;
+use crate::persistence::{Mark, Persistence};
+use crate::replication::dataset_id::DatasetId;
+use crate::replication::generation::{history_of_file, is_plain};
+use crate::replication::{Replication, fresh_id};
+
+/// A primary that sends more this long after a write has that write in its log, unless its disk hangs.
+const SETTLING_TIME: Nanos = Nanos::from_secs(3);
+/// How many entries of a discarded lineage are kept for this server's own replicas.
+const GIVEN_UP_ENTRIES_MAX: usize = 8;
+
+#[derive(Default)]
+pub(in crate::replication) struct Tracker {
+    /// `None` in a cluster or a group, and at a replica that has no data yet. The end of its current entry may
+    /// be outdated, so readers call [`Replication::lineage`].
+    lineage: Option<Lineage>,
+    /// While no offset is counted: the number of changes at which the current entry began.
+    uncounted_since: Option<u64>,
+    /// Whether the lineage has changed since it was last given to the append-only file.
+    is_unlogged: bool,
+    // The fields of these names in a `Report` explain the next four.
+    pub(super) given_up: Option<Lineage>,
+    pub(super) log: Option<LogPromise>,
+    pub(super) settled_write: Option<Position>,
+    pub(super) awaited_write: Option<Position>,
+    /// The write that becomes `settled_write` next, and since when it waits.
+    settling_write: Option<(Position, Mono)>,
+}
+
+impl Tracker {
+    /// Takes a lineage over. It may have writes for which clients have waited.
+    fn replace(&mut self, lineage: Lineage) {
+        self.settled_write = lineage.last_write();
+        self.awaited_write = None;
+        self.settling_write = None;
+        self.lineage = Some(lineage);
+        self.uncounted_since = None;
+        self.is_unlogged = true;
+    }
+
+    /// Notes that the primary has asked for an acknowledgement, as it does for WAIT.
+    pub(super) fn note_awaited_write(&mut self) {
+        self.awaited_write = self.lineage.as_ref().and_then(Lineage::last_write);
+    }
+}
+
+impl Replication {
+    /// This server's lineage, including the writes that this turn has yet to flush.
+    pub(in crate::replication) fn lineage(&self, engine: &Engine) -> Option<Lineage> {
+        let mut lineage = self.tracker.lineage.clone()?;
+        let current = lineage.current_mut();
+        match self.tracker.uncounted_since {
+            Some(since) if self.upstream.is_none() => {
+                current.end = count_changes(engine).saturating_sub(since);
+                current.last_write = (current.end > 0).then_some(current.end);
+            }
+            Some(_) => {}
+            None => {
+                current.end = self.offset_after_flush(engine);
+                if current.end > self.offset() {
+                    current.last_write = Some(current.end);
+                }
+            }
+        }
+        Some(lineage)
+    }
+
+    /// Reads the lineage from the loaded file, or begins one for an empty primary.
+    pub(in crate::replication) fn load_lineage(&mut self, engine: &mut Engine, aux: Option<&Aux>) {
+        let lineage = match (aux, self.dataset_id) {
+            (Some(aux), known) => match stored_lineage(aux) {
+                Some(lineage) => lineage,
+                None => {
+                    let name = known.map(|id| id.name).or(history_of_file(aux));
+                    inferred_lineage(name.unwrap_or_else(|| fresh_id(engine)), aux)
+                }
+            },
+            (None, Some(id)) => Lineage::new(id.name, engine.data.now.unix_ms()),
+            (None, None) => return,
+        };
+        let has_open_log = aux.and_then(|aux| Mark::OpenLog.of(aux)).is_some();
+        let is_own_log = engine.config.appendonly && engine.config.preload_file.is_empty();
+        self.tracker.log = (has_open_log && is_own_log).then_some(match engine.config.appendfsync {
+            AppendFsync::Always => LogPromise::Synced,
+            AppendFsync::Everysec | AppendFsync::No => LogPromise::Written,
+        });
+        self.tracker.replace(lineage);
+        self.name_dataset_after_lineage();
+        // A file without a usable position leaves the server under an id of its own, whose offset starts anew.
+        self.continue_lineage(engine);
+    }
+
+    /// Adds an entry if the replication id has changed. The offset must not have moved since.
+    pub(in crate::replication) fn extend_lineage(&mut self, engine: &Engine) {
+        let id = self.primary.history().id;
+        if self.tracker.lineage.as_ref().is_some_and(|lineage| lineage.current().id != id) {
+            self.tracker.lineage = self.lineage(engine);
+            self.continue_lineage(engine);
+        }
+    }
+
+    /// Makes the replication id the current entry, and leaves the end of the previous one as it is.
+    fn continue_lineage(&mut self, engine: &Engine) {
+        let Some(lineage) = &mut self.tracker.lineage else { return };
+        lineage.continue_as(self.primary.history().id, engine.data.now.unix_ms());
+        self.tracker.uncounted_since = self.primary.position().is_none().then(|| count_changes(engine));
+        self.tracker.is_unlogged = true;
+    }
+
+    /// Adds the entry under which this server leads to `earlier`, which is `None` if it has never had data.
+    pub(in crate::replication) fn begin_leading_lineage(
+        &mut self,
+        engine: &Engine,
+        earlier: Option<Lineage>,
+    ) {
+        let dataset = self.dataset_id.filter(|_| is_plain(engine));
+        let new = dataset.map(|id| Lineage::new(id.name, engine.data.now.unix_ms()));
+        self.tracker.lineage = earlier.or(new);
+        self.continue_lineage(engine);
+    }
+
+    /// Makes the current entry that of a decision, and returns its time. `earlier` is the time of the same
+    /// decision in an earlier process, whose files have not got it.
+    pub(in crate::replication) fn decide_lineage(
+        &mut self,
+        engine: &Engine,
+        earlier: Option<UnixMs>,
+        is_by_sentinel: bool,
+    ) -> Option<UnixMs> {
+        let lineage = self.tracker.lineage.as_mut()?;
+        let epoch = match earlier {
+            Some(at) => Epoch { at, is_by_sentinel },
+            None => lineage.next_epoch(engine.data.now.unix_ms(), is_by_sentinel),
+        };
+        lineage.current_mut().epoch = Some(epoch);
+        self.tracker.is_unlogged = true;
+        Some(epoch.at)
+    }
+
+    /// Notes that the stream up to the current offset ends with a write.
+    #[inline]
+    pub fn note_write(&mut self) {
+        let offset = self.offset();
+        self.note_write_at(offset);
+    }
+
+    #[inline]
+    fn note_write_at(&mut self, offset: u64) {
+        if let Some(lineage) = &mut self.tracker.lineage
+            && self.tracker.uncounted_since.is_none()
+        {
+            lineage.current_mut().last_write = Some(offset);
+        }
+    }
+
+    /// Notes a part of the primary's stream. `last_write` is the offset after its last write, if it has one.
+    pub(in crate::replication) fn note_stream(&mut self, last_write: Option<u64>, now: Mono) {
+        if let Some(offset) = last_write {
+            self.note_write_at(offset);
+        }
+        let tracker = &mut self.tracker;
+        if let Some((write, _)) = tracker.settling_write.take_if(|(_, at)| now.since(*at) >= SETTLING_TIME) {
+            tracker.settled_write = Some(write);
+        }
+        if tracker.settling_write.is_none() {
+            let write = tracker.lineage.as_ref().and_then(Lineage::last_write);
+            tracker.settling_write = write.map(|write| (write, now));
+        }
+        if self.upstream.link().is_some_and(|link| link.acknowledgement_wanted) {
+            tracker.note_awaited_write();
+        }
+    }
+
+    /// Takes over the lineage of a primary that continues this server's history. The primary may have
+    /// writes that this server has yet to apply.
+    pub(in crate::replication) fn adopt_continued_lineage(
+        &mut self,
+        engine: &Engine,
+        theirs: Option<Lineage>,
+    ) {
+        self.extend_lineage(engine);
+        self.tracker.log = None;
+        let Some(own) = self.lineage(engine) else { return };
+        let Some(mut theirs) = theirs.filter(|theirs| theirs.current().id == own.current().id) else {
+            return;
+        };
+        let current = theirs.current_mut();
+        current.last_write = current.last_write.map(|offset| offset.min(self.offset()));
+        self.tracker.lineage = Some(theirs);
+        self.tracker.is_unlogged = true;
+        self.name_dataset_after_lineage();
+    }
+
+    /// Takes over the primary's lineage after a full sync or a rewind to `position`. `own` is the lineage of the
+    /// replaced data. Returns whether writes or a decision have been discarded.
+    pub(in crate::replication) fn adopt_lineage(
+        &mut self,
+        engine: &Engine,
+        own: Option<Lineage>,
+        theirs: Option<Lineage>,
+        position: Position,
+    ) -> bool {
+        if !is_plain(engine) {
+            return false;
+        }
+        let ends_there = |theirs: &Lineage| {
+            theirs.current().id == position.id && theirs.current().end == position.offset.0
+        };
+        let is_exact = theirs.as_ref().is_some_and(ends_there);
+        let mut lineage = theirs.unwrap_or_else(|| self.lineage_of_unnamed(own.as_ref(), position));
+        lineage.continue_as(position.id, engine.data.now.unix_ms());
+        if !is_exact {
+            // Redis, or a report from before the sync, does not tell where the last write is.
+            lineage.current_mut().end = position.offset.0;
+            lineage.current_mut().last_write = Some(position.offset.0);
+        }
+        let has_lost_decision = own.as_ref().is_some_and(|own| own.compare_decisions(&lineage).is_gt());
+        let discarded = own.filter(|own| !lineage.covers(own));
+        let has_discarded = discarded.is_some() || has_lost_decision;
+        if let Some(discarded) = discarded {
+            self.tracker.given_up = Some(discarded.tail(GIVEN_UP_ENTRIES_MAX));
+        }
+        self.tracker.replace(lineage);
+        self.tracker.log = None;
+        self.name_dataset_after_lineage();
+        has_discarded
+    }
+
+    /// The beginning of the lineage of a primary that states none. Redis names no dataset either, so its first
+    /// replication id becomes the dataset id. That stays through its restarts, until somebody names another primary.
+    fn lineage_of_unnamed(&self, own: Option<&Lineage>, position: Position) -> Lineage {
+        let is_ordered = self.upstream.link().is_some_and(|link| link.order.is_some());
+        let kept = own.filter(|_| !is_ordered).map(|own| own.first().id);
+        let name = self.dataset_id.map(|id| id.name).or(kept).unwrap_or(position.id);
+        Lineage::new(name, UnixMs(0))
+    }
+
+    /// Forgets the lineage, because the dataset has been deleted to make room for the primary's.
+    pub(in crate::replication) fn drop_lineage(&mut self, engine: &Engine) {
+        let given_up = self.lineage(engine).map(|lineage| lineage.tail(GIVEN_UP_ENTRIES_MAX));
+        self.tracker = Tracker { given_up, ..Tracker::default() };
+    }
+
+    fn name_dataset_after_lineage(&mut self) {
+        let Some(name) = self.tracker.lineage.as_ref().map(|lineage| lineage.first().id) else { return };
+        if self.dataset_id.is_none_or(|id| id.name != name) {
+            self.dataset_id = Some(DatasetId::new(name).replacing(self.dataset_id));
+        }
+    }
+
+    /// Adds the lineage to the header of a snapshot.
+    pub(in crate::replication) fn mark_lineage(&self, engine: &Engine, aux: &mut Aux) {
+        if let Some(lineage) = self.lineage(engine) {
+            Mark::Lineage.put(aux, &lineage.to_string());
+        }
+    }
+
+    /// Appends the lineage to the log if it has changed. That has to precede the writes under a new id, or a
+    /// restart would find an id whose origin it does not know.
+    #[inline]
+    pub fn log_lineage(&mut self, engine: &Engine, persistence: &mut Persistence) {
+        if std::mem::take(&mut self.tracker.is_unlogged) {
+            self.log_changed_lineage(engine, persistence);
+        }
+    }
+
+    #[cold]
+    fn log_changed_lineage(&self, engine: &Engine, persistence: &mut Persistence) {
+        if let Some(lineage) = self.lineage(engine) {
+            persistence.log.note_position(self.position());
+            persistence.log.note_lineage(&lineage.to_string());
+        }
+    }
+}
+
+/// The number of changes since this process began.
+fn count_changes(engine: &Engine) -> u64 {
+    engine.node_status.saved_changes + engine.data.dirty
+}
+
+/// The lineage that a file states, brought up to the end of that file. Returns `None` if there is none, or if
+/// Redis or an earlier release has continued the log under other ids, and so may have discarded writes.
+fn stored_lineage(aux: &Aux) -> Option<Lineage> {
+    let mut lineage = Lineage::parse(Mark::Lineage.of(aux)?)?;
+    let position = aux.replication.as_ref();
+    let is_current = position.is_none_or(|position| position.id == lineage.current().id.as_str());
+    if !is_current || history_of_file(aux).is_some_and(|id| lineage.find(id).is_none()) {
+        return None;
+    }
+    let current = lineage.current_mut();
+    current.end = position.map_or(current.end, |position| position.offset);
+    if let Some(offset) = Mark::LaterWrite.of(aux) {
+        // Commands without an offset are at least one more change than the lineage has counted.
+        let last_write = offset.parse().unwrap_or(current.end.saturating_add(1));
+        current.last_write = Some(last_write);
+        current.end = current.end.max(last_write);
+    }
+    Some(lineage)
+}
+
+/// The lineage of a file that states none. Its beginning is unknown, and so is its last write.
+fn inferred_lineage(dataset: ReplId, aux: &Aux) -> Lineage {
+    let mut lineage = Lineage::new(dataset, UnixMs(0));
+    lineage.continue_as(history_of_file(aux).unwrap_or(dataset), UnixMs(0));
+    let offset = aux.replication.as_ref().map(|position| position.offset);
+    lineage.current_mut().end = offset.unwrap_or(0);
+    // Without an offset, only a server that has synced from this one is known to have these writes.
+    lineage.current_mut().last_write = Some(offset.unwrap_or(u64::MAX));
+    lineage
+}

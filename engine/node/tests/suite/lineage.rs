@@ -1,0 +1,213 @@
+//! A replica gives up writes only if somebody has decided so, and a recorded role counts only while it holds.
+
+use squall_resp::Value;
+
+use crate::mesh::{A, B, C, Mesh, assert_in_step, pair, port, seconds};
+
+const LOG: &[&str] = &["--appendonly", "yes"];
+const LOG_OF_COMMANDS: &[&str] = &["--appendonly", "yes", "--aof-use-rdb-preamble", "no"];
+const SNAPSHOTS: &[&str] = &["--save", "3600 1"];
+const OF_A: &[&str] = &["--replicaof", "primary", "7000"];
+
+/// Connects as one of Squall's sentinels does.
+fn watch(mesh: &mut Mesh, at: usize) {
+    mesh.call(at, &["CLIENT", "SETNAME", "sentinel-00000000-pubsub-squall"]);
+    mesh.call(at, &["SUBSCRIBE", "__sentinel__:hello"]);
+    mesh.another_client(at);
+    mesh.run(seconds(1));
+}
+
+/// B follows A because its command line says so.
+fn configured_pair(count: usize, settings: &[&str]) -> Mesh {
+    let mut mesh = Mesh::of(count, settings);
+    mesh.call(A, &["SET", "first", "1"]);
+    mesh.restart(B, OF_A);
+    mesh.run(seconds(2));
+    mesh
+}
+
+fn conflict(mesh: &mut Mesh, at: usize) -> Option<String> {
+    let info = mesh.text(at, &["INFO", "replication"]);
+    info.lines().find_map(|line| line.strip_prefix("conflict0:")).map(str::to_owned)
+}
+
+#[test]
+fn a_watched_replica_refuses_exactly_the_files_that_lack_a_write() {
+    for persistence in [SNAPSHOTS, LOG, LOG_OF_COMMANDS] {
+        for is_write_lost in [false, true] {
+            let mut mesh = configured_pair(2, persistence);
+            watch(&mut mesh, B);
+            mesh.call(A, &["BGREWRITEAOF"]);
+            mesh.run(seconds(1));
+            mesh.call(A, &["SAVE"]);
+            let files = mesh.servers[A].disk.files.clone();
+            mesh.call(A, if is_write_lost { &["SET", "later", "1"] } else { &["PUBLISH", "news", "1"] });
+            mesh.call(A, &["WAIT", "1", "0"]);
+            // The replica restarts too, and no sentinel has found it again.
+            mesh.call(B, &["SAVE"]);
+            mesh.run(seconds(1));
+            mesh.servers[A].disk.files = files;
+            mesh.restart(A, &[]);
+            mesh.restart(B, OF_A);
+            mesh.run(seconds(3));
+            assert_eq!(conflict(&mut mesh, B).is_some(), is_write_lost, "{persistence:?}");
+            assert_eq!(mesh.text(B, &["EXISTS", "later"]) == "1", is_write_lost);
+        }
+    }
+}
+
+#[test]
+fn writes_before_the_first_replica_are_counted() {
+    for is_write_lost in [false, true] {
+        let mut mesh = Mesh::of(2, &[]);
+        mesh.call(A, &["SET", "first", "1"]);
+        mesh.call(A, &["SAVE"]);
+        if is_write_lost {
+            mesh.call(A, &["SET", "later", "1"]);
+        }
+        mesh.replica_of(B, A);
+        watch(&mut mesh, B);
+        mesh.run(seconds(1));
+        mesh.restart(A, &[]);
+        mesh.run(seconds(3));
+        assert_eq!(conflict(&mut mesh, B).is_some(), is_write_lost);
+    }
+}
+
+#[test]
+fn a_write_that_was_on_its_way_to_the_log_causes_no_refusal() {
+    let mut mesh = pair(LOG);
+    watch(&mut mesh, B);
+    mesh.servers[A].hold_disk = true;
+    assert_eq!(mesh.try_call(A, &["SET", "unacknowledged", "1"]), None);
+    assert_eq!(mesh.text(B, &["GET", "unacknowledged"]), "1");
+    mesh.restart(A, &[]);
+    mesh.run(seconds(3));
+    assert_in_step(&mut mesh, &[A, B]);
+}
+
+#[test]
+fn both_servers_report_a_refusal_until_its_command_ends_it() {
+    let mut mesh = pair(&[]);
+    // A repeated order changes nothing, and is no consent to the later loss.
+    mesh.replica_of_again(B, A);
+    mesh.restart(A, &[]);
+    mesh.run(seconds(50));
+    let command = format!("command=REPLICAOF primary {}", port(A));
+    for at in [A, B] {
+        let conflict = conflict(&mut mesh, at).expect("it reports the refusal");
+        assert!(conflict.starts_with("kind=refused-sync") && conflict.ends_with(&command), "{conflict}");
+    }
+    assert!(mesh.has_logged(A, "refuses to sync"));
+    assert_eq!(mesh.text(B, &["GET", "first"]), "1");
+    assert_eq!(mesh.info(B, "master_outdated_replid"), mesh.info(A, "master_replid"));
+
+    mesh.run(seconds(15));
+    assert!(mesh.text(B, &["GET", "first"]).starts_with("MASTERDOWN This replica is outdated"));
+    assert_eq!(mesh.info(B, "slave_priority"), "0");
+
+    mesh.replica_of_again(B, A);
+    mesh.run(seconds(2));
+    assert_in_step(&mut mesh, &[A, B]);
+    assert_eq!([conflict(&mut mesh, A), conflict(&mut mesh, B)], [None, None]);
+    assert_eq!(mesh.call(B, &["GET", "first"]), Value::Null);
+}
+
+#[test]
+fn a_replica_that_returns_late_is_outdated_at_once() {
+    let mut mesh = configured_pair(2, LOG);
+    mesh.isolate(B);
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.run(seconds(61));
+    mesh.restart(B, OF_A);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.info(B, "replica_outdated"), "1");
+    assert_eq!(mesh.text(B, &["REPLICAOF", "NO", "ONE"]), "OK");
+    assert_eq!(mesh.text(B, &["GET", "first"]), "1");
+}
+
+#[test]
+fn a_recorded_promotion_yields_to_the_configured_primary_that_has_succeeded_it() {
+    for persistence in [SNAPSHOTS, LOG] {
+        let mut mesh = configured_pair(2, persistence);
+        mesh.call(A, &["FAILOVER"]);
+        mesh.run(seconds(2));
+        mesh.call(B, &["SAVE"]);
+        mesh.isolate(B);
+        mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+        mesh.call(A, &["SET", "newer", "1"]);
+        mesh.restart(B, OF_A);
+        assert!(mesh.text(B, &["SET", "stray", "1"]).starts_with("READONLY"));
+        mesh.run(seconds(2));
+        assert_in_step(&mut mesh, &[A, B]);
+    }
+}
+
+#[test]
+fn a_copy_that_was_split_off_stays_a_primary_and_both_say_so() {
+    let mut mesh = configured_pair(3, LOG);
+    mesh.replica_of(C, A);
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.call(B, &["SET", "own", "1"]);
+    mesh.call(A, &["SET", "other", "1"]);
+    mesh.run(seconds(2));
+    for at in [A, C] {
+        mesh.call(at, &["FAILOVER"]);
+        mesh.run(seconds(2));
+    }
+    mesh.restart(B, OF_A);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.text(B, &["SET", "more", "1"]), "OK");
+    for at in [A, B] {
+        assert!(conflict(&mut mesh, at).is_some_and(|conflict| conflict.starts_with("kind=second-primary")));
+    }
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(7));
+    assert_eq!([conflict(&mut mesh, A), conflict(&mut mesh, B)], [None, None]);
+}
+
+#[test]
+fn a_recorded_replica_leads_if_its_successor_has_lost_its_disk() {
+    for stale_reads in ["yes", "no"] {
+        let mut mesh =
+            configured_pair(2, &["--appendonly", "yes", "--replica-serve-stale-data", stale_reads]);
+        mesh.call(A, &["FAILOVER"]);
+        mesh.run(seconds(2));
+        mesh.call(B, &["SET", "later", "1"]);
+        mesh.servers[B].disk.files.clear();
+        mesh.restart(B, OF_A);
+        mesh.restart(A, &[]);
+        mesh.run(seconds(5));
+        assert_eq!(mesh.info(A, "role"), "master");
+        assert_eq!(mesh.text(B, &["GET", "later"]), "1");
+    }
+}
+
+#[test]
+fn a_sync_is_complete_only_when_it_is_saved() {
+    let slow_saves = ["--save", "3600 1", "--rdb-key-save-delay", "5000000"];
+    let mut mesh = Mesh::of(2, SNAPSHOTS);
+    for key in ["one", "two", "three"] {
+        mesh.call(A, &["SET", key, "1"]);
+    }
+    mesh.restart(B, &slow_saves);
+    mesh.replica_of(B, A);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.info(B, "master_link_status"), "up");
+    assert_eq!(mesh.info(B, "slave_priority"), "0");
+    assert!(mesh.text(B, &["READY"]).contains("has not saved"));
+
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.restart(B, &[]);
+    assert!(
+        mesh.text(B, &["SET", "k", "v"]).starts_with("READONLY"),
+        "it does not lead with an empty directory"
+    );
+    assert!(conflict(&mut mesh, B).is_some_and(|conflict| conflict.starts_with("kind=outdated-files")));
+
+    mesh.replica_of(B, A);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(B, &["READY"]), "OK");
+    assert_eq!(mesh.info(B, "slave_priority"), "100");
+}
