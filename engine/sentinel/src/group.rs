@@ -31,6 +31,8 @@ pub(crate) struct Group {
     pub replaced_primaries: Vec<Address>,
     /// The latest datasets that primaries have had in place of that one. Replicas have to give these up, and no others.
     pub interim_datasets: Vec<String>,
+    /// A host name under which the primary follows a server that is known under another address.
+    pub alias: Option<Address>,
     /// The epoch of this sentinel's last vote, and whom it was for. A restart forgets the name.
     pub vote_epoch: u64,
     pub voted_for: Option<String>,
@@ -66,6 +68,7 @@ impl Group {
             restore_stamp: config.restore_stamp,
             replaced_primaries: config.replaced_primaries,
             interim_datasets: Vec::new(),
+            alias: None,
             vote_epoch: config.vote_epoch,
             voted_for: None,
             // The leader that it has voted for may be at work.

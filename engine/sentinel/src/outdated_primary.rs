@@ -66,10 +66,33 @@ impl Group {
     /// 2. A follows B, as it has recorded. The sentinels know no other server, and nobody takes writes.
     pub fn learn_primary_of_primary(&mut self, core: &mut Core) {
         let info = &self.primary().info;
-        let is_wanted = info.has_lineage && !self.settings.is_redis_compatible;
-        if let Some(address) = info.primary.clone().filter(|_| is_wanted) {
-            self.learn_replica(core, &address);
+        let has_answered = info.is_linked || info.refuses_dataset;
+        let is_wanted = info.has_lineage && has_answered && !self.settings.is_redis_compatible;
+        let address =
+            info.primary.clone().filter(|address| is_wanted && self.alias.as_ref() != Some(address));
+        if let Some(address) = address
+            && self.learn_replica(core, &address)
+        {
+            self.servers.get_mut(&address).expect("it has just been learned").is_hearsay = true;
         }
+    }
+
+    /// Forgets a server that was learned in that way, and returns true, if its name has led to the IP address of a
+    /// known one. Otherwise a failover would order the promoted server to follow itself.
+    pub fn forget_alias(&mut self, core: &mut Core, address: &Address, ip: &str) -> bool {
+        let reached = Address::new(ip, address.port);
+        let is_known = self.servers.values().any(|other| other.address != *address && other.is_at(&reached));
+        let is_hearsay =
+            self.servers.get_mut(address).is_some_and(|server| std::mem::take(&mut server.is_hearsay));
+        if !is_known || !is_hearsay || *address == self.primary {
+            return false;
+        }
+        let mut server = self.servers.remove(address).expect("it was found above");
+        server.commands.close(core);
+        server.feed.close(core);
+        self.alias = Some(address.clone());
+        core.changed();
+        true
     }
 
     /// Whether the server leads, and the group's primary is its replica and in sync. It has all of the data then.

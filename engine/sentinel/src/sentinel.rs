@@ -92,6 +92,9 @@ impl Sentinel {
         match self.core.links.get(&connection).cloned() {
             Some(LinkOwner::Server { group, address, is_feed }) => {
                 let Some(group) = self.groups.get_mut(&group) else { return };
+                if group.forget_alias(&mut self.core, &address, peer) {
+                    return;
+                }
                 let Some(server) = group.servers.get_mut(&address) else { return };
                 let credentials = &group.settings.credentials;
                 server.resolved = (address.host != peer && !peer.is_empty()).then(|| peer.to_owned());

@@ -57,6 +57,8 @@ pub(crate) struct Server {
     pub misdirected_since: Option<Mono>,
     /// The log has told that this process keeps another dataset than the primary's.
     pub is_spared: bool,
+    /// Only the group's primary has named it, as the server that it follows.
+    pub is_hearsay: bool,
     /// Since when the server has answered that it loads its data.
     pub loading_since: Option<Mono>,
 }
@@ -99,6 +101,7 @@ impl Server {
             reconfiguration: None,
             misdirected_since: None,
             is_spared: false,
+            is_hearsay: false,
             loading_since: None,
         }
     }

@@ -173,7 +173,7 @@ pub(super) fn judge_rivals(question: &Report, answer: &Report) -> Option<Yieldin
     let asking = question.lineage.as_ref().filter(|_| question.standing == Standing::Leads)?;
     let answering = answer.lineage.as_ref()?;
     let is_rival = match answer.standing {
-        Standing::Leads => true,
+        Standing::Leads => answering.find(asking.current().id).is_none(),
         // A replica may not have noticed yet that the asking server has restarted, and taken a new id.
         Standing::Streams => asking.find(answering.current().id).is_none(),
         Standing::Waits => false,

@@ -185,8 +185,9 @@ impl Replication {
     ) {
         let question = self.question(engine, configured.clone());
         let (Some(own), Some(theirs)) = (&question.lineage, &answer.lineage) else { return };
-        if theirs.current().id == own.current().id {
-            // The configured primary follows this server, so the recorded promotion stands.
+        // The configured primary has followed this process, so the recorded promotion has held. If it has been
+        // promoted since, that may be a mistake, and no primary that keeps running yields to such a promotion.
+        if theirs.find(own.current().id).is_some() {
             self.conflicts.note(effects, configured, None, engine.data.now.mono);
             return self.end_doubt(effects);
         }
