@@ -7,15 +7,16 @@ use squall_runner::measures::lack_of_program;
 use squall_runner::rules::SquallRules;
 use squall_runner::run::rehearsal::Rehearsal;
 use squall_runner::run::worker_pool::StopSignal;
-use squall_scenario_format::file::{Order, Scenario};
+use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
+use crate::generate::compared::compared;
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm,
-    power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm, site_swarm,
-    swarm,
+    past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm,
+    site_swarm, swarm,
 };
 use crate::report::recording::Recording;
 
@@ -123,6 +124,11 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "upgrade-keeps-the-roles",
     "sentinel-upgrade-keeps-the-roles",
     "sentinel-keeps-a-restore",
+    "crash-after-a-clean-restart",
+    "repeated-replicaof",
+    "sentinels-lose-their-files",
+    "second-primary-after-a-failback",
+    "successor-loses-its-disk",
     "rewound-replica-crashes",
     "fullresync-offset-too-new",
     "half-command-in-the-backlog",
@@ -305,7 +311,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "swarm",
         title: "Each seed generates nodes, configuration, links, clients, faults and failovers",
         is_clustered: false,
-        draw: |seed| loss_age::bounded(swarm::draw(seed)),
+        draw: |seed| past::instead_of(seed, compared(loss_age::bounded(swarm::draw(seed)))),
     },
     GeneratedScenario {
         name: "cluster-swarm",
@@ -347,7 +353,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "sentinel-swarm",
         title: "Each seed generates a primary with replicas and sentinels, clients, faults and failovers",
         is_clustered: false,
-        draw: |seed| loss_age::bounded(sentinel_swarm::draw(seed)),
+        draw: |seed| past::instead_of(seed, compared(loss_age::bounded(sentinel_swarm::draw(seed)))),
     },
     GeneratedScenario {
         name: "procedure-swarm",
@@ -566,9 +572,9 @@ impl Source {
                     found.scenario = (generated.draw)(seed);
                     let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
-                    found.scenario.operator.retain(|step| {
-                        !matches!(step.get_ref().order, Order::HoldSyncs { .. } | Order::ShortenLog { .. })
-                    });
+                    found.scenario.operator.retain(|step| !step.get_ref().order.needs_simulated_disk());
+                    // The seed is about these servers, and one of them may be the one that Squall is compared with.
+                    found.scenario.never_worse_than = None;
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
                 }
                 let unknown = Rehearsal::default();

@@ -2,6 +2,7 @@
 
 use squall_runner::run::detail::Detail;
 use squall_runner::run::replay::{KeptTrace, ReplayCheck};
+use squall_runner::run::rival::compare;
 use squall_runner::run::simulation::{RunOptions, add_run_without_faults, simulate};
 use squall_runner::run::trace_clock::with_scenario_clock;
 use squall_scenario_format::file::Scenario;
@@ -22,6 +23,7 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     options.trace = options.trace.or(kept.clone().map(|kept| Box::new(kept) as TraceSink));
     let cancel = options.cancel.clone();
     let mut run = simulate(scenario, options, None)?;
+    run.outcome.comparison = compare(scenario, seed, &run.outcome, cancel.as_ref())?;
     let mut report = Report::new(name, scenario, seed, &run, detail);
     let findings = &report.measures.findings;
     // Only a full report explains harm, so other runs pay for the comparison only if their verdict depends on it.

@@ -13,6 +13,7 @@ use crate::backups::{BackupJob, BackupStep};
 use crate::file::{Compatible, NodeSpec, Order, Scenario, Zone};
 use crate::measure_table::MeasureTable;
 use crate::names::Intervals;
+use crate::order::ServerFiles;
 use crate::programs::{ENDPOINT_NAMES, PROGRAM};
 use crate::roles::{GROUP, Role};
 use crate::rules::Rules;
@@ -414,6 +415,9 @@ impl Checker<'_> {
                     | Order::SendOnce { .. }
                     | Order::Upgrade { .. }
                     | Order::Interrupt { .. }
+                    | Order::Stop { .. }
+                    | Order::Start { .. }
+                    | Order::RemoveFiles { files: ServerFiles::Config, .. }
                         if self.is_sentinel(node) => {}
                     _ => self.check_node_name(step.span(), node)?,
                 }
@@ -427,6 +431,13 @@ impl Checker<'_> {
             if matches!(order, Order::ShortenLog { .. }) && !has_log {
                 let message = "`shorten-log` needs a node with `appendonly = true`".to_owned();
                 return Err(self.error_at(step.span(), message, None));
+            }
+            if matches!(order, Order::EditReplicaof { .. }) && self.scenario.config_file.is_none() {
+                return Err(self.error_at(
+                    step.span(),
+                    "`edit-replicaof` needs `config_file`".to_owned(),
+                    None,
+                ));
             }
             let (Order::Restart { config, .. } | Order::RollingRestart { config, .. }) = order else {
                 continue;

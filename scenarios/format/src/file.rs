@@ -17,7 +17,7 @@ use crate::programs::{EndpointSpec, PROGRAM, ProgramSpec};
 use crate::sentinel_group::SentinelGroup;
 
 pub use crate::compatible::Compatible;
-pub use crate::order::{Condition, FailoverMode, LogShortening, Order};
+pub use crate::order::{Condition, FailoverMode, LogShortening, Order, ServerFiles};
 pub use crate::procedures::ConfigFile;
 pub use crate::setting::Setting;
 pub use crate::site_spec::SiteSpec;
@@ -68,8 +68,12 @@ pub struct Scenario {
     /// redis.conf for every node: `repl-timeout = 10`. A list repeats the directive, and `{node}` is the node's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub server: BTreeMap<String, Setting>,
-    /// Puts the configuration of each simulated node into the file `squall.conf` on its disk, which each start reads.
-    /// Default: there is no file, as with options on the command line.
+    /// A real server, such as `"redis-server"`, that the run must not end worse than. It plays the scenario too, if the
+    /// nodes do not recover or lose more than the last seconds of writes. If the nodes report a refusal that protects data,
+    /// the run sends the command that they name.
+    pub never_worse_than: Option<String>,
+    /// Puts the configuration of each node into a file on its disk, which each start reads. Default: every start has the
+    /// scenario's configuration, as with options on the command line.
     pub config_file: Option<ConfigFile>,
     /// A cluster, instead of nodes.
     pub cluster: Option<ClusterSpec>,
@@ -369,11 +373,20 @@ pub struct RecoveryPhase {
     /// values, all these nodes must have the same one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub parameters: BTreeMap<String, Setting>,
+    /// With `never_worse_than`: the nodes have to recover even where that server does not, and get no command that ends
+    /// a refusal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unconditional: bool,
 }
 
 impl Default for RecoveryPhase {
     fn default() -> RecoveryPhase {
-        RecoveryPhase { within: sixty_seconds(), without: Vec::new(), parameters: BTreeMap::new() }
+        RecoveryPhase {
+            within: sixty_seconds(),
+            without: Vec::new(),
+            parameters: BTreeMap::new(),
+            unconditional: false,
+        }
     }
 }
 
@@ -460,10 +473,15 @@ impl Scenario {
         sets("shards") && (self.cluster.is_some() || sets("cluster-enabled"))
     }
 
-    /// Tells whether the scenario has configuration files or steps of procedures, which need simulated nodes.
+    /// Tells whether the scenario has configuration files or steps of procedures, which need simulated machines.
     pub fn has_procedures(&self) -> bool {
         self.config_file.is_some()
             || self.operator.iter().any(|step| step.get_ref().order.is_procedure_step())
+    }
+
+    /// Tells whether `never_worse_than` decides if the nodes have to recover, and whether refusals get their remedy.
+    pub fn has_conditional_recovery(&self) -> bool {
+        self.never_worse_than.is_some() && !self.recovery.unconditional
     }
 
     /// Tells whether the cluster runs itself.

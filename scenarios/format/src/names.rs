@@ -248,6 +248,10 @@ impl Order {
             | Order::BackUp { node }
             | Order::Restore { node }
             | Order::ShortenLog { node, .. }
+            | Order::RemoveFiles { node, .. }
+            | Order::StrayStart { node }
+            | Order::MoveFromRedis { node }
+            | Order::EditReplicaof { node, .. }
             | Order::Await { node, .. } => Some(node),
             Order::RollingRestart { .. }
             | Order::HoldSyncs { .. }

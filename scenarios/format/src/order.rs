@@ -119,17 +119,18 @@ pub enum Order {
     /// Ends all faults now.
     Heal,
     /// Sends `SHUTDOWN`, and waits until the process has ended. This order and those below are the steps of procedures.
-    /// They need simulated nodes, and the time of `[faults]` lasts until they are done.
+    /// They need the simulator, and the time of `[faults]` lasts until they are done. Real servers take all of them but
+    /// `back-up`, `restore`, `hold-syncs` and `shorten-log`.
     Stop {
-        /// The node.
+        /// A node or a sentinel.
         node: String,
         /// Sends `SHUTDOWN FAILOVER` instead.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         failover: bool,
     },
-    /// Starts a node that was stopped.
+    /// Starts a server that was stopped.
     Start {
-        /// The node.
+        /// A node or a sentinel.
         node: String,
         /// Empties its data directory first. Its configuration file stays.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -190,6 +191,32 @@ pub enum Order {
         /// its last 200 bytes, as another tool might. `remove` takes the whole directory of the log.
         how: LogShortening,
     },
+    /// Removes some files of a server that is down, after `stop` or during an `interrupt`.
+    RemoveFiles {
+        /// A node or a sentinel.
+        node: String,
+        /// Which of its files.
+        files: ServerFiles,
+    },
+    /// Changes `replicaof` in the configuration file of a node, for its next start. It needs `config_file`.
+    EditReplicaof {
+        /// The node.
+        node: String,
+        /// The primary that the file names from then on. Default: the line is removed.
+        of: Option<String>,
+    },
+    /// Starts a second server without any configuration in the directory of a running node. That start has to fail,
+    /// because the port is in use. Beside a real server the order does nothing, since its machine runs only one program.
+    StrayStart {
+        /// The node.
+        node: String,
+    },
+    /// Brings a dataset over from Redis: the node replicates a stand-in for a primary of Redis, which has a hundred keys,
+    /// and is promoted when it is in sync. That replaces the node's data, so clients should begin later.
+    MoveFromRedis {
+        /// The node.
+        node: String,
+    },
     /// Lets time pass before the next order.
     Wait {
         /// How long.
@@ -198,6 +225,23 @@ pub enum Order {
     },
     /// Waits until all nodes and sentinels agree on the roles, as for `[recovery]`.
     Settle,
+}
+
+/// Some of the files of a server.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, JsonSchema, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ServerFiles {
+    /// The snapshot and the directory of the append-only file.
+    Data,
+    /// Only the snapshot.
+    Snapshot,
+    /// Only the directory of the append-only file.
+    Log,
+    /// `decisions-PORT.conf`, in which Squall records its role. Other servers have no such file.
+    Decisions,
+    /// The file of `config_file`, or sentinel.conf. The next start makes it afresh from the scenario, as a container does
+    /// from its template.
+    Config,
 }
 
 /// How an operator shortens an append-only file.
@@ -260,7 +304,11 @@ impl Order {
             | Order::BackUp { node }
             | Order::Restore { node }
             | Order::ShortenLog { node, .. }
+            | Order::RemoveFiles { node, .. }
+            | Order::StrayStart { node }
+            | Order::MoveFromRedis { node }
             | Order::Await { node, .. } => vec![node],
+            Order::EditReplicaof { node, of } => [node].into_iter().chain(of).map(String::as_str).collect(),
             Order::Replicate { node, of } | Order::HandOver { node, of } | Order::Demote { node, of } => {
                 vec![node, of]
             }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::file::{Condition, FailoverMode, LogShortening, OperatorStep, Order};
+use crate::file::{Condition, FailoverMode, LogShortening, OperatorStep, Order, ServerFiles};
 
 impl fmt::Display for OperatorStep {
     /// Writes the step in the form `at 5s: promote b`.
@@ -51,9 +51,26 @@ impl fmt::Display for Order {
             Order::ShortenLog { node, how: LogShortening::Repair } => write!(f, "repair the log of {node}"),
             Order::ShortenLog { node, how: LogShortening::Cut } => write!(f, "cut the log of {node}"),
             Order::ShortenLog { node, how: LogShortening::Remove } => write!(f, "remove the log of {node}"),
+            Order::RemoveFiles { node, files } => write!(f, "remove the {files} of {node}"),
+            Order::EditReplicaof { node, of: Some(of) } => write!(f, "configure {node} as a replica of {of}"),
+            Order::EditReplicaof { node, of: None } => write!(f, "configure {node} as a primary"),
+            Order::StrayStart { node } => write!(f, "start a second server in the directory of {node}"),
+            Order::MoveFromRedis { node } => write!(f, "move a dataset from Redis to {node}"),
             Order::Wait { lasting } => write!(f, "wait for {lasting}"),
             Order::Settle => f.write_str("wait until the nodes agree"),
         }
+    }
+}
+
+impl fmt::Display for ServerFiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ServerFiles::Data => "data files",
+            ServerFiles::Snapshot => "snapshot",
+            ServerFiles::Log => "append-only file",
+            ServerFiles::Decisions => "recorded decisions",
+            ServerFiles::Config => "configuration file",
+        })
     }
 }
 

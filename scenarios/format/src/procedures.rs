@@ -1,5 +1,5 @@
 //! What a scenario needs to follow the procedures of the manual: configuration files, and the orders that act on a
-//! machine. Only simulated nodes have them.
+//! machine. Only the simulator has them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -30,8 +30,20 @@ impl Order {
                 | Order::Restore { .. }
                 | Order::HoldSyncs { .. }
                 | Order::ShortenLog { .. }
+                | Order::RemoveFiles { .. }
+                | Order::EditReplicaof { .. }
+                | Order::StrayStart { .. }
+                | Order::MoveFromRedis { .. }
                 | Order::Wait { .. }
                 | Order::Settle
+        )
+    }
+
+    /// Tells whether the order works on the simulated disk, which real servers do not use.
+    pub fn needs_simulated_disk(&self) -> bool {
+        matches!(
+            self,
+            Order::BackUp { .. } | Order::Restore { .. } | Order::HoldSyncs { .. } | Order::ShortenLog { .. }
         )
     }
 }

@@ -117,13 +117,14 @@ pub struct EndpointSpec {
     pub closes_connections: bool,
 }
 
-/// The additions are what `--exec`, `--exec-in`, `--server`, `--random-faults`, `--strict` and `--min-judged` add to a
-/// scenario.
+/// The additions are what `--exec`, `--exec-in`, `--server`, `--never-worse-than`, `--random-faults`, `--strict` and
+/// `--min-judged` add to a scenario.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Additions {
     /// Each command, with its zone.
     pub programs: Vec<(Option<String>, String)>,
     pub binaries: Vec<String>,
+    pub never_worse_than: Option<String>,
     pub invents_faults: bool,
     pub strict: bool,
     pub min_judged: Option<u8>,
@@ -182,6 +183,11 @@ impl Additions {
         let servers = self.binaries.iter().map(|binary| format!(" --server {}", shell_word(binary)));
         servers
             .chain(self.programs.iter().map(|(zone, command)| exec_option(zone.as_deref(), command)))
+            .chain(
+                self.never_worse_than
+                    .iter()
+                    .map(|binary| format!(" --never-worse-than {}", shell_word(binary))),
+            )
             .chain(self.invents_faults.then(|| " --random-faults".to_owned()))
             .chain(self.strict.then(|| " --strict".to_owned()))
             .chain(self.min_judged.map(|percent| format!(" --min-judged {percent}")))

@@ -194,6 +194,7 @@ impl Scenario {
     pub fn add(&mut self, additions: &Additions) {
         self.strict |= additions.strict;
         self.min_judged = additions.min_judged.or(self.min_judged);
+        self.never_worse_than = additions.never_worse_than.clone().or(self.never_worse_than.take());
         for (zone, command) in &additions.programs {
             let same = self.programs.iter_mut().map(Spanned::get_mut).find(|spec| spec.name == PROGRAM);
             if let (None, Some(spec)) = (zone, same) {

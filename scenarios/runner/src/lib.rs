@@ -9,10 +9,12 @@
 //! - `backups`: backups and restores in a simulated world, and their check;
 //! - [`suite_world`]: the world in which `squall test` runs a test suite;
 //! - [`measures`]: what a run means; [`excuses`]: what the checkers let pass;
+//! - [`comparison`]: how a run compares with that of another server;
 //! - [`rules`]: the measures and the checks of configurations with which a scenario is read.
 #![forbid(unsafe_code)]
 
 mod backups;
+pub mod comparison;
 pub mod excuses;
 pub mod guests;
 pub mod measures;

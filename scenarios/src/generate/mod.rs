@@ -6,12 +6,14 @@
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
 //! and impatient clients, and `features` the features that need clients or orders of their own. `disks` makes disks
-//! hang or fill up and shortens logs, and [`rolling_changes`] changes parameters in rolling restarts.
+//! hang or fill up and shortens logs, and [`rolling_changes`] changes parameters in rolling restarts. `past` gives
+//! servers a history before their faults, and `compared` has Redis judge how a seed ends.
 
 pub mod backup_swarm;
 mod busy;
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
+pub(crate) mod compared;
 mod correlated;
 mod disks;
 mod features;
@@ -20,6 +22,7 @@ mod lasting;
 pub(crate) mod loss_age;
 pub mod managed_swarm;
 pub(crate) mod own_setup;
+pub(crate) mod past;
 pub mod power_cut_swarm;
 pub mod procedure_swarm;
 pub mod proxy_swarm;

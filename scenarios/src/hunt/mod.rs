@@ -16,6 +16,7 @@ use squall_analysis::anomalies::Tallies;
 use squall_clock::Nanos;
 use squall_driver::Probes;
 use squall_guest::HaltKind;
+use squall_runner::comparison::{Comparison, Remedy};
 use squall_runner::excuses::Excuses;
 use squall_runner::measures::harm::Harm;
 use squall_runner::measures::judged_share::decisive_tallies;
@@ -51,6 +52,8 @@ pub struct SeedResult {
     pub untested: Vec<String>,
     pub coverage: Coverage,
     pub excuses: Excuses,
+    pub comparison: Option<Comparison>,
+    pub remedies: Vec<Remedy>,
     pub panicked: bool,
     pub halt: Option<HaltKind>,
     /// The result of playing a run with guests again.
@@ -168,6 +171,8 @@ fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> 
         untested: report.untested,
         coverage: report.coverage,
         excuses: report.measures.excuses,
+        comparison: report.comparison,
+        remedies: report.remedies,
         panicked: false,
         halt: report.halt.map(|halt| halt.kind),
         replayed: report.replayed,

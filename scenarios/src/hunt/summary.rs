@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use squall_analysis::anomalies::{Tallies, Tally};
 use squall_clock::Nanos;
 use squall_driver::Probe;
+use squall_runner::comparison::ComparisonTotals;
 use squall_runner::excuses::ExcuseTotals;
 use squall_runner::measures::judged_share::{shortfall, too_little_judged};
 
@@ -58,6 +59,7 @@ pub struct HuntSummary {
     /// Each kind of anomaly, by its measure.
     pub anomalies: BTreeMap<&'static str, Occurrences>,
     pub excuses: ExcuseTotals,
+    pub comparisons: ComparisonTotals,
 }
 
 /// One kind of failure: its lowest seed, and the number of its seeds.
@@ -104,6 +106,7 @@ impl HuntSummary {
         self.failovers += u64::from(result.coverage.has_failover);
         self.failovers_under_traffic += u64::from(result.coverage.has_failover_under_traffic);
         self.excuses.add(seed, &result.excuses);
+        self.comparisons.add(seed, result.comparison.as_ref(), &result.remedies);
         for probe in result.probes.iter() {
             let (count, first) = self.probes.entry(probe).or_insert((0, seed));
             *count += 1;
@@ -270,6 +273,9 @@ impl HuntSummary {
         summary["not_judged"] = not_judged.collect();
         summary["judged"] = tallies_json(&self.tallies);
         summary["why_inconclusive"] = json!(self.why_inconclusive());
+        if !self.comparisons.is_empty() {
+            summary["comparisons"] = self.comparisons.to_json();
+        }
         if !self.excuses.is_empty() {
             summary["excuses"] = self.excuses.to_json();
         }

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use squall_analysis::anomalies::Tallies;
 use squall_driver::Probe;
 use squall_guest::HaltKind;
+use squall_runner::comparison::Remedy;
 use squall_runner::run::replay::Replayed;
 use squall_scenario_format::amount::Amount;
 
@@ -63,6 +64,10 @@ impl Report {
         }
         if !self.measures.excuses.is_empty() {
             report["excuses"] = self.measures.excuses.to_json();
+        }
+        if let Some(comparison) = &self.comparison {
+            report["comparison"] = comparison.to_json();
+            report["remedies"] = self.remedies.iter().map(Remedy::to_json).collect();
         }
         let programs = self.programs_json();
         if let Some(first) = programs.first() {

@@ -9,6 +9,9 @@
 //! 2. What the checkers have found: unserved or silent programs, violated invariants, and unmet expectations.
 //! 3. In a strict scenario, the *harm*: damage such as a doubled write, which no expectation bounds.
 //!
+//! With `never_worse_than`, a run also fails if it ends worse than that server's, and nodes that do not recover are no
+//! failure where that server's do not either.
+//!
 //! A run is *inconclusive* if a guest has halted it, or if it would pass but has tested nothing or too little. The
 //! reason is then its only failure, so that no caller takes it for a pass.
 
@@ -42,6 +45,7 @@ use squall_sim::checkers::{Divergence, ImpossibleOffset};
 use squall_sim::{Fault, OpId, Operation, Run, Span};
 
 use coverage::Coverage;
+use squall_runner::comparison::{Comparison, Remedy};
 use squall_runner::measures::harm::{Harm, list_harm};
 use squall_runner::measures::judged_share::{decisive_tallies, shortfall};
 use squall_runner::measures::lag::Lag;
@@ -72,6 +76,10 @@ pub struct Report {
     pub failures: Vec<Failure>,
     /// The harm that no expectation bounds. In a strict scenario, each entry is among the failures, too.
     pub harm: Vec<Harm>,
+    /// With `never_worse_than`: how that server ends the same scenario.
+    pub comparison: Option<Comparison>,
+    /// The commands with which the run has ended reported refusals.
+    pub remedies: Vec<Remedy>,
     pub operations: u64,
     pub events: u64,
     pub simulated: Nanos,
@@ -149,7 +157,9 @@ impl Report {
         let record = &run.outcome;
         let measures = Measures::compute(scenario, record, |measure| detail.includes(scenario, measure));
         let missed_faults = missed_faults(scenario, seed, record);
-        let reasons = record.guests.crashes.iter().chain(&record.abort_reason).chain(&missed_faults);
+        let may_stay_unrecovered = may_stay_unrecovered(scenario, record);
+        let abort_reason = record.abort_reason.as_ref().filter(|_| !may_stay_unrecovered);
+        let reasons = record.guests.crashes.iter().chain(abort_reason).chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
         failures.extend(program_failures(scenario, record));
         let possible_causes_of_no_start = failures.len();
@@ -162,7 +172,11 @@ impl Report {
         failures
             .extend(silent.map(|anomaly| Failure::new(anomaly.title.clone(), anomaly.operations.clone())));
         failures.extend(failed_preceding_commands(scenario, record));
-        failures.extend(invariant_violations(&measures));
+        failures.extend(record.broken_refusal.clone().map(Failure::without_proof));
+        if let Some(Comparison::Worse { text, proof }) = &record.comparison {
+            failures.push(Failure::new(text.clone(), proof.clone()));
+        }
+        failures.extend(invariant_violations(&measures, may_stay_unrecovered));
         failures.extend(record.replica_differences.iter().map(|found| {
             Failure::without_proof(format!(
                 "{} differs from its primary {}: {}",
@@ -196,6 +210,13 @@ impl Report {
             nothing_tested = Some(reason);
             harm.clear();
             failures.push(Failure::without_proof(text));
+        }
+        if let Some(Comparison::Impossible(reason)) = &record.comparison
+            && may_stay_unrecovered
+            && failures.is_empty()
+        {
+            nothing_tested = Some(NothingTested::NotCompared);
+            failures.push(Failure::without_proof(format!("the nodes did not recover, and {reason}")));
         }
         if scenario.strict {
             failures.extend(harm.iter().map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
@@ -246,6 +267,8 @@ impl Report {
             coverage: Coverage::of(record),
             failures,
             harm,
+            comparison: record.comparison.clone(),
+            remedies: record.remedies.clone(),
             operations: record.history.len() as u64,
             events: run.events,
             simulated: run.simulated,
@@ -426,8 +449,15 @@ fn missed_faults(scenario: &Scenario, seed: u64, record: &RunRecord) -> Vec<Stri
     record.programs.iter().filter(|program| !scenario.is_setup(&program.machine)).filter_map(missed).collect()
 }
 
-/// Violations of what must hold in every run.
-fn invariant_violations(measures: &Measures) -> Vec<Failure> {
+/// Whether the nodes have not recovered, and the comparison with another server keeps that from failing the run.
+fn may_stay_unrecovered(scenario: &Scenario, record: &RunRecord) -> bool {
+    scenario.has_conditional_recovery()
+        && record.recovered.is_none()
+        && matches!(record.comparison, Some(Comparison::NoWorse(_) | Comparison::Impossible(_)))
+}
+
+/// Violations of what must hold in every run. Nodes that may stay unrecovered leave no final state to check.
+fn invariant_violations(measures: &Measures, may_stay_unrecovered: bool) -> Vec<Failure> {
     let divergences = measures.divergences.iter().map(|Divergence { one, other }| {
         format!(
             "{} and {} hold different data at offset {} of history {}",
@@ -451,6 +481,9 @@ fn invariant_violations(measures: &Measures) -> Vec<Failure> {
     failures.extend(measures.cluster.violations().cloned().map(Failure::without_proof));
     for measure in MEASURES {
         let amount = measures.get(measure.name);
+        if may_stay_unrecovered && amount == Amount::Unknown {
+            continue;
+        }
         // An unknown amount fails too, since it does not show that the invariant has held.
         if let Some(violation) = measure.must_be_zero.filter(|_| amount != Amount::Count(0)) {
             failures

@@ -256,6 +256,8 @@ impl Report {
             };
             ("orders", format!("not carried out: {first}{behind}"))
         }));
+        rows.extend(self.remedies.iter().map(|remedy| ("remedy", remedy.to_string())));
+        rows.extend(self.comparison.iter().map(|comparison| ("compared", comparison.to_string())));
         rows.extend(self.measures.excuses.summary_rows());
         rows.extend(self.unjudged_expectations().into_iter().map(|text| ("not judged", text)));
         if self.server.is_some() {

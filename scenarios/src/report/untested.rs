@@ -26,6 +26,8 @@ pub enum NothingTested {
     EveryRequestFailed,
     /// The checkers could not judge enough of the traffic on which the verdict depends.
     TooLittleJudged,
+    /// The nodes have not recovered, and the server of `never_worse_than` could not show whether its own do.
+    NotCompared,
 }
 
 impl NothingTested {
@@ -35,6 +37,7 @@ impl NothingTested {
             NothingTested::NoTraffic => "no-traffic",
             NothingTested::EveryRequestFailed => "every-request-failed",
             NothingTested::TooLittleJudged => "too-little-judged",
+            NothingTested::NotCompared => "not-compared",
         }
     }
 }

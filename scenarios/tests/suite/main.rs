@@ -11,6 +11,7 @@ mod catalog;
 mod closing_log;
 mod cluster_stories;
 mod command_line;
+mod comparisons;
 mod cpu_time;
 mod crash_points;
 mod crash_points_full_sync;

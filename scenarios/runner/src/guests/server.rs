@@ -1,6 +1,5 @@
 //! A real server, such as redis-server, as a node or a sentinel of a simulated world.
 
-use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::unix::process::ExitStatusExt;
 use std::rc::Rc;
@@ -8,7 +7,8 @@ use std::rc::Rc;
 use squall_clock::{Mono, Nanos};
 use squall_guest::{Command, Surroundings, Tap};
 use squall_net::{Address, Host};
-use squall_scenario_format::file::{NodeSpec, Scenario};
+use squall_scenario_format::access::config_words;
+use squall_scenario_format::file::{ConfigFile, NodeSpec, Scenario};
 use squall_scenario_format::programs::stuck_after;
 use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::{Client, ConnectionId, Process, Program, SimHost, Testbed};
@@ -21,6 +21,7 @@ use crate::nodes::offset_probe::OffsetProbe;
 use crate::nodes::poller::poll_state;
 use crate::nodes::sampler::{Samples, sample_periodically};
 use crate::run::bootstrap::{NodesConfFormat, first_files};
+use crate::run::config_file::{REAL_CONFIG_PATH, SENTINEL_CONFIG_PATH, first_spec_and_overrides};
 use crate::run::processes::restart_after_exit;
 
 /// Each request to a guest costs as much as hundreds of simulated events.
@@ -48,18 +49,28 @@ impl Guests {
         let by_address = |primary: String| {
             if self.0.scenario.sentinels.is_empty() { primary } else { self.0.world.ip_of(&primary) }
         };
-        let configured = NodeSpec { replica_of: spec.replica_of.clone().map(by_address), ..spec.clone() };
+        let config_file = self.0.scenario.config_file;
+        let (first, overrides) = match config_file {
+            Some(_) => first_spec_and_overrides(&self.0.scenario, &spec),
+            None => (&spec, Vec::new()),
+        };
+        let configured = NodeSpec { replica_of: first.replica_of.clone().map(by_address), ..first.clone() };
+        let arguments = node_arguments(config_file, &overrides);
         Some(Rc::new(move |host: SimHost| {
             let server = guests.server_to_start(&spec.name);
             // Other servers do not know the settings that make Squall behave like them.
             let compatible = guests.0.scenario.compatible.filter(|_| server.is_squall);
             let text = Scenario { compatible, ..guests.0.scenario.clone() }.config_text(&configured);
-            let mut files = vec![("server.conf", server.fit_config(text).into_bytes())];
+            let keeps_file =
+                config_file.is_some() && guests.read_file(host.machine(), REAL_CONFIG_PATH).is_some();
+            let mut files = Vec::from_iter(
+                (!keeps_file).then(|| (REAL_CONFIG_PATH, server.fit_config(text).into_bytes())),
+            );
             if host.world().start_count(host.machine()) == 1 {
                 let (scenario, format) = (&guests.0.scenario, NodesConfFormat::Plain);
                 files.extend(first_files(host.world(), scenario, &spec, &samples.roles, format));
             }
-            let command = guests.server_command(&server, &["./server.conf"], files);
+            let command = guests.server_command(&server, arguments.clone(), files);
             let (guests, samples) = (guests.clone(), samples.clone());
             Box::pin(async move {
                 let here = Address {
@@ -90,7 +101,8 @@ impl Guests {
     ) -> Option<Program> {
         self.0.installed.on(name)?;
         let exits = samples.exits.clone();
-        let (guests, group, written_to) = (self.clone(), group.clone(), Cell::new(None));
+        let guests = self.clone();
+        let group = group.clone();
         Some(Rc::new(move |host: SimHost| {
             let server = guests.server_to_start(&host.name());
             let (world, primary) = (host.world(), guests.0.scenario.watched_primary(&group));
@@ -98,11 +110,11 @@ impl Guests {
             let text = group.file_text(world.address_of(&host.name()).port, &address)
                 + "protected-mode no\n"
                 + &guests.0.scenario.sentinel_access_config(&group);
-            // Each disk gets the file once. Writing it again would erase the sentinel's votes and its current primary.
-            let disk = Some(world.disk_replacements(host.machine()));
-            let file = (written_to.replace(disk) != disk).then_some(("sentinel.conf", text.into_bytes()));
-            let command =
-                guests.server_command(&server, &["./sentinel.conf", "--sentinel"], Vec::from_iter(file));
+            // Writing the file again would erase the sentinel's votes and its current primary.
+            let lacks_file = guests.read_file(host.machine(), SENTINEL_CONFIG_PATH).is_none();
+            let file = lacks_file.then_some((SENTINEL_CONFIG_PATH, text.into_bytes()));
+            let arguments = vec![format!("./{SENTINEL_CONFIG_PATH}"), "--sentinel".to_owned()];
+            let command = guests.server_command(&server, arguments, Vec::from_iter(file));
             Box::pin(guests.clone().serve(host, server, command, None, exits.clone())) as Process
         }))
     }
@@ -120,12 +132,12 @@ impl Guests {
     fn server_command(
         &self,
         server: &ServerProgram,
-        arguments: &[&str],
+        arguments: Vec<String>,
         files: Vec<(&str, Vec<u8>)>,
     ) -> Command {
         let path = server.path.to_string_lossy();
         Command {
-            arguments: [&*path].iter().chain(arguments).map(|word| (*word).to_owned()).collect(),
+            arguments: [path.into_owned()].into_iter().chain(arguments).collect(),
             // No variable of the user's, so that a seed replays in any shell.
             environment: vec![
                 ("PATH".to_owned(), "/usr/bin:/bin".to_owned()),
@@ -171,6 +183,18 @@ impl Guests {
             restart_after_exit(&host);
         }
     }
+}
+
+/// The command line of a node. Each of the `overrides` is a line of redis.conf, and becomes an option.
+fn node_arguments(config_file: Option<ConfigFile>, overrides: &[String]) -> Vec<String> {
+    let mut arguments = Vec::new();
+    if config_file == Some(ConfigFile::ReadOnly) {
+        // Permissions would not stop a server that runs as root. But CONFIG REWRITE fails where the file is only included.
+        arguments.push("--include".to_owned());
+    }
+    arguments.push(format!("./{REAL_CONFIG_PATH}"));
+    arguments.extend(overrides.iter().filter_map(|line| config_words(&format!("--{line}"))).flatten());
+    arguments
 }
 
 impl ServerProcess {

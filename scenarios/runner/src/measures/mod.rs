@@ -12,6 +12,7 @@ pub mod judged_share;
 pub mod lag;
 pub(crate) mod latency;
 mod liveness;
+pub(crate) mod longest_loss;
 pub(crate) mod losses;
 mod managed_checks;
 pub mod statistics;

@@ -308,15 +308,12 @@ async fn read_final_data<H: TestbedHost>(
     let mut data = FinalData::default();
     for key in &keys_of(Action::Append) {
         let client = clients.of(key);
-        let entries = match key.split_once(':') {
-            Some(("list", _)) => read_elements(client, &[b"LRANGE", key.as_bytes(), b"0", b"-1"]).await?,
-            Some(("set", _)) => read_elements(client, &[b"SMEMBERS", key.as_bytes()]).await?,
-            Some(("stream", _)) => {
-                let stream = StreamState::read(client, key).await?;
-                data.undelivered.insert(key.to_owned(), stream.undelivered());
-                stream.entries.into_values().collect()
-            }
-            _ => read_appended(client, key).await?,
+        let entries = if key.starts_with("stream:") {
+            let stream = StreamState::read(client, key).await?;
+            data.undelivered.insert(key.to_owned(), stream.undelivered());
+            stream.entries.into_values().collect()
+        } else {
+            read_appends(client, key).await?
         };
         data.appended.insert(key.to_owned(), entries);
     }
@@ -455,6 +452,19 @@ async fn query<H: TestbedHost>(
         Some(Value::Error(error)) => Err(refused(error)),
         Some(reply) => Ok(reply),
         None => Err(refused("nothing".to_owned())),
+    }
+}
+
+/// The numbers of the appends that a key holds, whatever its type.
+pub(crate) async fn read_appends<H: TestbedHost>(
+    client: &mut AnyClient<H>,
+    key: &str,
+) -> Result<Vec<u64>, String> {
+    match key.split_once(':') {
+        Some(("list", _)) => read_elements(client, &[b"LRANGE", key.as_bytes(), b"0", b"-1"]).await,
+        Some(("set", _)) => read_elements(client, &[b"SMEMBERS", key.as_bytes()]).await,
+        Some(("stream", _)) => Ok(StreamState::read(client, key).await?.entries.into_values().collect()),
+        _ => read_appended(client, key).await,
     }
 }
 

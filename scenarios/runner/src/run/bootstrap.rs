@@ -61,7 +61,7 @@ pub fn first_files(
 /// ```
 ///
 /// With `has_time` it names the time of its writing, from which a server derives the id of its dataset.
-fn snapshot_with(keys: u32, has_time: bool) -> Vec<u8> {
+pub(crate) fn snapshot_with(keys: u32, has_time: bool) -> Vec<u8> {
     const SELECT: u8 = 0xfe;
     const END: u8 = 0xff;
     const STRING: u8 = 0;

@@ -1,4 +1,4 @@
-//! The configuration file on the disk of a simulated node, if the scenario has `config_file`.
+//! The configuration file on the disk of a node, if the scenario has `config_file`, and that of a sentinel.
 
 use squall_driver::{CONFIG_READER, Config};
 use squall_scenario_format::file::{NodeSpec, Scenario};
@@ -6,6 +6,29 @@ use squall_sim::SimHost;
 
 /// The file lies beside the node's data.
 pub(crate) const CONFIG_PATH: &str = "squall.conf";
+
+/// The same for a real server.
+pub(crate) const REAL_CONFIG_PATH: &str = "server.conf";
+pub(crate) const SENTINEL_CONFIG_PATH: &str = "sentinel.conf";
+
+/// The node as its machine is set up, and the lines that the order `restart` has added to make `spec` of it.
+pub(crate) fn first_spec_and_overrides<'a>(
+    scenario: &'a Scenario,
+    spec: &'a NodeSpec,
+) -> (&'a NodeSpec, Vec<String>) {
+    let mut nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
+    let first = nodes.find(|node| node.name == spec.name).unwrap_or(spec);
+    let added = spec.config.iter().filter(|(name, value)| first.config.get(*name) != Some(*value));
+    let lines = added.flat_map(|(name, value)| value.config_lines(name));
+    (first, lines.map(|line| line.replace("{node}", &spec.name)).collect())
+}
+
+/// A configuration with `line` in place of its `replicaof`.
+pub(crate) fn with_replicaof(text: &str, line: Option<String>) -> String {
+    let names_primary = |line: &&str| matches!(line.split(' ').next(), Some("replicaof" | "slaveof"));
+    let kept = text.lines().filter(|line| !names_primary(line)).map(str::to_owned);
+    kept.chain(line).map(|line| line + "\n").collect()
+}
 
 /// Where each process of a node gets its configuration.
 pub(crate) struct ConfigOnDisk {
@@ -18,12 +41,9 @@ pub(crate) struct ConfigOnDisk {
 impl ConfigOnDisk {
     /// `spec` may have settings that the order `restart` has added to those of the scenario.
     pub(crate) fn new(scenario: &Scenario, spec: &NodeSpec) -> ConfigOnDisk {
-        let mut nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
-        let first = nodes.find(|node| node.name == spec.name).unwrap_or(spec);
-        let added = spec.config.iter().filter(|(name, value)| first.config.get(*name) != Some(*value));
-        let lines: Vec<String> = added.flat_map(|(name, value)| value.config_lines(name)).collect();
+        let (first, lines) = first_spec_and_overrides(scenario, spec);
         // A simulated machine has no Unix sockets.
-        let overrides = format!("\n{}\nunixsocket \"\"\n", lines.join("\n")).replace("{node}", &spec.name);
+        let overrides = format!("\n{}\nunixsocket \"\"\n", lines.join("\n"));
         ConfigOnDisk { first_text: scenario.config_text(first), overrides }
     }
 

@@ -1,5 +1,5 @@
-//! What the operator does at the machines of simulated nodes: stopping and starting servers, emptying their
-//! directories, shortening their logs, holding up their disks, and running the production code of `--backup` and `--restore`.
+//! What the operator does at simulated machines: stopping and starting servers, removing and editing their
+//! files, shortening their logs, holding up their disks, and running the production code of `--backup` and `--restore`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,11 +11,14 @@ use squall_clock::{Mono, Nanos};
 use squall_driver::Config;
 use squall_driver::check::{self, FileCheck, FileKind};
 use squall_net::{Disk, Host};
-use squall_scenario_format::file::{LogShortening, Scenario};
+use squall_scenario_format::file::{LogShortening, Scenario, ServerFiles};
 use squall_sim::{MachineId, MachineStatus, SimHost, World};
 
+use crate::guests::Guests;
 use crate::nodes::node_client::{POLL_INTERVAL, client, send_until_accepted};
-use crate::run::config_file::CONFIG_PATH;
+use crate::run::config_file::{CONFIG_PATH, REAL_CONFIG_PATH, SENTINEL_CONFIG_PATH, with_replicaof};
+use crate::run::server_directory::ServerDirectory;
+use crate::run::stray_start::start_stray_server;
 
 /// SHUTDOWN gives the replicas ten seconds by default.
 const SHUTDOWN_TIMEOUT: Nanos = Nanos::from_secs(30);
@@ -28,6 +31,7 @@ pub(crate) struct MachineRoom {
     pub(crate) host: SimHost,
     pub(crate) scenario: Rc<Scenario>,
     pub(crate) node_hosts: Rc<RefCell<BTreeMap<String, SimHost>>>,
+    pub(crate) guests: Option<Guests>,
     /// The name of the last backup in each target.
     pub(crate) last_backups: RefCell<BTreeMap<String, String>>,
     /// No command is repeated after this time.
@@ -54,6 +58,44 @@ impl MachineRoom {
         }
         self.world().restart(self.machine_of(node));
         Ok(())
+    }
+
+    pub(crate) fn remove_files(&self, node: &str, files: ServerFiles) -> Result<(), String> {
+        let directory = self.directory_of_stopped(node)?;
+        let paths = match files {
+            ServerFiles::Data => vec![self.config_of(node).dbfilename, self.config_of(node).appenddirname],
+            ServerFiles::Snapshot => vec![self.config_of(node).dbfilename],
+            ServerFiles::Log => vec![self.config_of(node).appenddirname],
+            ServerFiles::Decisions => vec![format!("decisions-{}.conf", self.scenario.port_of(node))],
+            ServerFiles::Config => vec![self.config_path(node).to_owned()],
+        };
+        paths.iter().try_for_each(|path| directory.remove(path))
+    }
+
+    pub(crate) fn edit_replicaof(&self, node: &str, primary: Option<&str>) -> Result<(), String> {
+        let directory = self.directory_of(node);
+        let path = self.config_path(node);
+        let text = directory.read(path).ok_or("the node has no configuration file")?;
+        let line = primary.map(|primary| {
+            // Sentinels would correct a replica that knows its primary by name.
+            let host = if self.scenario.sentinels.is_empty() {
+                primary.to_owned()
+            } else {
+                self.world().ip_of(primary)
+            };
+            format!("replicaof {host} {}", self.scenario.port_of(primary))
+        });
+        directory.write(path, with_replicaof(&String::from_utf8_lossy(&text), line).as_bytes())
+    }
+
+    pub(crate) async fn start_stray_server(&self, node: &str) -> Result<(), String> {
+        if !self.is_running(node) {
+            return Err(format!("{node} is not running"));
+        }
+        if self.guests_on(node).is_some() {
+            return Ok(());
+        }
+        start_stray_server(&self.host_of(node), self.scenario.port_of(node)).await
     }
 
     pub(crate) async fn hold_syncs(&self, nodes: &[String], lasting: Nanos) {
@@ -153,16 +195,37 @@ impl MachineRoom {
 
     /// The configuration file stays as it is, because a real one lies outside the data directory.
     fn empty_directory(&self, node: &str) -> Result<(), String> {
+        self.directory_of_stopped(node)?.remove_all_but(self.config_path(node))
+    }
+
+    fn directory_of_stopped(&self, node: &str) -> Result<ServerDirectory, String> {
         if self.is_running(node) {
             return Err(format!("{node} has not been stopped"));
         }
+        Ok(self.directory_of(node))
+    }
+
+    fn directory_of(&self, node: &str) -> ServerDirectory {
         let machine = self.machine_of(node);
-        let config = self.world().read_file(machine, CONFIG_PATH);
-        self.world().replace_disk(machine);
-        if let Some(text) = config {
-            self.world().install_file(machine, CONFIG_PATH, &text);
+        // A real server that has not yet run with its disk has no folder. Its simulated disk is just as empty.
+        match self.guests_on(node).and_then(|guests| guests.files(machine)) {
+            Some(files) => ServerDirectory::Real(files.folder),
+            None => ServerDirectory::Simulated(self.world().clone(), machine),
         }
-        Ok(())
+    }
+
+    fn config_path(&self, machine: &str) -> &'static str {
+        let is_node = self.scenario.nodes.iter().any(|node| node.get_ref().name == machine);
+        match self.guests_on(machine) {
+            _ if !is_node => SENTINEL_CONFIG_PATH,
+            Some(_) => REAL_CONFIG_PATH,
+            None => CONFIG_PATH,
+        }
+    }
+
+    /// The guests of the run, if this machine has a real server.
+    fn guests_on(&self, machine: &str) -> Option<&Guests> {
+        self.guests.as_ref().filter(|guests| guests.installed().on(machine).is_some())
     }
 
     fn config_of(&self, node: &str) -> Config {

@@ -24,6 +24,7 @@ use crate::nodes::roles::RoleDirectory;
 use crate::run::decision_review::flush_to_undo;
 use crate::run::machine_room::MachineRoom;
 use crate::run::processes::NodeStarter;
+use crate::run::redis_stand_in;
 use crate::run::reshard::SlotMover;
 use crate::run::sentinel_process::sentinel_disagreement;
 
@@ -196,6 +197,18 @@ impl<H: TestbedHost> Operator<H> {
             Order::ShortenLog { node, how } => {
                 self.at_machine(order, node, async |room, node| room.shorten_log(node, *how)).await
             }
+            Order::RemoveFiles { node, files } => {
+                self.at_machine(order, node, async |room, node| room.remove_files(node, *files)).await
+            }
+            Order::EditReplicaof { node, of } => {
+                let primary = of.as_ref().and_then(|of| self.roles.resolve(of));
+                self.at_machine(order, node, async |room, node| room.edit_replicaof(node, primary.as_deref()))
+                    .await
+            }
+            Order::StrayStart { node } => {
+                self.at_machine(order, node, async |room, node| room.start_stray_server(node).await).await
+            }
+            Order::MoveFromRedis { node } => self.move_from_redis(node).await,
             Order::Interrupt { node, after, lasting, power_loss } => {
                 let node = node.clone();
                 let fault = if *power_loss {
@@ -230,6 +243,21 @@ impl<H: TestbedHost> Operator<H> {
             Err(cause) => self.host.world().annotate("operator", format_args!("cannot {order}: {cause}")),
         }
         outcome.is_ok()
+    }
+
+    /// The stand-in for Redis runs on the operator's machine until the node has been promoted.
+    async fn move_from_redis(&self, node: &str) -> bool {
+        let Operator { host, deadline, .. } = self;
+        let Some(room) = &self.machine_room else { return false };
+        let Some(node) = self.roles.resolve(node) else { return false };
+        let address = host.world().ip_of("operator");
+        let port = redis_stand_in::PORT.to_string();
+        let steps = async {
+            send_until_accepted(host, &node, &[&["REPLICAOF", &address, &port]], *deadline).await
+                && self.await_condition(&node, Condition::Linked, *deadline).await
+                && send_until_accepted(host, &node, &[&["REPLICAOF", "NO", "ONE"]], *deadline).await
+        };
+        redis_stand_in::serve_during(&room.host, steps).await.unwrap_or(false)
     }
 
     /// Asks for a planned failover until the replica leads, because a restart can cancel one that was accepted.

@@ -16,6 +16,7 @@ use squall_sim::{
     Action, Dispatch, FailedAttempt, Fault, FinalData, InjectedFault, ListAccess, OpId, Operation, Vote,
 };
 
+use crate::comparison::{Comparison, Remedy};
 use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
 use crate::nodes::busy_log::BusyLog;
@@ -77,6 +78,12 @@ pub struct RunRecord {
     pub unfinished_orders: Vec<String>,
     /// For each restore or demotion that did not last: the failure in words, and the writes that prove it.
     pub undone_decisions: Vec<(String, Vec<OpId>)>,
+    /// The commands with which the run has ended reported refusals.
+    pub remedies: Vec<Remedy>,
+    /// Why a refusal does not count: a server has not reported it, or its command has not ended it.
+    pub broken_refusal: Option<String>,
+    /// With `never_worse_than`: how that server ends the same scenario.
+    pub comparison: Option<Comparison>,
     pub injected_faults: Vec<InjectedFault>,
     /// The coverage probes that any node has reached.
     pub probes: Probes,

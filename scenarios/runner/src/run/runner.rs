@@ -43,6 +43,7 @@ use crate::run::machine_room::MachineRoom;
 use crate::run::operator::{Operator, resent_settings, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::run::program::{Guest, await_services};
+use crate::run::remedies::{Conflict, apply_remedy, read_conflicts};
 use crate::run::run_record::RunRecord;
 use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
 use crate::run::start_order::start_in_order;
@@ -313,6 +314,9 @@ impl<W: Testbed> Runner<W> {
             self.world.sleep_until(record.begin + length).await;
         }
         record.recovered = self.await_recovery(record.phase_end).await;
+        if record.recovered.is_none() && self.scenario.has_conditional_recovery() {
+            self.end_refusals(record).await;
+        }
         record.stopped = self.world.now();
         if record.recovered.is_none() {
             return Err(self.explain_failed_recovery().await);
@@ -496,12 +500,14 @@ impl<W: Testbed> Runner<W> {
         let samples = self.samples.clone();
         let scenario = Rc::clone(&self.scenario);
         let completed = Rc::clone(&self.orders);
+        let guests = self.traced.clone();
         let program = move |host: W::Host| {
             let simulated = (&host as &dyn Any).downcast_ref::<SimHost>();
             let machine_room = simulated.map(|host| MachineRoom {
                 host: host.clone(),
                 scenario: Rc::clone(&scenario),
                 node_hosts: Rc::clone(&samples.hosts),
+                guests: guests.clone(),
                 last_backups: RefCell::default(),
                 deadline,
             });
@@ -537,6 +543,42 @@ impl<W: Testbed> Runner<W> {
             }
             return Some(agreed);
         }
+    }
+
+    /// Sends the command that each reported conflict names, one at a time, and gives the nodes their time to recover after
+    /// each. A conflict that only arises from a remedy gets none, since one command has to be enough.
+    async fn end_refusals(&self, record: &mut RunRecord) {
+        let first = self.conflicts().await;
+        let mut standing = first.clone();
+        for conflict in &first {
+            // An earlier remedy may have ended this conflict too.
+            let Some(conflict) = standing.iter().find(|other| other.is_same_as(conflict)).cloned() else {
+                continue;
+            };
+            if let Some(flaw) = conflict.flaw_in_reports(&standing, &nodes_to_agree(&self.scenario)) {
+                record.broken_refusal = Some(flaw);
+                return;
+            }
+            let history = self.history.clone();
+            let remedied = conflict.clone();
+            let remedy = move |host| apply_remedy(host, remedied.clone(), history.clone());
+            record.remedies.push(run_on_machine(&self.world, self.observer, remedy).await);
+            record.recovered = self.await_recovery(self.world.now()).await;
+            if record.recovered.is_some() {
+                return;
+            }
+            standing = self.conflicts().await;
+            if standing.iter().any(|other| other.is_same_as(&conflict)) {
+                record.broken_refusal =
+                    Some(format!("{conflict} has not ended with the command that it names"));
+                return;
+            }
+        }
+    }
+
+    async fn conflicts(&self) -> Vec<Conflict> {
+        let nodes = nodes_to_agree(&self.scenario);
+        run_on_machine(&self.world, self.observer, move |host| read_conflicts(host, nodes.clone())).await
     }
 
     async fn explain_failed_recovery(&self) -> String {

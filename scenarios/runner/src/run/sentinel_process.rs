@@ -15,9 +15,9 @@ use squall_sim::{Process, Program, SimHost, Testbed, TestbedHost};
 
 use crate::nodes::node_client::client;
 use crate::nodes::node_state::NodeState;
+use crate::run::config_file::SENTINEL_CONFIG_PATH as FILE;
 use crate::tls::{ServerHost, TlsPorts};
 
-const FILE: &str = "sentinel.conf";
 /// How long a sentinel may take to say what it knows.
 const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(1);
 

@@ -129,6 +129,7 @@ pub fn simulate(
         };
         super::site_review::review(&world, guests.as_ref(), &script, &mut record);
         super::decision_review::review(&mut record);
+        super::remedies::count_given_up_writes(&mut record);
         record
     });
     if cancel.is_requested() {
@@ -140,8 +141,9 @@ pub fn simulate(
 /// Why the nodes cannot run in the simulator as they are configured.
 fn refusal(scenario: &Scenario) -> Option<String> {
     let real = scenario.real_servers();
-    if scenario.has_procedures() && !real.is_empty() {
-        return Some("`config_file` and the steps of procedures need simulated nodes".to_owned());
+    let mut orders = scenario.operator.iter().map(|step| &step.get_ref().order);
+    if let Some(order) = orders.find(|order| order.needs_simulated_disk() && !real.is_empty()) {
+        return Some(format!("the order `{order}` needs simulated nodes"));
     }
     let nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
     let mut with_tls = nodes.filter(|node| {

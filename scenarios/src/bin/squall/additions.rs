@@ -1,6 +1,7 @@
 //! The options that put real programs and servers into a simulated run, and what such a run adds to the output.
 
 use clap::Args;
+use squall_runner::nodes::binary::ServerProgram;
 use squall_scenario_format::programs::Additions;
 use squall_scenarios::catalog::Source;
 use squall_scenarios::{Halt, HaltKind, Report};
@@ -22,6 +23,11 @@ pub struct GuestArguments {
     /// Squall's own server.
     #[arg(long, value_name = "BINARY")]
     server: Vec<String>,
+    /// Fail if the run ends worse than it does with this binary, such as redis-server: if only that server recovers, or
+    /// if only it loses no more than the last seconds of writes. A refusal that the nodes report gets the command that
+    /// they name.
+    #[arg(long, value_name = "BINARY", value_parser = installed_server)]
+    never_worse_than: Option<String>,
     /// Add faults and failovers that the seed draws for the set-up. A hunt does so if the file has no faults.
     #[arg(long)]
     pub random_faults: bool,
@@ -39,6 +45,11 @@ pub fn zone_and_command(text: &str) -> Result<(String, String), String> {
     Ok((zone.to_owned(), command.to_owned()))
 }
 
+/// Whoever asks for a comparison on the command line should learn at once that it cannot be made.
+fn installed_server(binary: &str) -> Result<String, String> {
+    ServerProgram::find(binary).map(|_| binary.to_owned())
+}
+
 impl GuestArguments {
     pub fn additions(&self) -> Additions {
         let in_zones = self.exec_in.iter().cloned().map(|(zone, command)| (Some(zone), command));
@@ -46,6 +57,7 @@ impl GuestArguments {
         Additions {
             programs,
             binaries: self.server.clone(),
+            never_worse_than: self.never_worse_than.clone(),
             invents_faults: self.random_faults,
             strict: self.strict,
             min_judged: self.min_judged,

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use clap::Args;
 use squall_clock::Nanos;
+use squall_runner::comparison::ComparisonTotals;
 use squall_runner::excuses::ExcuseTotals;
 use squall_runner::run::seeds::{Seeds, Shard};
 use squall_runner::run::worker_pool::{StopSignal, run_parallel};
@@ -243,6 +244,7 @@ struct ScenarioRuns {
     ended: Vec<FinishedRun>,
     figures: SeedFigures,
     excuses: ExcuseTotals,
+    comparisons: ComparisonTotals,
     /// The seeds that have been run or skipped.
     seen: usize,
     /// The runs that were played twice: how many were the same, and how many not.
@@ -255,6 +257,7 @@ impl ScenarioRuns {
             self.figures.add(report);
         }
         self.excuses.add(report.seed, &report.measures.excuses);
+        self.comparisons.add(report.seed, report.comparison.as_ref(), &report.remedies);
         match &report.replayed {
             Some(Replayed::Same) => self.replayed[0] += 1,
             Some(Replayed::Differs(difference)) => {
@@ -349,8 +352,11 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
         runs.iter().filter_map(|runs| runs.ended.iter().find(|run| !run.passed())).collect();
     if !(arguments.json || arguments.quiet && failed.is_empty()) {
         print_text(&table.to_string());
-        for (variant, runs) in series.sources.iter().zip(runs).filter(|(_, runs)| !runs.excuses.is_empty()) {
-            print_text(&format!("  variant    {}\n{}", variant.name(), runs.excuses));
+        for (variant, runs) in series.sources.iter().zip(runs) {
+            let rows = format!("{}{}", runs.comparisons, runs.excuses);
+            if !rows.is_empty() {
+                print_text(&format!("  variant    {}\n{rows}", variant.name()));
+            }
         }
         for run in failed {
             print_text(&format!(
@@ -397,6 +403,7 @@ fn summarise(name: &str, runs: &ScenarioRuns, arguments: &RunArguments) {
         [same, 0] => print_text(&format!("  replayed   the same ({same} of the seeds were played twice)\n")),
         [_, other] => print_text(&format!("  replayed   {other} seeds are NOT REPLAYABLE\n")),
     }
+    print_text(&runs.comparisons.to_string());
     print_text(&runs.excuses.to_string());
     if ended.len() > 1 {
         print_text(&runs.figures.to_string());

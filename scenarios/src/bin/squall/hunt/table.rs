@@ -43,6 +43,7 @@ pub fn summary_text(source: &Source, summary: &HuntSummary, timer: &HuntTimer) -
             writeln!(text, "  failovers  in {} seeds, under traffic in {under_traffic}", summary.failovers);
     }
     write_effort(&mut text, summary, timer);
+    text.push_str(&summary.comparisons.to_string());
     text.push_str(&summary.excuses.to_string());
     // The probes are about Squall's own server, which only the swarms set out to cover.
     if source.file().is_none() && !source.scenario_for(1).scenario.has_guests() {

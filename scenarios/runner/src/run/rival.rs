@@ -1,0 +1,197 @@
+//! The rule of `never_worse_than`. The *rival* is the real server that it names. It plays the same scenario, and:
+//!
+//! - wherever the rival's nodes recover, or at least take writes in the end, so must those of the run;
+//! - wherever the rival loses at most the last seconds of writes, so must the run.
+//!
+//! A run that has recovered and lost no more than that meets the rule whatever the rival does, so the rival does not play.
+
+use std::collections::BTreeMap;
+
+use squall_clock::Nanos;
+use squall_commands::config::Parameter;
+use squall_scenario_format::amount::Seconds;
+use squall_scenario_format::file::{Order, Scenario, Setting};
+use squall_sim::RunFailure;
+use toml::Spanned;
+
+use crate::comparison::Comparison;
+use crate::measures::longest_loss::{LostStretch, longest_loss};
+use crate::nodes::binary::ServerProgram;
+use crate::run::run_record::RunRecord;
+use crate::run::simulation::{RunOptions, simulate};
+use crate::run::worker_pool::StopSignal;
+
+/// What asynchronous replication and a sync each second may lose. A run may also exceed the rival's loss by this much, so
+/// that two losses just on either side of the limit do not count as a difference.
+const LAST_SECONDS: Nanos = Nanos::from_secs(3);
+/// Nodes take writes in the end if they have acknowledged one in this last part of the run.
+const FINAL_PERIOD: Nanos = Nanos::from_secs(5);
+/// The rival has to do better with this many seeds. Its timing differs from the run's, so with a single seed it may win a
+/// race by luck, such as that between a restart and a failover.
+const RIVAL_SEEDS: u64 = 3;
+
+/// Squall's settings that make another kind of set-up. Its other settings only tune one that the rival has too.
+const SETUP_SETTINGS: [&str; 5] = ["group-members", "cluster-seeds", "site-id", "shards", "memcached-port"];
+
+/// How well the nodes serve at the end of a run, from the worst to the best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Service {
+    NoWrites,
+    WritesWithoutAgreement,
+    Recovered,
+}
+
+struct Ending {
+    service: Service,
+    /// Only nodes that have recovered have final data to judge.
+    loss: Option<LostStretch>,
+}
+
+impl Ending {
+    fn of(scenario: &Scenario, record: &RunRecord) -> Ending {
+        let mut writes =
+            record.history.iter().filter(|operation| operation.is_write() && operation.is_acknowledged());
+        let service = if record.recovered.is_some() {
+            Service::Recovered
+        } else if writes.any(|write| record.stopped.since(write.invoked) <= FINAL_PERIOD) {
+            Service::WritesWithoutAgreement
+        } else {
+            Service::NoWrites
+        };
+        Ending { service, loss: longest_loss(scenario, record) }
+    }
+
+    fn lost_time(&self) -> Option<Nanos> {
+        self.loss.as_ref().map(|loss| loss.length)
+    }
+
+    fn is_worse_than(&self, rival: &Ending) -> bool {
+        let losses = self.lost_time().zip(rival.lost_time());
+        self.service < rival.service
+            || losses.is_some_and(|(own, theirs)| theirs <= LAST_SECONDS && own > theirs + LAST_SECONDS)
+    }
+
+    fn in_words(&self) -> String {
+        match (self.service, &self.loss) {
+            (Service::NoWrites, _) => "takes no writes in the end".to_owned(),
+            (Service::WritesWithoutAgreement, _) => "takes writes but does not recover".to_owned(),
+            (Service::Recovered, None) => "recovers but does not converge".to_owned(),
+            (Service::Recovered, Some(loss)) if loss.writes.is_empty() => {
+                "recovers and loses no write".to_owned()
+            }
+            (Service::Recovered, Some(loss)) => {
+                format!("recovers and loses the writes of {}", Seconds(loss.length))
+            }
+        }
+    }
+}
+
+/// Judges the record of a run by the rule. Returns `None` if the scenario names no rival, or if the run has failed in a way
+/// that no rival can change.
+pub fn compare(
+    scenario: &Scenario,
+    seed: u64,
+    record: &RunRecord,
+    cancel: Option<&StopSignal>,
+) -> Result<Option<Comparison>, RunFailure> {
+    let Some(binary) = &scenario.never_worse_than else { return Ok(None) };
+    let had_to_recover = record.recovered.is_none() && !scenario.has_conditional_recovery();
+    if had_to_recover || record.never_began() || record.guests.halt.is_some() {
+        return Ok(None);
+    }
+    let own = Ending::of(scenario, record);
+    if own.service == Service::Recovered && own.lost_time().is_none_or(|time| time <= LAST_SECONDS) {
+        return Ok(Some(Comparison::NotNeeded));
+    }
+    let Ok(rival) = ServerProgram::find(binary) else {
+        return Ok(Some(Comparison::Impossible(format!("{binary} is not installed"))));
+    };
+    let impossible = |reason| {
+        Ok(Some(Comparison::Impossible(format!("{} cannot play the scenario: {reason}", rival.name))))
+    };
+    let theirs = match for_rival(scenario, seed, binary, &rival) {
+        Ok(theirs) => theirs,
+        Err(reason) => return impossible(reason),
+    };
+    let mut first_text = None;
+    for attempt in 0..RIVAL_SEEDS {
+        let options =
+            RunOptions { cancel: cancel.cloned(), ..RunOptions::verdict(seed.wrapping_add(attempt)) };
+        let played = simulate(&theirs, options, None)?.outcome;
+        if let Some(reason) = why_incomparable(&played, record) {
+            return impossible(reason);
+        }
+        let ending = Ending::of(&theirs, &played);
+        let text = format!("this run {}, while {} {}", own.in_words(), rival.name, ending.in_words());
+        if !own.is_worse_than(&ending) {
+            let luck = if attempt > 0 { " with some seeds" } else { "" };
+            return Ok(Some(Comparison::NoWorse(text + luck)));
+        }
+        first_text.get_or_insert(text);
+    }
+    let proof = own.loss.map(|loss| loss.writes).unwrap_or_default();
+    Ok(first_text.map(|text| Comparison::Worse { text, proof }))
+}
+
+/// Why the rival has not been through the same story as the run.
+fn why_incomparable(played: &RunRecord, own: &RunRecord) -> Option<String> {
+    if let Some(halt) = &played.guests.halt {
+        return Some(halt.text.clone());
+    }
+    if played.never_began() {
+        return played.abort_reason.clone();
+    }
+    let stuck_at = played.unfinished_orders.first()?;
+    (played.unfinished_orders.len() > own.unfinished_orders.len())
+        .then(|| format!("it does not finish the order {stuck_at}"))
+}
+
+/// The scenario with the rival on all nodes and sentinels, and with the faults that `seed` has drawn.
+fn for_rival(
+    scenario: &Scenario,
+    seed: u64,
+    binary: &str,
+    rival: &ServerProgram,
+) -> Result<Scenario, String> {
+    if !scenario.backups.is_empty() {
+        return Err("[[backup]] needs simulated nodes".to_owned());
+    }
+    let mut theirs = Scenario {
+        binaries: vec![binary.to_owned()],
+        never_worse_than: None,
+        faults: scenario.fault_plan(seed).steps.into_iter().map(|step| Spanned::new(0..0, step)).collect(),
+        random_faults: None,
+        expectations: Vec::new(),
+        cpu_speed: None,
+        change_cost: None,
+        ..scenario.clone()
+    };
+    let mut configs = vec![&mut theirs.server];
+    for node in theirs.nodes.iter_mut().map(Spanned::get_mut) {
+        node.binary = None;
+        node.cpu_speed = None;
+        configs.push(&mut node.config);
+    }
+    for step in theirs.operator.iter_mut().map(Spanned::get_mut) {
+        if let Order::Restart { config, .. } | Order::RollingRestart { config, .. } = &mut step.order {
+            configs.push(config);
+        }
+    }
+    if !rival.is_squall {
+        configs.into_iter().try_for_each(remove_squalls_settings)?;
+    }
+    theirs.sentinels.iter_mut().for_each(|group| group.get_mut().binary = None);
+    Ok(theirs)
+}
+
+fn remove_squalls_settings(config: &mut BTreeMap<String, Setting>) -> Result<(), String> {
+    if let Some(name) = SETUP_SETTINGS.iter().find(|name| config.contains_key(**name)) {
+        return Err(format!("only Squall has `{name}`"));
+    }
+    let own = Parameter::all().iter().filter(|parameter| parameter.meaning.contains("Squall only"));
+    // `threads` is Squall's own name for a parameter of Redis.
+    for name in own.map(|parameter| parameter.name).chain(["threads"]) {
+        config.remove(name);
+    }
+    Ok(())
+}
