@@ -97,7 +97,7 @@ fn start_stray_server(story: &mut Story<'_>) {
     story.orders.push(Order::StrayStart { node: node.to_owned() });
 }
 
-fn hand_over(story: &mut Story<'_>) {
+pub(super) fn hand_over(story: &mut Story<'_>) {
     let successor = format!("{{ip {}}}", story.standby);
     story.send_once(story.primary, &["FAILOVER", "TO", &successor, "6379", "TIMEOUT", "1000"]);
     story.wait(1_500);

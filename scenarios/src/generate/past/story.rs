@@ -8,7 +8,7 @@ use squall_scenario_format::file::{ConfigFile, Order, ServerFiles};
 use squall_sim::Span;
 use squall_sim::random::below;
 
-pub(super) const DOWN_AFTER_MS: i64 = 2_000;
+pub(super) const DOWN_AFTER_MS: i64 = 4_000;
 pub(super) const SENTINELS: [&str; 3] = ["s1", "s2", "s3"];
 /// Sentinels send INFO every ten seconds, so they may take this long to learn of a server or to correct it.
 pub(super) const SENTINELS_REACT_MS: u64 = 12_000;

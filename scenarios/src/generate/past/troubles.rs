@@ -4,14 +4,17 @@
 use squall_scenario_format::file::{Condition, Order, ServerFiles};
 use squall_sim::random::{below, chance};
 
+use super::episodes::hand_over;
 use super::story::{Persistence, Promise, SENTINELS, SENTINELS_REACT_MS, SYNC_MS, Story};
 use crate::generate::swarm::pick;
 
 /// `oldest-lost-write` gives no age to the writes of ten seconds after a disturbance. With this much quiet before the
 /// trouble, the promise also covers writes that were made after the last episode.
 const QUIET_MS: u64 = 15_000;
-/// In a restart of everything, the machines come back within this time.
-const START_SPREAD_MS: u64 = 3_000;
+/// In a restart of everything, the machines come back within one of these times. Only the long one lets sentinels replace a
+/// primary for being late.
+const SHORT_SPREAD_MS: u64 = 2_000;
+const LONG_SPREAD_MS: u64 = 12_000;
 
 /// The title of a trouble, and the function that adds its orders.
 type Trouble = (&'static str, fn(&mut Story<'_>));
@@ -131,21 +134,26 @@ fn restart_everything(story: &mut Story<'_>) {
     if !has_copy || !regenerated.is_empty() && (story.has_changed_roles || !keeps_writes(story.primary)) {
         story.promise_at_most(Promise::AsRedis);
     }
+    let spread_ms = if chance(&mut story.rng, 0.25) { LONG_SPREAD_MS } else { SHORT_SPREAD_MS };
+    // A primary that has been replaced meanwhile takes writes until the sentinels have corrected it.
+    if spread_ms == LONG_SPREAD_MS && installation.has_sentinels {
+        story.promise_at_most(Promise::AsRedis);
+    }
     if is_clean {
         shuffled(story, &machines).iter().for_each(|machine| story.stop(machine));
     } else {
         for machine in &machines {
-            let downtime_ms = 50 + below(&mut story.rng, START_SPREAD_MS - 50);
+            let downtime_ms = 50 + below(&mut story.rng, spread_ms - 50);
             story.kill(machine, downtime_ms);
         }
     }
     regenerated.iter().for_each(|machine| story.remove(machine, ServerFiles::Config));
     if !is_clean {
-        return story.wait(START_SPREAD_MS + 100);
+        return story.wait(spread_ms + 100);
     }
     for machine in shuffled(story, &machines) {
         story.start(machine);
-        let gap_ms = 1 + below(&mut story.rng, START_SPREAD_MS / machines.len() as u64);
+        let gap_ms = 1 + below(&mut story.rng, spread_ms / machines.len() as u64);
         story.wait(gap_ms);
     }
 }
@@ -180,13 +188,19 @@ fn promote_new_replica(story: &mut Story<'_>) {
 /// has a reason to refuse.
 fn restore_primary(story: &mut Story<'_>) {
     story.may_end_in_refusal = false;
-    let primary = story.primary;
     if chance(&mut story.rng, 0.3) {
         story.titles.push("with a stray second start before the backup");
-        story.orders.push(Order::StrayStart { node: primary.to_owned() });
+        story.orders.push(Order::StrayStart { node: story.primary.to_owned() });
     }
-    story.orders.push(Order::BackUp { node: primary.to_owned() });
+    story.orders.push(Order::BackUp { node: story.primary.to_owned() });
+    // A server reads only the files of its own kind of persistence.
+    let fits_standby = story.installation.persistence_of(story.standby) == story.persistence_of_primary();
+    if fits_standby && chance(&mut story.rng, 0.6) {
+        story.titles.push("of a backup from before a failover");
+        hand_over(story);
+    }
     story.wait(SYNC_MS);
+    let primary = story.primary;
     story.replicas().iter().for_each(|node| story.stop(node));
     story.stop(primary);
     story.orders.push(Order::Restore { node: primary.to_owned() });
