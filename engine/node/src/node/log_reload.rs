@@ -6,6 +6,7 @@ use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
 use super::subsystems::Subsystems;
 
 const NO_FILE: &str = "ERR there is no append-only file to read";
+const FAILING_FILE: &str = "ERR the append-only file cannot be written, and may lack writes";
 
 /// A reload that is under way.
 pub(crate) struct LogReload {
@@ -46,10 +47,14 @@ impl Subsystems {
         if !log.is_durable() {
             return log.sync_soon();
         }
-        if !log.may_be_read() {
+        // A log whose disk fails counts as durable, but may lack writes. The reload would drop them, and then
+        // release their replies.
+        let is_failing = log.stuck_at().is_some() || log.write_error().is_some();
+        if is_failing || !log.may_be_read() {
+            let refusal = if is_failing { FAILING_FILE } else { NO_FILE };
             let client = reload.client;
             self.log_reload = None;
-            return self.effects.answer(engine, client, |reply| reply.error(NO_FILE));
+            return self.effects.answer(engine, client, |reply| reply.error(refusal));
         }
         reload.is_reading = true;
         log.stop_for_reload(&mut self.effects);

@@ -202,6 +202,20 @@ fn no_read_shows_a_flush_that_the_disk_has_refused() {
 }
 
 #[test]
+fn a_log_that_lacks_a_write_is_not_reloaded() {
+    let (mut world, writer) = logged(&["--enable-debug-command", "yes"]);
+    world.disk.is_full = true;
+    assert_eq!(world.try_call(writer, &["SET", "k", "1"]), None);
+    world.disk.is_full = false;
+    let operator = world.connect();
+    world.send(operator, b"DEBUG LOADAOF\r\n");
+    world.advance(millis(1_500));
+    assert!(matches!(world.reply(operator), Some(Value::Error(_))));
+    assert_eq!(world.reply(writer), Some(ok()));
+    assert_eq!(world.call(writer, &["GET", "k"]), bulk("1"));
+}
+
+#[test]
 fn no_read_shows_a_write_that_the_disk_of_a_site_has_refused() {
     let mut mesh = sites(2);
     assert_eq!(mesh.call(A, &["SET", "other", "old"]), ok());
