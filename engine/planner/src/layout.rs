@@ -67,16 +67,21 @@ impl<'v> Layout<'v> {
 
     fn choose_shards(&mut self) {
         let (view, copies) = (self.view, self.view.policy.copies);
-        let (mut usable, mut silent_without_work) = (0, 0);
+        let mut usable = 0;
+        // These nodes cannot be given work now, but soon. No shard is dissolved for lack of them.
+        let mut usable_soon = 0;
         let mut shards = Vec::new();
         for (number, shard) in view.shards.iter().enumerate() {
             let node = &view.nodes[shard.primary];
             if !is_without_work(shard) {
                 usable += self.staying_members(number).count();
+                if self.has_slots(number) {
+                    usable_soon += self.members(number).filter(|(_, node)| node.is_becoming_free()).count();
+                }
                 shards.push(number);
             } else if !node.stays() {
             } else if !node.is_present() {
-                silent_without_work += 1;
+                usable_soon += 1;
             } else if node.has_keys && shard.activity.is_none() {
                 self.warn(format!(
                     "{} has keys of its own, and gets no work until FLUSHALL empties it",
@@ -92,12 +97,12 @@ impl<'v> Layout<'v> {
             }
         }
         let separable = self.separable_shards();
-        let mut allowed = ((usable + silent_without_work) / copies).min(separable).max(1);
+        let mut allowed = ((usable + usable_soon) / copies).min(separable).max(1);
         if !view.policy.has_groups {
             // The loss of a node is no reason to give up failovers, not even during a drain.
             let overdue = view.nodes.iter().filter(|node| node.presence == Presence::Overdue).count();
             let wanted = match view.nodes.iter().any(|node| node.is_draining) {
-                true => (usable + silent_without_work + overdue) / copies,
+                true => (usable + usable_soon + overdue) / copies,
                 false => usize::MAX,
             };
             let serving = shards.iter().filter(|shard| self.has_slots(**shard)).count();

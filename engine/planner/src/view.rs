@@ -137,6 +137,11 @@ impl Node {
         !self.is_draining && !self.is_gone() && !self.is_unlisted
     }
 
+    /// Whether its group has let it go, while it stays in the cluster and can join another shard.
+    pub(crate) fn is_becoming_free(&self) -> bool {
+        self.is_unlisted && !self.is_draining && !self.is_gone()
+    }
+
     pub(crate) fn is_current_copy(&self) -> bool {
         self.is_present() && self.is_in_sync && !self.is_unlisted
     }

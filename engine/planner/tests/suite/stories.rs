@@ -36,6 +36,22 @@ fn nothing_is_copied_while_a_zone_or_a_third_is_silent() {
 }
 
 #[test]
+fn no_shard_is_dissolved_for_lack_of_a_node_that_is_becoming_free() {
+    let mut model = Model::formed(2, "aabbccdde");
+    let spare = model.view.shards.iter().position(|shard| shard.slots.is_empty()).expect("one is left over");
+    let released = model.view.shards.remove(spare).primary;
+    model.view.shards[0].members.push(released);
+    model.view.nodes[released].is_unlisted = true;
+    let drained = model.view.shards[1].members[1];
+    model.view.nodes[drained].is_draining = true;
+    let moves_slots =
+        |model: &Model| plan(&model.view).steps.iter().any(|step| matches!(step, Step::Move { .. }));
+    assert!(!moves_slots(&model));
+    model.view.nodes[released].is_draining = true;
+    assert!(moves_slots(&model), "seven nodes allow only three shards");
+}
+
+#[test]
 fn a_silent_node_keeps_its_place() {
     let mut model = Model::formed(2, "aabbccd");
     model.lose(0, Presence::Silent);
