@@ -11,7 +11,7 @@ use squall_clock::{Mono, Nanos, Now, soonest};
 
 use crate::availability::Availability;
 use crate::durability::{Deferred, Durability, SavedState};
-use crate::election::{Election, FailoverPause, ManualFailover};
+use crate::election::{Election, FailoverPause, ManualFailover, Recency};
 use crate::event::{Event, ReplicationInfo};
 use crate::gossip::SparseGossip;
 use crate::introduction::Introduction;
@@ -51,6 +51,7 @@ pub struct Cluster {
     pub(crate) durability: Durability,
     pub(crate) links: Links,
     pub(crate) replication: ReplicationInfo,
+    pub(crate) recency: Recency,
     pub(crate) availability: Availability,
     pub(crate) introduction: Introduction,
     pub(crate) election: Option<Election>,
@@ -170,6 +171,7 @@ impl Cluster {
             durability: Durability::new(SavedState::default()),
             links: Links::default(),
             replication: ReplicationInfo::default(),
+            recency: Recency::default(),
             availability: Availability::default(),
             introduction: Introduction::AT_START,
             election: None,
@@ -294,6 +296,10 @@ impl Cluster {
 
     /// Updates the state of replication. To call at least before each `timeout`.
     pub fn set_replication(&mut self, info: ReplicationInfo) {
+        if info.link_up {
+            self.stream_received(self.now.mono);
+        }
+        let info = ReplicationInfo { offset: self.announced_offset(info.offset), ..info };
         let me = self.members.me_mut();
         self.has_foreign_data &= !me.is_primary();
         // The dataset of a former shard must not qualify this node for an election in its new one.
@@ -328,6 +334,7 @@ impl Cluster {
             self.rebroadcast_failures();
         }
         self.poll_restarted_primary();
+        self.log_wait_for_primary();
         self.poll_introduction();
         if std::mem::take(&mut self.is_dataset_unannounced) {
             // Other nodes do not redirect clients to a replica without data.
@@ -476,12 +483,16 @@ impl Cluster {
         // A member of a group stays in its shard. What it knows of the primary's may be out of date.
         let shard =
             self.group.map(|group| group.shard).or(self.members.get(primary).and_then(|node| node.shard));
-        let me = self.members.me_mut();
-        me.primary = Some(primary);
-        me.migrate_to = false;
+        let me = self.members.me();
         // The shards are compared before `me.shard` changes. Afterwards they would always be equal, and the
         // former shard's dataset would pass for a copy of the new one's.
         let same_shard = shard.is_some() && shard == me.shard;
+        if me.is_primary() || !same_shard {
+            self.outdate_copy();
+        }
+        let me = self.members.me_mut();
+        me.primary = Some(primary);
+        me.migrate_to = false;
         if shard.is_some() {
             me.shard = shard;
         }

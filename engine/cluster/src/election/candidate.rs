@@ -148,7 +148,7 @@ impl Cluster {
 
     /// The primary that this node may stand to replace: its own, if that owns slots and has failed or takes
     /// part in a manual failover.
-    fn replaceable_primary(&mut self, is_manual: bool) -> Option<NodeId> {
+    fn replaceable_primary(&self, is_manual: bool) -> Option<NodeId> {
         let me = self.members.me();
         let primary = self.members.get(me.primary?)?;
         // In a group, only the elected leader is known to have every acknowledged write. It stands whether or
@@ -162,54 +162,8 @@ impl Cluster {
         if !may_replace || primary.slots.is_empty() {
             return None;
         }
-        let id = primary.id;
-        // A replica without a recent copy does not stand, unless an operator says so:
-        // 1. A fails before the new replica A1 has finished its first synchronisation.
-        // 2. A1 is elected without any keys.
-        // 3. A returns with all keys, follows A1, and deletes them.
-        if !is_manual && (!self.replication.has_synced || self.is_data_too_old()) {
-            return None;
-        }
-        Some(id)
-    }
-
-    /// Whether the primary is gone for good, and no other replica has a copy. The server then lets this node
-    /// stand with whatever keys of the shard it has, although it never synchronised with that primary.
-    /// Otherwise:
-    ///
-    /// 1. A1 replaces A. Before A has synchronised with A1, A1 loses its disk.
-    /// 2. A has the only copy, but never stands, and the shard stays down.
-    pub fn is_last_resort(&self) -> bool {
-        let me = self.members.me();
-        let Some(primary) = self.members.my_primary() else { return false };
-        let patience = match &self.options.management {
-            _ if primary.has_vanished() => self.options.node_timeouts(2),
-            Some(policy) => policy.replace_after,
-            None => return false,
-        };
-        let is_gone =
-            self.members.failed_since(primary.id).is_some_and(|since| self.now.mono.since(since) >= patience);
-        let has_copy = |node: &Member| {
-            node.id != me.id && !node.no_failover && !node.is_failed() && node.repl_offset > 0
-        };
-        is_gone
-            && primary.is_voter()
-            && self.group.is_none()
-            && !self.members.replicas_of(primary.id).any(has_copy)
-    }
-
-    /// Whether the link to the primary has been down for longer than `cluster-replica-validity-factor`
-    /// allows. An election would then discard all writes since.
-    fn is_data_too_old(&self) -> bool {
-        let factor = self.options.replica_validity_factor;
-        let Some(since) = self.replication.down_since else { return false };
-        if factor == 0 {
-            return false;
-        }
-        // The primary was silent for the node timeout before it counted as failed; that time does not count.
-        let age = Nanos(self.now.mono.since(since).0.saturating_sub(self.options.node_timeout.0));
-        let age_max = self.options.node_timeout.0.saturating_mul(factor);
-        age > Nanos(age_max) + self.options.replica_ping_period
+        // An operator may choose a replica without a recent copy.
+        if is_manual || self.has_eligible_copy() { Some(primary.id) } else { None }
     }
 
     /// Whether enough voters answer for an election. A candidate in a minority does not back off, so that it
@@ -261,7 +215,8 @@ impl Cluster {
             starts_at = starts_at + Nanos(DELAY_PER_RANK.0 * (rank - election.rank) as u64);
         }
         // The best replica need not wait once it knows the final offsets of the others.
-        if self.is_quick_failover && rank == 0 && self.members.have_siblings_reported(election.primary) {
+        let is_ready = rank == 0 && !self.may_be_catching_up(election.primary);
+        if self.is_quick_failover && is_ready && self.members.have_siblings_reported(election.primary) {
             let turn = if self.members.is_partial_mesh() {
                 self.now.mono
             } else {
@@ -288,7 +243,7 @@ impl Cluster {
 
     /// How many replicas of the primary go before this one: those with a higher offset and, where all voters
     /// are Squall's, those with the same offset and a smaller id.
-    fn my_rank(&self, primary: NodeId) -> usize {
+    pub(super) fn my_rank(&self, primary: NodeId) -> usize {
         let myself = self.my_id();
         let offset = self.replication.offset;
         let goes_first = |node: &&Member| {

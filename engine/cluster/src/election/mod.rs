@@ -1,5 +1,6 @@
 //! How a replica replaces its primary, after a failure or by a manual failover.
 //!
+//! - `eligibility`: whether a replica's copy is recent enough to stand;
 //! - `candidate`: when a replica starts an election, and what it does with the votes;
 //! - `voter`: which candidate a primary votes for, at most once per epoch, on disk before the vote is sent;
 //! - `manual_failover_replica`, `manual_failover_primary`: the two sides of a manual failover;
@@ -26,12 +27,14 @@
 //!   that the replica has not won; `manual_failover_primary` says how.
 
 mod candidate;
+mod eligibility;
 mod manual_failover_primary;
 mod manual_failover_replica;
 mod restarted_primary;
 mod voter;
 
 pub(crate) use candidate::{ELECTION_DELAY_MIN, Election};
+pub(crate) use eligibility::Recency;
 pub(crate) use manual_failover_primary::FailoverPause;
 pub use manual_failover_replica::FailoverKind;
 pub(crate) use manual_failover_replica::ManualFailover;

@@ -2,6 +2,7 @@
 
 mod convergence;
 mod elections;
+mod eligibility;
 mod gossip;
 mod hostile;
 mod incidents;

@@ -62,8 +62,8 @@ pub(crate) struct ClusterState {
     pub set_slot: SetSlotRequests,
     /// The role that the cluster protocol has assigned. It is applied once the dataset is loaded.
     pub assigned_role: Option<AssignedRole>,
-    /// Whether the dataset is that of this node's shard: either it was at the start, or the primary's stream
-    /// has arrived since.
+    /// Whether the dataset is that of this node's shard: it was at the start, this node has led with it, or
+    /// the primary's stream has arrived since. The protocol judges how recent it is.
     pub has_synced: bool,
     /// The primary that nodes.conf named at the start, until this node has another role or primary.
     pub restored_primary: Option<NodeId>,
@@ -171,6 +171,9 @@ impl ClusterPart {
             Some(cluster) if cluster.membership().is_drained() => Err(Trouble::unsettled(Trouble::DRAINED)),
             Some(cluster) if cluster.is_outside() => {
                 Err(Trouble::outage("this node has not joined a cluster"))
+            }
+            Some(cluster) if !cluster.is_ok() && cluster.awaits_failed_primary() => {
+                Err(Trouble::outage(Cluster::AWAITS_FAILED_PRIMARY))
             }
             Some(cluster) if !cluster.is_ok() => {
                 Err(Trouble::outage("the cluster is down, as this node sees it"))

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use squall_clock::Mono;
+use squall_cluster::Cluster;
 use squall_commands::group::MemberState;
 use squall_commands::node_status::GroupService;
 use squall_commands::{Engine, Trouble};
@@ -96,6 +97,8 @@ impl Subsystems {
             Some("requests at proxy-port find no primary that serves them")
         } else if crate::admission::is_full(engine, &self.closed_clients) {
             Some("new clients are refused, because maxclients is reached")
+        } else if self.cluster_state.protocol().is_some_and(Cluster::awaits_failed_primary) {
+            Some(Cluster::AWAITS_FAILED_PRIMARY)
         } else if self.cluster_state.has_slots_without_primary(engine) {
             Some("some slots of the cluster have no working primary")
         } else if engine.node_status.primary_link_down && !is_catching_up {

@@ -5,7 +5,7 @@ use squall_base::Address;
 use squall_cluster::Event;
 use squall_commands::Engine;
 
-use crate::cluster::{AssignedPrimary, AssignedRole, bus, identity, routes};
+use crate::cluster::{AssignedPrimary, AssignedRole, bus, has_keys_of_shard, identity, routes};
 use crate::effect::{Effect, LinkId};
 use crate::node::subsystems::Subsystems;
 
@@ -63,6 +63,10 @@ impl Subsystems {
             Event::Promote => cluster_state.become_primary(AssignedRole::Primary),
             Event::StartEmpty => cluster_state.become_primary(AssignedRole::EmptyPrimary),
             Event::Follow { primary, host, port, same_shard } => {
+                // The keys of a former primary are a copy, although no stream has brought them.
+                cluster_state.has_synced |= !self.replication.is_following()
+                    && !engine.data.loading
+                    && has_keys_of_shard(engine, &cluster_state.cluster);
                 // A sync with another shard does not count. Otherwise:
                 // 1. A replica moves to another shard, whose primary fails before the first sync.
                 // 2. The replica is elected, and serves the shard's slots without any of their keys.

@@ -76,9 +76,10 @@ impl Subsystems {
         // The stream may have begun and ended since the last call.
         let has_streamed = assigned_role.is_none() && self.replication.has_streamed();
         *has_synced |= (link_up || has_streamed) && !engine.data.loading;
-        // A replica that has never synced may stand for election if it is the shard's last resort. Otherwise:
-        // 1. B replaces primary A, and loses its disk before A has synced with it.
-        // 2. A has the only copy of the data but never stands, so the shard stays down.
+        if has_streamed && !engine.data.loading {
+            cluster.stream_received(down_since.unwrap_or(engine.data.now.mono));
+        }
+        // If the shard has no other copy left, whatever this replica has of it counts as one.
         if !*has_synced && !engine.data.loading && cluster.is_last_resort() {
             // A file with a history but no keys is either the copy of an empty shard or outdated. So it
             // counts only if no other node of the shard can return with keys.
@@ -90,9 +91,9 @@ impl Subsystems {
         // at zero, so a synced replica reports at least 1.
         let offset = match (self.replication.is_following(), *has_synced) {
             // Keys that the replica has loaded after a crash may have no offset. They must still rank above
-            // the dataset of an empty primary.
+            // the dataset of an empty primary, at 1, and that of a former primary, at 2.
             (true, true) if !has_streamed && !engine.data.keyspace.is_empty() => {
-                self.replication.offset().max(2)
+                self.replication.offset().max(3)
             }
             (true, true) => self.replication.offset().max(1),
             (true, false) => 0,

@@ -225,6 +225,8 @@ impl Page {
             self.line("health", &format!("{health}: {cause}"));
         }
         match not_ready {
+            // Only faults are shown for the other nodes of a cluster, and no other fault names this remedy.
+            _ if cause.contains("CLUSTER FAILOVER") => self.fault(cause),
             _ if !self.faults.is_empty() => {}
             Some(reason) => self.fault(format!("the server is not ready: {reason}")),
             None if is_troubled => self.fault(cause),

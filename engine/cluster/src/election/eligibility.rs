@@ -1,0 +1,160 @@
+//! Whether this replica's copy may replace a failed primary without an operator's order.
+//!
+//! **A copy is only as recent as the last moment at which this process received the shard's stream.** Within
+//! `cluster-replica-validity-factor` of that moment, the replica stands at once. Any other copy waits until
+//! the primary is gone for good. Otherwise:
+//!
+//! 1. A1 is down while A takes writes.
+//! 2. A is restarted, and A1 starts a few seconds before it.
+//! 3. A1 is elected. A returns with all writes, follows A1, and deletes them.
+//!
+//! So a copy that was loaded from files is never recent, and neither is that of a former primary. A time in
+//! the files would not help: however short a node's absence was, the primary may have taken writes during it.
+//! The rule therefore needs no wall clock, and holds for the files of every release.
+
+use squall_clock::{Mono, Nanos};
+
+use crate::NodeId;
+use crate::cluster::Cluster;
+use crate::member::Member;
+
+/// How long an outdated copy waits for a primary that has returned empty, in node timeouts. Better copies
+/// take over meanwhile.
+const EMPTY_PRIMARY_NODE_TIMEOUTS: u64 = 2;
+/// The offset that a former primary announces until it has synced. It is above the 1 of an empty dataset.
+const FORMER_PRIMARY_OFFSET: u64 = 2;
+
+/// What this process knows of the age and the history of its dataset.
+#[derive(Debug, Default)]
+pub(crate) struct Recency {
+    /// When this replica last received its shard's stream. `None` if it has not since it started, led, or
+    /// changed its shard.
+    streamed_until: Option<Mono>,
+    /// When a stream last made an outdated copy recent.
+    caught_up_from: Option<Mono>,
+    /// Whether this node has been replaced as a primary, and has not synced since.
+    is_superseded: bool,
+    /// Whether the log says that this replica waits for its failed primary.
+    is_wait_logged: bool,
+}
+
+impl Cluster {
+    /// What a replica tells the operator while [`Cluster::awaits_failed_primary`] holds.
+    pub const AWAITS_FAILED_PRIMARY: &str = "this replica may lack writes of its failed primary, and waits for \
+        it to return: to take over without them, send it CLUSTER FAILOVER FORCE";
+
+    /// Reports that this replica has received its primary's stream up to the time `until`. The server calls
+    /// it before `set_replication`, for a stream that may have begun and ended since the last report.
+    pub fn stream_received(&mut self, until: Mono) {
+        if !self.is_copy_recent() {
+            self.recency.caught_up_from = Some(until);
+        }
+        self.recency.streamed_until = self.recency.streamed_until.max(Some(until));
+        self.recency.is_superseded = false;
+    }
+
+    /// Notes that this node ceases to be a primary, or leaves its shard. No earlier stream counts then.
+    pub(crate) fn outdate_copy(&mut self) {
+        // A group compares the logs of its members by itself.
+        let is_superseded = self.members.me().is_primary() && self.group.is_none();
+        self.recency = Recency { is_superseded, ..Recency::default() };
+        // The next header may leave before the server has reported its offset again.
+        if is_superseded {
+            self.replication.offset = self.replication.offset.min(FORMER_PRIMARY_OFFSET);
+        }
+    }
+
+    /// The offset by which other nodes may rank a dataset at `offset`. That of a former primary counts writes
+    /// that its successor never got, and must not be compared:
+    ///
+    /// 1. A is cut off, and reaches offset 500. A1 replaces it at 300, and takes writes up to 400.
+    /// 2. A1 restarts, finds that A is ahead, and lets it take over. The writes of A1 are lost.
+    pub(crate) fn announced_offset(&self, offset: u64) -> u64 {
+        let is_comparable = !self.recency.is_superseded || self.members.me().is_primary();
+        if is_comparable { offset } else { offset.min(FORMER_PRIMARY_OFFSET) }
+    }
+
+    /// Whether this replica may stand for election by itself. One without any copy never does:
+    ///
+    /// 1. A fails before the new replica A1 has finished its first synchronisation.
+    /// 2. A1 is elected without any keys.
+    /// 3. A returns with all keys, follows A1, and deletes them.
+    pub(crate) fn has_eligible_copy(&self) -> bool {
+        self.replication.has_synced && (self.is_copy_recent() || self.is_primary_gone())
+    }
+
+    /// Whether this replica has become eligible only after `primary` had failed. It then takes the full delay
+    /// of an election, in which it receives what it has missed. Otherwise:
+    ///
+    /// 1. A returns, and still counts as failed. The outdated A1 begins a partial sync.
+    /// 2. A1 is elected within milliseconds, before the writes that it lacks have arrived.
+    pub(super) fn may_be_catching_up(&self, primary: NodeId) -> bool {
+        self.recency.caught_up_from > self.members.failed_since(primary)
+    }
+
+    /// Whether the copy is as recent as `cluster-replica-validity-factor` demands.
+    fn is_copy_recent(&self) -> bool {
+        let factor = self.options.replica_validity_factor;
+        // The primary was silent for the node timeout before it counted as failed; that time does not count.
+        let timeouts = self.options.node_timeouts(factor.saturating_add(1));
+        let age_max = Nanos(timeouts.0.saturating_add(self.options.replica_ping_period.0));
+        factor == 0 || self.recency.streamed_until.is_some_and(|until| self.now.mono.since(until) <= age_max)
+    }
+
+    /// Whether waiting for the primary would save no write: it has returned empty, or has been away for
+    /// `cluster-replace-after`.
+    fn is_primary_gone(&self) -> bool {
+        let Some(primary) = self.members.my_primary() else { return false };
+        let Some(since) = self.members.failed_since(primary.id) else { return false };
+        // If a member with data answers at its address, the nodes have only swapped their addresses. The
+        // primary then still has its disk, and may just be starting.
+        let has_data = |node: &Member| {
+            node.is_voter() || !node.is_primary() && (node.repl_offset > 0 || node.is_loading)
+        };
+        let has_moved = primary.replaced_by.and_then(|id| self.members.get(id)).is_some_and(has_data);
+        let patience = match &self.options.management {
+            _ if primary.has_vanished() && !has_moved => {
+                self.options.node_timeouts(EMPTY_PRIMARY_NODE_TIMEOUTS)
+            }
+            Some(policy) => policy.replace_after,
+            None => return false,
+        };
+        self.now.mono.since(since) >= patience
+    }
+
+    /// Whether the primary is gone for good, and no other replica has a copy. The server then counts whatever
+    /// it has of the shard as a copy, even a dataset without keys. Otherwise a shard whose only copy is
+    /// empty would stay down.
+    pub fn is_last_resort(&self) -> bool {
+        let Some(primary) = self.members.my_primary() else { return false };
+        let has_copy = |node: &Member| {
+            node.id != self.my_id() && !node.no_failover && !node.is_failed() && node.repl_offset > 0
+        };
+        self.is_primary_gone()
+            && primary.is_voter()
+            && self.group.is_none()
+            && !self.members.replicas_of(primary.id).any(has_copy)
+    }
+
+    /// Whether the shard stays down because its best replica, this node, has no copy that may stand. Only the
+    /// best one says so, or an operator would be advised to promote a worse one.
+    pub fn awaits_failed_primary(&self) -> bool {
+        let Some(primary) = self.members.my_primary() else { return false };
+        primary.is_failed()
+            && primary.is_voter()
+            && self.group.is_none()
+            && !self.options.no_failover
+            && !self.replication.is_loading
+            && !self.has_eligible_copy()
+            && self.my_rank(primary.id) == 0
+    }
+
+    /// Tells the log, once for each wait, why this replica does not stand.
+    pub(crate) fn log_wait_for_primary(&mut self) {
+        let waits = self.awaits_failed_primary();
+        let was_logged = std::mem::replace(&mut self.recency.is_wait_logged, waits);
+        if waits && !was_logged {
+            self.warning(format!("Not standing for election: {}", Cluster::AWAITS_FAILED_PRIMARY));
+        }
+    }
+}
