@@ -29,6 +29,14 @@ const MOVED_SLOTS_MAX: u64 = 12;
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
+    match templates::of_cluster_with_past(seed, false) {
+        Some(draft) => scenario_of(seed, draft),
+        None => draw_without_past(seed),
+    }
+}
+
+/// Generates a scenario whose nodes have no past of long absences and restarts.
+pub(super) fn draw_without_past(seed: u64) -> Scenario {
     match templates::of_cluster(seed) {
         Some(draft) => scenario_of(seed, draft),
         None => lasting::vary(seed, scenario_of(seed, random_draft(seed))),

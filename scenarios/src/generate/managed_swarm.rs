@@ -15,7 +15,7 @@ use super::cluster_swarm::{client_groups, configuration, faults, scenario_of};
 use super::correlated::{LOST_WINDOW_MAX, delay_returns, loss_limit, lost_window_limit, power_cut};
 use super::group_swarm::breaks_promise;
 use super::swarm::{cache_clients, expect_zero, family_of, links, pick, unspanned};
-use super::templates::ClusterDraft;
+use super::templates::{self, ClusterDraft};
 
 const LASTING_MS: u64 = 16_000;
 /// All founders have started by this time.
@@ -26,6 +26,14 @@ const ZONES: usize = 3;
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
+    match templates::of_cluster_with_past(seed, true) {
+        Some(draft) => scenario_of(seed, draft),
+        None => draw_without_past(seed),
+    }
+}
+
+/// Generates a scenario whose nodes have no past of long absences and restarts.
+pub(super) fn draw_without_past(seed: u64) -> Scenario {
     let family = &mut seeded_rng(family_of(seed), "managed swarm shape", 0);
     let groups = chance(family, 0.3);
     let replicas = if groups { 2 } else { *pick(family, &[0, 1, 1, 1, 1, 2]) };

@@ -12,9 +12,9 @@ use super::{cluster_group_swarm, cluster_swarm, features, group_swarm, managed_s
 pub fn draw(seed: u64) -> Scenario {
     let swarms = [
         group_swarm::draw,
-        cluster_swarm::draw,
+        cluster_swarm::draw_without_past,
         cluster_group_swarm::draw,
-        managed_swarm::draw,
+        managed_swarm::draw_without_past,
         sentinel_swarm::draw,
     ];
     let mut scenario = swarms[(seed % swarms.len() as u64) as usize](seed);

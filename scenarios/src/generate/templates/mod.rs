@@ -16,7 +16,7 @@ use squall_sim::{DiskFault, Fault, FaultStep, LinkChange, Size, Span, Workload, 
 
 use crate::generate::swarm::family_of;
 
-pub(super) use clusters::{ClusterDraft, draw as of_cluster};
+pub(super) use clusters::{ClusterDraft, draw as of_cluster, past::draw as of_cluster_with_past};
 pub(super) use groups::draw as of_group;
 
 #[derive(Default)]

@@ -3,6 +3,7 @@
 
 mod elections;
 mod members;
+pub(super) mod past;
 mod slots;
 
 use std::collections::BTreeMap;
