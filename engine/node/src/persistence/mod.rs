@@ -301,9 +301,14 @@ impl Persistence {
     }
 
     /// An append-only file gets a new base instead. A server without save points is not meant to write snapshots,
-    /// but must not keep one of the data that it has replaced.
+    /// but a plain one must not keep a snapshot of the data that it has replaced. Clusters and groups know whether
+    /// their files are outdated.
     fn wants_snapshot_after_sync(&self, engine: &Engine) -> bool {
-        self.has_unsaved_dataset && !engine.config.appendonly && self.keeps_files(engine)
+        let config = &engine.config;
+        let is_plain = !config.cluster_enabled && config.group_members.is_empty();
+        self.has_unsaved_dataset
+            && !config.appendonly
+            && (!config.save.is_empty() || is_plain && self.has_snapshot)
     }
 
     /// Whether a restart would still find the data from before the last full sync or rewind.

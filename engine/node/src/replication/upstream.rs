@@ -1,8 +1,6 @@
 //! The server that this one follows: the state of being a replica, and what the link to the primary means for
 //! the history, the dataset and the append-only file.
 
-use std::ops::Range;
-
 use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::{Engine, Session};
@@ -15,7 +13,7 @@ use super::incoming_dataset::ReceivedDataset;
 use super::lineage::Lineage;
 use super::primary_link::{LinkEvent, PrimaryLink};
 use super::rewind::Changes;
-use super::stream::{AppliedUnit, Progress, StreamApplier, StreamInput};
+use super::stream::{AppliedUnit, Progress, StreamApplier, StreamInput, end_of_writes};
 use crate::effect::{Effects, LinkId};
 use crate::persistence::{Mark, Persistence, Recorded, warn_of_skipped_modules};
 use crate::probes::Probe;
@@ -362,7 +360,7 @@ impl Replication {
         let link = self.upstream.link_mut().expect("no command of the stream ends its link");
         let (unit, broken) = link.applied(applier, progress, input, now);
         if let Some(AppliedUnit { stream, unlogged, commands, begins_in, ends_in, position }) = unit {
-            let last_write = end_of_writes(stream.len(), &unlogged).map(|end| self.offset() + end as u64);
+            let last_write = end_of_writes(&stream, &unlogged).map(|end| self.offset() + end as u64);
             self.primary.feed(stream.clone(), commands, now);
             self.note_stream(last_write, now);
             assert_eq!(position, self.primary.position(), "what was applied is the history");
@@ -394,10 +392,4 @@ impl Replication {
             link.securing_wanted = link.securing_wanted.max(args.get(2).and_then(ToSecure::parse));
         }
     }
-}
-
-/// The end of the last write in a part of the stream with this length, whose `unlogged` ranges are no writes.
-fn end_of_writes(len: usize, unlogged: &[Range<usize>]) -> Option<usize> {
-    let end = unlogged.iter().rev().fold(len, |end, range| if range.end == end { range.start } else { end });
-    (end > 0).then_some(end)
 }

@@ -157,7 +157,11 @@ fn garbage_behind_what_was_synced_is_cut_off() {
         refused(&found(STRICT, garbage.clone()).0.unwrap_err(), INCREMENT);
         let (count, left) = found(ON, garbage);
         assert_eq!(count, Ok(COUNTS));
-        assert_eq!(left.files[INCREMENT], whole);
+        assert_eq!(
+            left.files[INCREMENT],
+            found(ON, disk.clone()).1.files[INCREMENT],
+            "it is as if there had been none"
+        );
     }
 }
 

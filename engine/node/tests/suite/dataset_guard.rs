@@ -117,8 +117,15 @@ fn a_filled_server_that_is_configured_as_a_replica_keeps_its_data() {
     mesh.call(B, &["SAVE"]);
     mesh.restart(B, &["--replicaof", "primary", &port(A)]);
     mesh.run(seconds(20));
-    assert_eq!(mesh.call(B, &["GET", "k"]), Value::Bulk("v".into()));
     assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
+    assert_eq!(kept_value(&mut mesh, B, "k"), "v");
+}
+
+/// Reads a key of an outdated replica, which has to be promoted for that.
+fn kept_value(mesh: &mut Mesh, at: usize, key: &str) -> String {
+    assert!(mesh.text(at, &["GET", key]).starts_with("MASTERDOWN"));
+    mesh.call(at, &["REPLICAOF", "NO", "ONE"]);
+    mesh.text(at, &["GET", key])
 }
 
 /// A replica that lost its link before its first dataset is the only candidate, and has no data.
@@ -142,7 +149,7 @@ fn who_never_had_the_data_is_no_candidate() {
     mesh.call(C, &["SAVE"]);
     mesh.restart(C, &["--replicaof", "primary", &port(B)]);
     mesh.run(seconds(20));
-    assert_eq!(mesh.call(C, &["GET", "k"]), Value::Bulk("v".into()));
+    assert_eq!(kept_value(&mut mesh, C, "k"), "v");
 }
 
 /// With `flush-before-load` the old data is deleted for a new version of the same dataset, but not for an unrelated
@@ -198,8 +205,9 @@ fn a_restarted_server_does_not_follow_the_primary_that_it_has_replaced() {
         mesh.call(B, &["SAVE"]);
         mesh.restart(A, &[]);
         mesh.restart(B, &["--replicaof", "primary", &port(A)]);
-        mesh.run(seconds(100));
+        mesh.run(seconds(50));
         assert_eq!(mesh.text(B, &["GET", "later"]), "1");
+        mesh.run(seconds(50));
         assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
         assert!(mesh.has_logged(B, "its data is older than a failover"));
         mesh.replica_of_again(B, A);

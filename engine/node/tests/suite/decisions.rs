@@ -190,6 +190,11 @@ fn promoted_by_mistake(settings: &[&str]) -> Mesh {
     mesh
 }
 
+/// Makes the server crash before it has saved its next sync.
+fn delay_saves(mesh: &mut Mesh, at: usize) {
+    assert_eq!(mesh.text(at, &["CONFIG", "SET", "rdb-key-save-delay", "60000000"]), "OK");
+}
+
 #[test]
 fn a_replica_that_was_sent_back_follows_its_primary_after_a_crash() {
     for settings in [&[][..], &["--remember-role", "no"], &["--repl-rewind", "no"], LOG] {
@@ -211,6 +216,7 @@ fn a_replica_that_was_sent_back_follows_its_primary_after_a_crash() {
 #[test]
 fn abandoned_writes_are_not_promoted_but_the_dataset_stays_guarded() {
     let mut mesh = promoted_by_mistake(&[]);
+    delay_saves(&mut mesh, B);
     mesh.replica_of(B, A);
     mesh.run(seconds(2));
     mesh.restart(A, &[]);
@@ -234,11 +240,14 @@ fn a_replica_that_has_taken_another_dataset_does_so_again_after_a_crash() {
 
 #[test]
 fn a_primary_does_not_lead_with_writes_that_it_has_rewound() {
-    for save_points in ["", "3600 1"] {
+    for (save_points, has_saved) in [("", false), ("", true), ("3600 1", false), ("3600 1", true)] {
         let mut mesh = pair(&["--save", save_points]);
         mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
         mesh.call(A, &["SET", "lost", "1"]);
         mesh.call(A, &["SAVE"]);
+        if !has_saved {
+            delay_saves(&mut mesh, A);
+        }
         mesh.replica_of(A, B);
         mesh.run(seconds(2));
         mesh.call(B, &["FAILOVER"]);
@@ -246,7 +255,7 @@ fn a_primary_does_not_lead_with_writes_that_it_has_rewound() {
         mesh.restart(A, &[]);
         mesh.run(seconds(5));
         assert_eq!(mesh.text(B, &["EXISTS", "lost"]), "0");
-        if save_points.is_empty() {
+        if !has_saved {
             assert!(mesh.text(A, &["SET", "k", "v"]).starts_with("READONLY"));
             assert!(mesh.text(A, &["READY"]).contains("waits for REPLICAOF"));
             mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
@@ -338,6 +347,8 @@ fn an_edit_that_followed_a_promotion_does_not_undo_a_later_demotion() {
 
 fn takes_writes_at_start(settings: &[&str], disk: &MemoryDisk) -> bool {
     let mut world = World::on(settings, disk.clone(), START);
+    // A recorded primary first asks the configured one, which does not answer here.
+    world.advance(seconds(3));
     let client = world.connect();
     let takes_writes = world.call(client, &["SET", "k", "v"]) == ok();
     assert_eq!(world.logs.iter().any(|line| line.contains("could not save its role")), !takes_writes);

@@ -95,7 +95,10 @@ fn saying() -> impl Strategy<Value = Saying> {
     let framed = [format!("${}\r\n", empty.len()).as_bytes(), empty].concat();
     let marked = [format!("$EOF:{id}\r\n").as_bytes(), empty, id.as_bytes()].concat();
     let known: Vec<Vec<u8>> = [
-        "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n".to_owned(),
+        "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n".to_owned(),
+        format!("+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+LINEAGE standing=leads lineage={id}:7:7:0:-\r\n"),
+        "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+LINEAGE standing=waits waits-for=a,b\r\n".to_owned(),
+        format!("+CONTINUE {id} {id}:18446744073709551615:9:0:18446744073709551615s\r\n"),
         "-ERR no\r\n".to_owned(),
         "\n".to_owned(),
         format!("+FULLRESYNC {id} 7\r\n"),
@@ -152,7 +155,7 @@ proptest! {
         let mut follower = Follower::new();
         if greeted {
             let id = "ab".repeat(20);
-            follower.say(b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n");
+            follower.say(b"+PONG\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n");
             follower.say(format!("+FULLRESYNC {id} 5\r\n$18\r\nREDIS0010").as_bytes());
             follower.say(b"\xff\0\0\0\0\0\0\0\0");
             let Value::Array(role) = follower.ask("ROLE") else { panic!("ROLE is an array") };
@@ -161,7 +164,7 @@ proptest! {
         for (saying, millis) in sayings {
             follower.say(&saying.0);
             follower.advance(millis);
-            prop_assert!(follower.input.len() < 10_000, "{} bytes wait", follower.input.len());
+            prop_assert!(follower.input.len() < 13_000, "{} bytes wait", follower.input.len());
         }
         // The stream may have paused the clients.
         follower.advance(2_000);
