@@ -36,7 +36,6 @@ pub enum Excuse {
     UncomparedKey,
     AbandonedWrite,
     StalledHandover,
-    RepeatedDemotion,
     StandbyConsumer,
     RottenStore,
     ArchivedObject,
@@ -118,10 +117,6 @@ impl Excuse {
             Excuse::StalledHandover => {
                 ("stalled-handover", "planned failovers that the operator had to finish with a promotion")
             }
-            Excuse::RepeatedDemotion => (
-                "repeated-demotion",
-                "demotions that a node with another dataset needed again after a restart",
-            ),
             Excuse::StandbyConsumer => (
                 "standby-consumer",
                 "consumers and loops that stopped while another program took their place",

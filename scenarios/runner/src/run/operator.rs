@@ -49,8 +49,6 @@ pub(crate) struct Operator<H: TestbedHost> {
     pub(crate) invariants: Rc<InvariantLog>,
     /// Only the simulator has one.
     pub(crate) machine_room: Option<MachineRoom>,
-    /// The nodes that were demoted since all last agreed, each with its number of starts before that order.
-    pub(crate) open_demotions: RefCell<BTreeMap<String, u32>>,
     /// No order is tried after this time.
     pub(crate) deadline: Mono,
 }
@@ -134,9 +132,6 @@ impl<H: TestbedHost> Operator<H> {
                 send_until_accepted(host, node, &[&["REPLICAOF", "NO", "ONE"]], *deadline).await
             }
             Order::Replicate { node, of } | Order::Demote { node, of } => {
-                if matches!(order, Order::Demote { .. }) {
-                    self.open_demotions.borrow_mut().insert(node.clone(), self.starts_of(node));
-                }
                 send_until_accepted(host, node, &[&["REPLICAOF", of, "6379"]], *deadline).await
             }
             Order::HandOver { node, of } => self.hand_over(of, node).await,
@@ -343,49 +338,17 @@ impl<H: TestbedHost> Operator<H> {
     async fn settle(&self) -> bool {
         let mut nodes = NodeClient::for_all(&self.host, &self.scenario, TIMEOUT);
         let since = self.host.now().mono;
-        let mut has_repeated_demotions = false;
         while self.host.now().mono < self.deadline {
             let states = query_roles(&mut nodes).await;
             if disagreement(&self.scenario, &states).is_none()
                 && have_histories_of_primaries(&states)
                 && sentinel_disagreement(&self.host, &self.scenario, &states).await.is_none()
             {
-                self.open_demotions.borrow_mut().clear();
                 return true;
-            }
-            if !has_repeated_demotions && self.host.now().mono > since + OVERDUE_AFTER {
-                has_repeated_demotions = true;
-                for (node, _) in &states {
-                    self.repeat_demotion(node).await;
-                }
             }
             self.host.sleep_until(next_poll(since, self.host.now().mono)).await;
         }
         false
-    }
-
-    /// REPLICAOF lets a node take another dataset only until it restarts. If it has not synced by then, it asks for the
-    /// command again. Returns `None` if the node is not in that state.
-    async fn repeat_demotion(&self, node: &str) -> Option<()> {
-        // Neither the process that took the order nor a node that has been seen in sync since may need it again.
-        let starts_before = self.open_demotions.borrow().get(node).copied()?;
-        if self.starts_of(node) == starts_before {
-            return None;
-        }
-        let primary = self.primary_of(node).await?;
-        let demotion = Order::Demote { node: node.to_owned(), of: primary.clone() };
-        self.scenario.operator.iter().find(|step| step.get_ref().order == demotion)?;
-        let own_info = self.replication_info(node).await?;
-        let primary_info = self.replication_info(&primary).await?;
-        // A node that refuses another history of its own dataset has taken a decision back, which has to fail the run.
-        if !own_info.contains("master_dataset_refused:1")
-            || dataset_id(&own_info)? == dataset_id(&primary_info)?
-        {
-            return None;
-        }
-        self.invariants.excuses.borrow_mut().grant(Excuse::RepeatedDemotion, 1);
-        self.send_once(node, &["REPLICAOF", primary.as_str(), "6379"]).await;
-        Some(())
     }
 
     /// Each attempt goes to the machine that has the role at that time.
@@ -540,8 +503,4 @@ impl<H: TestbedHost> Operator<H> {
 fn have_histories_of_primaries(states: &[(String, NodeState)]) -> bool {
     let is_led = |replid: &str| states.iter().any(|(_, state)| state.is_primary && state.replid == replid);
     states.iter().all(|(_, state)| is_led(&state.replid))
-}
-
-fn dataset_id(info: &str) -> Option<&str> {
-    info.lines().find_map(|line| line.strip_prefix("dataset_id:"))
 }

@@ -519,7 +519,6 @@ impl<W: Testbed> Runner<W> {
                 roles: samples.roles.clone(),
                 invariants: Rc::clone(&samples.invariants),
                 machine_room,
-                open_demotions: RefCell::default(),
                 deadline,
             };
             Box::pin(run_orders(operator, orders.clone(), begin, Rc::clone(&completed))) as Process
