@@ -494,8 +494,11 @@ impl Replication {
                 }
             }
             Some(address) => {
-                self.role_change = Some(RoleChange::Follow(address, giver));
-                self.decisions.note_order(&primary, giver, keeps_files);
+                // An operator has given this data up, even if a sentinel names the primary anew before the sync.
+                let open = self.upstream.link().and_then(|link| link.order);
+                let order = open.map_or(giver, |open| open.max(giver));
+                self.role_change = Some(RoleChange::Follow(address, order));
+                self.decisions.note_order(&primary, order, keeps_files);
             }
             None => {
                 self.role_change = Some(RoleChange::Promote(giver));

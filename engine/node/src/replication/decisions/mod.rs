@@ -138,8 +138,7 @@ impl Decisions {
     /// make it refuse that primary.
     pub(super) fn note_order(&mut self, primary: &ReplicaOf, order: Order, keeps_files: bool) {
         if keeps_files {
-            let earlier = self.open_order().filter(|_| self.record.ordered == *primary);
-            self.record.is_ordered_by_operator = earlier.max(Some(order)) == Some(Order::Operator);
+            self.record.is_ordered_by_operator = self.open_order().max(Some(order)) == Some(Order::Operator);
             self.record.ordered.clone_from(primary);
         }
     }
