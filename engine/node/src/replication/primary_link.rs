@@ -43,7 +43,7 @@ pub(super) struct PrimaryLink {
     pub(super) refused_history: Option<ReplId>,
     /// On this connection: what this server has told the primary of its lineage, until the answer has come.
     pub(super) question: Option<Report>,
-    /// On this connection: the primary's lineage, if this server has agreed to follow it.
+    /// On this connection: the primary's lineage, from this server's consent until it is in sync.
     pub(super) accepted_lineage: Option<Lineage>,
     /// The servers that the primary has last said it waits for, beginning with itself.
     pub(super) awaited_servers: Vec<String>,
@@ -285,6 +285,7 @@ impl PrimaryLink {
     /// ago would let a primary that restarts empty wipe this replica.
     pub fn mark_in_sync(&mut self) {
         self.order = None;
+        self.accepted_lineage = None;
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
         self.refused_history = None;
