@@ -31,7 +31,7 @@ use std::fmt;
 
 use squall_commands::Engine;
 use squall_replication::{Position, ReplId};
-use squall_store::rdb::Loaded;
+use squall_store::rdb::{Loaded, crc64};
 
 use super::fresh_id;
 
@@ -221,6 +221,21 @@ fn derived(loaded: &Loaded) -> Option<DatasetId> {
     bytes[..8].copy_from_slice(&created.to_be_bytes());
     bytes[8..16].copy_from_slice(&memory.to_be_bytes());
     (created > 0).then(|| DatasetId::new(ReplId::from_random(bytes)))
+}
+
+/// An id for loaded data whose file has no header to derive one from. It follows from the names of the keys, so
+/// that a restart from the same file is the same dataset.
+pub(super) fn named_after_keys(engine: &mut Engine) -> ReplId {
+    let keyspace = &engine.data.keyspace;
+    if keyspace.is_empty() {
+        return fresh_id(engine);
+    }
+    let entries = (0..keyspace.databases()).flat_map(|db| keyspace.db(db).iter());
+    let sum = entries.fold(0, |sum: u64, entry| sum.wrapping_add(crc64(0, entry.key())));
+    let mut bytes = [0; 20];
+    bytes[..8].copy_from_slice(&sum.to_be_bytes());
+    bytes[8..16].copy_from_slice(&(keyspace.len() as u64).to_be_bytes());
+    ReplId::from_random(bytes)
 }
 
 /// The dataset id of a file, if it has one.

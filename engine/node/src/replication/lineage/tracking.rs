@@ -10,9 +10,9 @@ use squall_store::rdb::Aux;
 use super::list::{Epoch, Lineage};
 use super::report::LogPromise;
 use crate::persistence::{Mark, Persistence};
-use crate::replication::dataset_id::DatasetId;
+use crate::replication::Replication;
+use crate::replication::dataset_id::{DatasetId, named_after_keys};
 use crate::replication::generation::{history_of_file, is_plain};
-use crate::replication::{Replication, fresh_id};
 
 /// A primary that sends more this long after a write has that write in its log, unless its disk hangs.
 const SETTLING_TIME: Nanos = Nanos::from_secs(3);
@@ -82,7 +82,7 @@ impl Replication {
                 Some(lineage) => lineage,
                 None => {
                     let name = known.map(|id| id.name).or(history_of_file(aux));
-                    inferred_lineage(name.unwrap_or_else(|| fresh_id(engine)), aux)
+                    inferred_lineage(name.unwrap_or_else(|| named_after_keys(engine)), aux)
                 }
             },
             (None, Some(id)) => Lineage::new(id.name, engine.data.now.unix_ms()),
