@@ -482,3 +482,50 @@ fn a_torn_file_never_has_a_merge_without_the_answer_of_its_primary() {
         }
     }
 }
+
+#[test]
+fn a_union_that_has_expired_does_not_return_with_a_later_namesake() {
+    for time in ["", "; EXPIRE k 900"] {
+        let mesh = &mut sites(3);
+        [A, C].into_iter().for_each(|at| mesh.isolate(at));
+        say(mesh, A, "SADD k first; EXPIRE k 8");
+        say(mesh, B, "SADD k second; EXPIRE k 9");
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(4));
+        assert_eq!(say(mesh, A, "SCARD k"), "2");
+        // While they are paused, `A` and `B` do not delete the expired key. So `C` gets the union without an expiry.
+        for at in [A, B] {
+            say(mesh, at, "CLIENT PAUSE 20000 WRITE");
+        }
+        mesh.run(seconds(6));
+        say(mesh, C, &format!("SADD k new{time}"));
+        say(mesh, C, "CLIENT PAUSE 20000 WRITE");
+        heal(mesh);
+        say(mesh, C, "CLIENT UNPAUSE");
+        mesh.run(seconds(1));
+        assert_eq!(say(mesh, C, "SMEMBERS k"), "new", "{time}");
+        reconcile(mesh);
+        assert_eq!(say(mesh, A, "SMEMBERS k"), "new", "{time}");
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+#[test]
+fn a_union_lasts_while_one_of_its_parts_is_prolonged() {
+    let mesh = &mut sites(3);
+    [A, C].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, A, "SADD k first; EXPIRE k 8");
+    say(mesh, B, "SADD k second; EXPIRE k 9");
+    // `B` does not merge, so its longer time is only for its own key.
+    say(mesh, B, "CLIENT PAUSE 20000 WRITE");
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(4));
+    mesh.isolate(A);
+    say(mesh, B, "CLIENT UNPAUSE; EXPIRE k 900");
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(10));
+    say(mesh, C, "SADD k third");
+    reconcile(mesh);
+    assert_eq!(say(mesh, A, "SCARD k"), "3");
+    assert_at_rest(mesh, &[A, B, C]);
+}

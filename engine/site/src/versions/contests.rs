@@ -227,8 +227,7 @@ impl KeyVersions {
             return Vec::new();
         }
         let Some(families) = self.families(generations, circumstances) else { return Vec::new() };
-        let mut passed = Vec::new();
-        let mut living = Vec::new();
+        let mut deadlines = Vec::new();
         for family in &families {
             let own_time_ms = latest_time_within(&self.times, &self.births, &family.reach)
                 .max(self.inherited_time_ms(family, generations, circumstances.now_ms));
@@ -236,15 +235,11 @@ impl KeyVersions {
             if own_time_ms.is_some() && families.len() == 1 {
                 return Vec::new();
             }
-            match own_time_ms.or(family.former_deadline_ms) {
-                Some(deadline_ms)
-                    if deadline_ms <= circumstances.now_ms && !self.was_united(family, deadline_ms) =>
-                {
-                    passed.push((family, deadline_ms));
-                }
-                deadline_ms => living.push((family, deadline_ms)),
-            }
+            deadlines.push((family, own_time_ms.or(family.former_deadline_ms)));
         }
+        let passed = self.passed_among(&deadlines, circumstances.now_ms);
+        let mut living = deadlines;
+        living.retain(|(family, _)| passed.iter().all(|(other, _)| other.member != family.member));
         if living.is_empty() && circumstances.is_hidden {
             return Vec::new();
         }
@@ -374,9 +369,41 @@ impl KeyVersions {
         }
     }
 
-    /// Whether some site has united the family with another one before its deadline. Then the longer time counts for it.
-    fn was_united(&self, family: &Family, deadline_ms: u64) -> bool {
-        self.times.iter().any(|time| time.unites_with_others(&family.reach) && time.by.unix_ms <= deadline_ms)
+    /// The families that have expired, each with its deadline. Those that were united with others in time stay for as
+    /// long as the union runs, or one of the others does.
+    fn passed_among<'f>(
+        &self,
+        deadlines: &[(&'f Family, Option<u64>)],
+        now_ms: u64,
+    ) -> Vec<(&'f Family, u64)> {
+        let timed = deadlines.iter().filter_map(|(family, deadline_ms)| Some((*family, (*deadline_ms)?)));
+        let (mut passed, mut running): (Vec<_>, Vec<_>) =
+            timed.partition(|(_, deadline_ms)| *deadline_ms <= now_ms);
+        // A family that a union keeps can keep another one in turn.
+        while let Some(kept) = passed.iter().position(|it| self.is_kept_by_union(*it, &running, now_ms)) {
+            running.push(passed.remove(kept));
+        }
+        passed
+    }
+
+    /// Whether some site has united a family with another one before its deadline, and their longer time still runs.
+    /// That is the time of the union, or a later one of a `running` part of it. A union must not count for longer:
+    ///
+    /// 1. fra and sgp each create a list with a short time. fra merges both, writes their union, and is cut off.
+    /// 2. Both times pass, and nyc creates a permanent list of that name.
+    /// 3. nyc merges fra's list and the union. If the union still counted, fra's expired elements would be back for ever.
+    fn is_kept_by_union(
+        &self,
+        (family, deadline_ms): (&Family, u64),
+        running: &[(&Family, u64)],
+        now_ms: u64,
+    ) -> bool {
+        let is_running = |(writer, number)| running.iter().any(|(other, _)| other.reach.of(writer) >= number);
+        let is_of_other = |(writer, number): &(Writer, u64)| family.reach.of(*writer) < *number;
+        self.times
+            .iter()
+            .filter(|time| time.unites_with_others(&family.reach) && time.by.unix_ms <= deadline_ms)
+            .any(|union| union.end_ms() > now_ms || union.origins().filter(is_of_other).any(is_running))
     }
 
     /// The union of living families, each with its deadline. It cancels a concurrent expiry of only some of them:
