@@ -141,6 +141,8 @@ pub(super) struct Part {
     pub request: Bytes,
     /// The scripts that the server needs for the EVALSHA commands of this request.
     pub scripts: Vec<ScriptDigest>,
+    /// Whether the reply is that of a script, which can return any error at a healthy server.
+    pub runs_script: bool,
     pub state: State,
     /// The time of the first attempt to send a request that may block. Its timeout counts from then, also
     /// when it moves to another server.
@@ -491,7 +493,17 @@ impl Part {
     pub fn of(target: Target, lane: Lane, repeat: Repeat, request: Bytes) -> Part {
         let scripts = Vec::new();
         let state = State::Unsent;
-        Part { target, lane, repeat, request, scripts, state, began: None, may_have_run: false }
+        Part {
+            target,
+            lane,
+            repeat,
+            request,
+            scripts,
+            runs_script: false,
+            state,
+            began: None,
+            may_have_run: false,
+        }
     }
 
     /// A part that this server has answered in the client's own session.

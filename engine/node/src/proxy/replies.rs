@@ -154,7 +154,7 @@ impl Proxy {
         if !matches!(entry.kind.parts()[ticket.part].state, State::InFlight) {
             return;
         }
-        if waits::tells_of_trouble(&reply) && !waits::runs_script(&entry.kind.parts()[ticket.part].request) {
+        if waits::tells_of_trouble(&reply) && !entry.kind.parts()[ticket.part].runs_script {
             self.waits.note(engine.data.now.mono);
         }
         if reply[0] == b'!' {

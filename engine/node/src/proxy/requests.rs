@@ -312,6 +312,7 @@ impl<N: Surroundings> Request<'_, N> {
         });
         let mut part = Part::of(route.target, route.lane, repeat_of(row, args), request);
         if row.command.flags.has(Flag::NoMandatoryKeys) {
+            part.runs_script = true;
             part.scripts.extend(self.engine.script_to_forward(row, args));
         }
         part

@@ -24,13 +24,6 @@ pub(super) fn tells_of_trouble(reply: &[u8]) -> bool {
     reply.strip_prefix(b"-").is_some_and(|error| CODES.iter().any(|code| error.starts_with(code)))
 }
 
-/// Whether an encoded request runs a script, which can return any error at a healthy server.
-pub(super) fn runs_script(request: &[u8]) -> bool {
-    // The command's name follows the number of arguments and its own length.
-    let name = request.split(|byte| *byte == b'\n').nth(2).unwrap_or_default().to_ascii_lowercase();
-    name.starts_with(b"eval") || name.starts_with(b"fcall")
-}
-
 /// The latest series of waits, from its first to its last one.
 #[derive(Default)]
 pub(super) struct Waits(Option<Range<Mono>>);
