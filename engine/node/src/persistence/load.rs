@@ -7,12 +7,14 @@ use bytes::BytesMut;
 use squall_clock::{Mono, Nanos};
 use squall_commands::{Engine, access_clock};
 use squall_store::rdb::{LoadOptions, Loader, Loading};
+use squall_store::{Db, Keyspace};
 
 use crate::effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effect, Effects, FileId,
     OpenFor,
 };
 use crate::persistence::aof::LogName;
+use crate::persistence::check::BaseHeader;
 use crate::persistence::{Mark, Outcome};
 use crate::probes::Probe;
 
@@ -22,7 +24,10 @@ pub(crate) struct Load {
     file: FileId,
     stage: Stage,
     ticket: DiskTicket,
+    options: LoadOptions,
     loader: Loader,
+    /// The server starts as a primary, and has kept the expired keys only for its replicas.
+    defers_expiry: bool,
     input: BytesMut,
     started: Mono,
     next_note: Mono,
@@ -61,7 +66,9 @@ impl Load {
             file,
             stage: Stage::Opening,
             ticket: effects.disk(DiskOwner::DatasetLoad, DiskQueue::Load, open),
+            options: options.clone(),
             loader: Loader::new(options),
+            defers_expiry: false,
             input: BytesMut::new(),
             started: engine.data.now.mono,
             next_note: engine.data.now.mono + NOTE_PERIOD,
@@ -109,6 +116,9 @@ impl Load {
         size: u64,
         data: &[u8],
     ) -> Option<Outcome> {
+        if offset == 0 {
+            self.keep_expired_keys_for_replicas(data);
+        }
         self.input.extend_from_slice(data);
         let fed = self.loader.feed(&mut self.input, &mut engine.data.keyspace);
         let read = if let Ok(Loading::Done(loaded)) = &fed { loaded } else { self.loader.progress() };
@@ -144,6 +154,25 @@ impl Load {
             }
             Err(error) => Some(self.fail(effects, &error.to_string())),
         }
+    }
+
+    /// Keeps the expired keys if the `front` of the file has a replication offset, from which replicas may continue.
+    /// They still have these keys, and need the deletions that ordinary expiry sends. Without those, only a full sync
+    /// would make their data equal.
+    fn keep_expired_keys_for_replicas(&mut self, front: &[u8]) {
+        self.defers_expiry =
+            self.options.drop_expired_at.is_some() && BaseHeader::read(front, &[]).position.is_some();
+        if self.defers_expiry {
+            self.loader = Loader::new(LoadOptions { drop_expired_at: None, ..self.options.clone() });
+        }
+    }
+
+    /// The number of loaded keys that had expired before the load, and were kept only for the replicas.
+    pub fn deferred_expiries(&self, keyspace: &Keyspace) -> u64 {
+        let Some(began) = self.options.drop_expired_at.filter(|_| self.defers_expiry) else { return 0 };
+        let databases = (0..keyspace.databases()).map(|number| keyspace.db(number));
+        let entries = databases.filter(|db| db.volatile_len() > 0).flat_map(Db::iter);
+        entries.filter(|entry| entry.is_expired(began)).count() as u64
     }
 
     fn read_next(&mut self, effects: &mut Effects, offset: u64, size: u64) {

@@ -104,7 +104,7 @@ pub(crate) struct Persistence {
     failed_saves: u64,
     /// The number of keys that the last load has read.
     last_load_keys: u64,
-    /// The number of keys that the last load has skipped because they had expired.
+    /// The number of keys that had expired before the last load. They do not count as read.
     last_load_expired_keys: u64,
     /// The start of the load on the wall clock, for INFO.
     loading_since: UnixMs,
@@ -582,7 +582,7 @@ impl Persistence {
         }
         if let Some(load) = self.loading.as_mut().filter(|load| load.owns(done.ticket)) {
             let outcome = load.advance(engine, effects, done)?;
-            self.loading = None;
+            let load = self.loading.take()?;
             self.has_snapshot |= !matches!(outcome, Outcome::Loaded(None));
             if let Outcome::HasImportLog(first) = outcome {
                 // The log's loader reads the snapshot again, so the keys that were read so far have to go.
@@ -593,6 +593,9 @@ impl Persistence {
             }
             if let Outcome::Loaded(Some(loaded)) = &outcome {
                 self.note_loaded(engine, effects, loaded);
+                let deferred = load.deferred_expiries(&engine.data.keyspace);
+                self.last_load_keys -= deferred;
+                self.last_load_expired_keys += deferred;
             }
             return Some(outcome);
         }

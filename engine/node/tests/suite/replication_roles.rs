@@ -239,9 +239,9 @@ fn a_promoted_server_says_which_database_it_writes_to() {
     assert_in_step(&mut mesh, &[A, C]);
 }
 
-/// A primary drops expired keys when it loads. A replica that continues from the same offset would keep them for ever.
+/// If the primary dropped expired keys while it loads, a replica that continues would keep them for ever.
 #[test]
-fn a_dataset_without_its_expired_keys_is_another_one() {
+fn a_restarted_primary_sends_the_deletions_of_keys_that_expired_while_it_was_down() {
     let mut mesh = pair(&["--maxmemory", "0"]);
     mesh.call(A, &["SET", "k", "1", "PX", "1500"]);
     mesh.call(A, &["BGSAVE"]);
@@ -253,6 +253,9 @@ fn a_dataset_without_its_expired_keys_is_another_one() {
     mesh.restart(A, &[]);
     mesh.run(seconds(3));
     assert_eq!(mesh.info(B, "master_link_status"), "up");
+    assert_eq!([mesh.info(A, "sync_partial_ok"), mesh.info(A, "sync_full")], ["1", "0"]);
+    assert_eq!(mesh.info(A, "rdb_last_load_keys_expired"), "1");
+    assert_eq!(mesh.info(A, "expired_keys"), "1");
     assert_in_step(&mut mesh, &[A, B]);
 }
 
