@@ -1,7 +1,5 @@
 //! Connections that are refused when they open: over `maxclients`, or from another machine in protected mode.
 
-use std::collections::BTreeSet;
-
 use squall_base::is_local;
 use squall_clock::Nanos;
 use squall_commands::{ClientId, Engine, TOO_MANY_CLIENTS};
@@ -16,15 +14,18 @@ off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' i
 '--protected-mode no' on the command line.";
 
 /// Why a connection from `peer` is turned away, if it is.
-pub(crate) fn refusal(engine: &Engine, closed: &ClosedClients, peer: &str) -> Option<&'static str> {
-    if is_full(engine, closed) {
+pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
+    if is_full(engine) {
         return Some(TOO_MANY_CLIENTS);
     }
     is_shut_out(engine, peer).then_some(PROTECTED)
 }
 
 /// Whether `maxclients` leaves no room for another client.
-pub(crate) fn is_full(engine: &Engine, closed: &ClosedClients) -> bool {
+///
+/// A client whose input has ended stays for its last requests, but does not count. Otherwise clients that time out at
+/// one silent shard would lock out those of all others.
+pub(crate) fn is_full(engine: &Engine) -> bool {
     let config = &engine.config;
     // A client goes to the first shard that has fewest, which is full only if all are.
     let clients_max = match config.shard {
@@ -32,7 +33,8 @@ pub(crate) fn is_full(engine: &Engine, closed: &ClosedClients) -> bool {
         None => config.maxclients,
     };
     let connections = engine.clients.counted_len(&engine.config, &engine.process_info);
-    connections.saturating_sub(closed.0.len()) >= clients_max as usize
+    let Some(surplus) = connections.checked_sub(clients_max as usize) else { return false };
+    engine.clients.iter().filter(|client| client.has_input_ended).nth(surplus).is_none()
 }
 
 /// Whether protected mode forbids a connection from `peer`.
@@ -49,40 +51,28 @@ pub(crate) fn turn_away(engine: &mut Engine, effects: &mut Effects, id: ClientId
     effects.push(Effect::WakeClient(id));
 }
 
-/// The clients whose input has ended, and whose connections stay for their last requests. They do not count against
-/// `maxclients`. Otherwise clients that time out at one silent shard would lock out those of all others.
-#[derive(Default)]
-pub(crate) struct ClosedClients(BTreeSet<ClientId>);
-
-impl ClosedClients {
-    pub fn insert(&mut self, id: ClientId) {
-        self.0.insert(id);
+/// Disconnects the oldest client whose input has ended, if a new connection needs its file. Beside the places of
+/// `maxclients`, such clients may use a quarter of the spare files, so that links and the server's own files still find
+/// some.
+pub(crate) fn make_room(engine: &mut Engine, effects: &mut Effects) {
+    let files = engine.process_info.clients_max;
+    // The limit on files is zero if it is not known.
+    if files == 0 {
+        return;
     }
-
-    pub fn remove(&mut self, id: ClientId) {
-        self.0.remove(&id);
+    let maxclients = u64::from(engine.config.maxclients);
+    let connections_max = maxclients + files.saturating_sub(maxclients) / 4;
+    // The shards of a server share its files.
+    let shards = engine.config.shard.map_or(1, |shard| u64::from(shard.count));
+    let connections = engine.clients.counted_len(&engine.config, &engine.process_info) as u64;
+    if connections * shards < connections_max {
+        return;
     }
-
-    /// Disconnects the oldest of them if a new connection needs its file. Beside the places of `maxclients`, they may
-    /// use a quarter of the spare files, so that links and the server's own files still find some.
-    pub fn make_room(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let files = engine.process_info.clients_max;
-        // The limit on files is zero if it is not known.
-        if self.0.is_empty() || files == 0 {
-            return;
-        }
-        let maxclients = u64::from(engine.config.maxclients);
-        let connections_max = maxclients + files.saturating_sub(maxclients) / 4;
-        // The shards of a server share its files.
-        let shards = engine.config.shard.map_or(1, |shard| u64::from(shard.count));
-        let connections = engine.clients.counted_len(&engine.config, &engine.process_info) as u64;
-        // The driver may not have closed those yet that have made room for earlier connections.
-        let is_open = |id: &ClientId| engine.clients.get(*id).is_some_and(|it| !it.session.close_after_reply);
-        if connections * shards >= connections_max
-            && let Some(oldest) = self.0.iter().copied().find(is_open)
-        {
-            effects.close_client(engine, oldest);
-        }
+    // The driver may not have closed those yet that have made room for earlier connections.
+    let lingering =
+        engine.clients.iter().filter(|client| client.has_input_ended && !client.session.close_after_reply);
+    if let Some(oldest) = lingering.map(|client| client.session.id).min() {
+        effects.close_client(engine, oldest);
     }
 }
 

@@ -83,7 +83,6 @@ pub(crate) fn input_ended(engine: &mut Engine, subsystems: &mut Subsystems, id: 
     client.session.has_ended_unpaused = engine.data.client_pause().is_none();
     cancel_endless_wait(engine, subsystems, &mut client.session);
     engine.clients.put_back(client);
-    subsystems.closed_clients.insert(id);
     subsystems.proxy.input_ended(engine, &mut subsystems.effects, id);
 }
 

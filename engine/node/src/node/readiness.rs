@@ -94,7 +94,7 @@ impl Subsystems {
         let is_catching_up = self.replication.incoming().is_some();
         if self.proxy.keeps_requests_waiting(engine.data.now.mono) {
             Some("requests at proxy-port find no primary that serves them")
-        } else if crate::admission::is_full(engine, &self.closed_clients) {
+        } else if crate::admission::is_full(engine) {
             Some("new clients are refused, because maxclients is reached")
         } else if self.cluster_state.has_slots_without_primary(engine) {
             Some("some slots of the cluster have no working primary")

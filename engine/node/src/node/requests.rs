@@ -96,8 +96,8 @@ pub(crate) fn opened(
     peer: String,
     local: String,
 ) -> ClientId {
-    subsystems.closed_clients.make_room(engine, &mut subsystems.effects);
-    let refusal = admission::refusal(engine, &subsystems.closed_clients, &peer);
+    admission::make_room(engine, &mut subsystems.effects);
+    let refusal = admission::refusal(engine, &peer);
     let mut session = engine.open_session(peer, local);
     session.frontend = Frontend::at(session.local_port(), &engine.config);
     if let Frontend::Memcached(_) = session.frontend {
@@ -262,7 +262,6 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
         shards::discount_link(engine, id);
     }
     subsystems.waiters.forget(id);
-    subsystems.closed_clients.remove(id);
     subsystems.proxy.forget(&mut subsystems.effects, id);
     subsystems.replication.client_closed(engine, &mut subsystems.effects, id);
     if subsystems.slot_migrator.watches_stream() {
