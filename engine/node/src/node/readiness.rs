@@ -50,15 +50,12 @@ impl Subsystems {
     /// Checks that the server is ready. The error is the first of its worst troubles.
     pub(super) fn check_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
         let unless = |is_wrong: bool, trouble: Trouble| if is_wrong { Err(trouble) } else { Ok(()) };
-        let site = engine.site.as_ref().filter(|_| self.site.is_some());
-        let site_refuses_writes =
-            site.is_some_and(|site| site.ranges.iter().any(|range| range.has_writer() && !range.may_write()));
         let checks = [
             unless(self.shutdown.is_some(), Trouble::outage("the server is shutting down")),
             unless(self.persistence.log.hangs(), Trouble::outage("the disk of the append-only file hangs")),
             self.cluster_state.check_readiness(engine),
             check_group_readiness(engine),
-            unless(site_refuses_writes, Trouble::outage("this site takes no writes yet: SITES says why")),
+            self.check_site_readiness(engine),
             // A replica must have finished its sync. Otherwise:
             // 1. The replica restarts without its disk, and reports that it is ready.
             // 2. The rolling update replaces the primary, which had the only copy of the data.
@@ -88,6 +85,19 @@ impl Subsystems {
         troubles.min_by_key(|trouble| Reverse(trouble.impact)).map_or(Ok(()), Err)
     }
 
+    /// Checks that a site's primary takes writes. In a cluster, each range of slots may refuse them by itself, and
+    /// that is no outage while the node serves another range.
+    fn check_site_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
+        let Some(site) = engine.site.as_ref().filter(|_| self.site.is_some()) else { return Ok(()) };
+        if !site.ranges.iter().any(|range| range.has_writer() && !range.may_write()) {
+            Ok(())
+        } else if site.ranges.iter().any(|range| range.may_write()) {
+            Err(Trouble::unsettled("this site takes no writes for some slots yet: SITES says why"))
+        } else {
+            Err(Trouble::outage("this site takes no writes yet: SITES says why"))
+        }
+    }
+
     /// Why some requests are not served although the server may be ready.
     pub(super) fn find_limitation(&self, engine: &Engine) -> Option<&'static str> {
         // A replica that is in a full sync is only unsettled.
@@ -98,6 +108,8 @@ impl Subsystems {
             Some("new clients are refused, because maxclients is reached")
         } else if self.cluster_state.has_slots_without_primary(engine) {
             Some("some slots of the cluster have no working primary")
+        } else if let Err(trouble) = self.check_site_readiness(engine) {
+            Some(trouble.cause)
         } else if engine.node_status.primary_link_down && !is_catching_up {
             Some("this replica has no link to its primary")
         } else {
