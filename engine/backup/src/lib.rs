@@ -16,6 +16,7 @@
 //! no index needs. `standing` explains *timelines*, and `order` explains *histories*.
 //!
 //! - `source`: opens the files of one moment; `make`: copies what the target lacks; `follow`: does so continuously;
+//! - `unused_log`, `cut_off`: the notes by which a server tells that its log, or all its data, is out of date;
 //! - `copy`: one file, in pieces; `upload`: pieces on their way, and the index that publishes them;
 //! - `index`: what a backup consists of; `origin`: whose it is; `standing`: its timeline and its history;
 //! - `summary`: an index without its pieces; `order`: which backup has the newest state;
@@ -42,6 +43,7 @@ mod choice;
 pub mod cluster;
 pub mod command;
 mod copy;
+mod cut_off;
 mod error;
 mod follow;
 mod garbage;
@@ -66,10 +68,12 @@ mod standing;
 mod summary;
 mod survey;
 mod target;
+mod unused_log;
 mod upload;
 mod verify;
 
 pub use choice::{Alternatives, RestorePoint, RestoreRequest};
+pub use cut_off::{note_cut_off, note_not_cut_off};
 pub use error::{BackupError, Result, StorageFault};
 pub use follow::{FollowEvent, FollowOptions, follow, follow_until};
 pub use host::{DynDisk, DynFile, DynHost};
@@ -86,9 +90,10 @@ pub use restore::{
     Flushes, LeftOut, NOTE as RESTORE_NOTE, Restored, plan_restore, restore, unfinished_restore,
 };
 pub use retention::{Keep, Removed, plan_pruning, prune, remove_old};
-pub use source::{Source, note_whether_log_is_used};
+pub use source::Source;
 pub use summary::Summary;
 #[cfg(feature = "object-store")]
 pub use target::objects::{Objects, Patience, Settings};
 pub use target::{Listing, NameFilter, Target, folder::Folder};
+pub use unused_log::{check_log_before_start, note_whether_log_is_used};
 pub use verify::{Verified, verify};

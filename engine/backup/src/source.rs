@@ -3,7 +3,7 @@
 //!
 //! A directory can hold an append-only file and a snapshot, and `appendonly` can be changed while the server runs. So the
 //! configuration does not tell which of them is in use. A server ends a log that it gives up with a line that says so, and
-//! one that starts without using its log leaves a note beside it.
+//! one that starts without using its log leaves a note beside it (`unused_log`).
 //!
 //! The *manifest* names the files of a log: a *base*, which is a snapshot, and *increments* with the later writes.
 //! A *rewrite* replaces them by a new base, and the server may *keep* the replaced increments for backups.
@@ -19,7 +19,6 @@ use squall_node::resharding::Layout;
 
 use crate::error::{About, BackupError, Result};
 use crate::host::{DynDisk, DynHost, File};
-use crate::key::hash;
 
 /// Which files a server has.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -161,11 +160,9 @@ impl Source {
             return Ok(log);
         }
         // The configuration has no log, but there is one. Either CONFIG SET has switched it on, or it is left over
-        // from a server that leaves no note. A snapshot that was saved while a log was in use says so, and lacks
-        // the later writes of that log. Otherwise the newer of the snapshot and the log's base decides.
+        // from a server that leaves no note.
         match self.open_snapshot(host).await {
-            Ok(snapshot) if snapshot.header.is_beside_log => Ok(log),
-            Ok(snapshot) if snapshot.header.created > log.header.created => Ok(snapshot),
+            Ok(snapshot) if snapshot.is_later_than(&log) => Ok(snapshot),
             _ => Ok(log),
         }
     }
@@ -181,9 +178,7 @@ impl Source {
                 }
                 return Ok(None);
             };
-            let unused = read_small_file(host.disk(), &unused_note(&path)).await?;
-            // The server has started without this very log; see `note_whether_log_is_used`.
-            if unused.is_some_and(|note| note == hash(&text)) {
+            if self.is_log_unused(host, &text).await? {
                 return Ok(None);
             }
             let manifest =
@@ -242,7 +237,7 @@ impl Source {
     }
 
     /// None if a file of the manifest has been replaced meanwhile.
-    async fn open_files_of(
+    pub(crate) async fn open_files_of(
         &self,
         disk: &dyn DynDisk,
         manifest: &Manifest,
@@ -283,7 +278,7 @@ impl Source {
         }))
     }
 
-    async fn open_snapshot(&self, host: &dyn DynHost) -> Result<SourceFiles> {
+    pub(crate) async fn open_snapshot(&self, host: &dyn DynHost) -> Result<SourceFiles> {
         let opened_at = host.now().unix_seconds();
         let path = self.path_of(&self.snapshot);
         let file = match host.disk().open(&path, OpenMode::Read).await {
@@ -308,6 +303,14 @@ impl Source {
     }
 }
 
+impl SourceFiles {
+    /// Whether this snapshot was saved after the base of a log, and without that log. A snapshot that was saved while
+    /// a log was in use says so, and lacks the later writes of that log.
+    pub fn is_later_than(&self, log: &SourceFiles) -> bool {
+        !self.header.is_beside_log && self.header.created > log.header.created
+    }
+}
+
 impl OpenFile {
     pub async fn read(&self, offset: u64, len: usize) -> Result<Bytes> {
         self.file.read(offset, len).await.about(&self.entry.name)
@@ -324,7 +327,7 @@ impl OpenFile {
 }
 
 /// The second in which the server has given up this log, if it has.
-async fn ended_at(log: &SourceFiles) -> Result<Option<u64>> {
+pub(crate) async fn ended_at(log: &SourceFiles) -> Result<Option<u64>> {
     // BGREWRITEAOF without `appendonly` writes a base that no write follows.
     if log.increments.is_empty() {
         return Ok(Some(log.header.created));
@@ -334,28 +337,6 @@ async fn ended_at(log: &SourceFiles) -> Result<Option<u64>> {
         Some(last) => Ok(log_ended_at(&last.tail().await?)),
         None => Ok(None),
     }
-}
-
-/// For a server that starts in the directory of `disk`. If it does not use the append-only file that lies there, this
-/// leaves a note for backups. The note holds the hash of the manifest, so it lapses when a new log begins.
-pub async fn note_whether_log_is_used(disk: &dyn DynDisk, config: &Config) -> Result<()> {
-    let manifest = Source::of(config, None).manifest;
-    let path = unused_note(&manifest);
-    if config.appendonly {
-        return match disk.remove(&path).await {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            removed => removed.about(&path),
-        };
-    }
-    let text = read_small_file(disk, &manifest).await?;
-    // A server with shards has a placeholder here, which never changes.
-    let Some(text) = text.filter(|text| text != Layout::PLACEHOLDER) else { return Ok(()) };
-    let note = disk.open(&path, OpenMode::Truncate).await.about(&path)?;
-    note.append(hash(&text).into()).await.about(&path)
-}
-
-fn unused_note(manifest: &str) -> String {
-    format!("{}.unused", manifest.trim_end_matches(".manifest"))
 }
 
 /// None if there is no such file.

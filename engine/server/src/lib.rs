@@ -2,6 +2,7 @@
 //! `squall_net::Host`. The code is that of `squall-driver`, which the simulator uses too.
 #![forbid(unsafe_code)]
 
+mod backup_notes;
 mod embedded;
 #[doc(hidden)]
 pub mod leftovers;

@@ -8,7 +8,7 @@ use squall_driver::{
 use squall_net::Host;
 use squall_net::real::{RealHost, platform};
 
-use crate::{leftovers, memory_limit, shard_directory};
+use crate::{backup_notes, leftovers, memory_limit, shard_directory};
 
 /// The cores that this process may use, within its affinity mask and the CPU limit of its container.
 pub fn cores() -> usize {
@@ -35,8 +35,7 @@ pub async fn start_nodes(
     log: impl Fn(LogLine<'_>) + Clone + Send + 'static,
     spawn_tasks: fn(&RealHost, &RunningServer<RealHost>),
 ) -> Result<RunningServer<RealHost>, String> {
-    if let Err(error) = squall_backup::note_whether_log_is_used(host.disk(), config).await {
-        let message = format!("Backups may take the wrong files: {error}");
+    for message in squall_backup::check_log_before_start(host, config).await? {
         log(LogLine { at: host.now(), role: 'M', level: LogLevel::Warning, message: &message });
     }
     let node_log = log.clone();
@@ -50,5 +49,6 @@ pub async fn start_nodes(
     };
     let running = start_shards(host.clone(), config.clone(), cores(), &log, start).await?;
     shard_directory::remove_empty_folders(config);
+    host.spawn(backup_notes::keep(host.clone(), running.clone(), log));
     Ok(running)
 }

@@ -20,6 +20,9 @@ pub(super) fn of(report: &Report<'_>) -> Value {
             object["passed_over"] = json!(made.passed_over);
             ("backup", object)
         }
+        Report::CutOff { since, now } => {
+            ("cut_off", json!({ "since": since, "age_seconds": now.saturating_sub(*since) }))
+        }
         Report::Removed(removed) | Report::Pruned(removed) => (
             "removed",
             json!({ "backups": removed.backups, "pieces": removed.pieces, "bytes": removed.bytes }),

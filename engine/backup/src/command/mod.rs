@@ -20,6 +20,7 @@ use squall_net::real::{RealHost, platform};
 
 use crate::catalog::names_in;
 use crate::cluster::{Dialer, back_up_cluster, plan_cluster_restore, restore_cluster};
+use crate::cut_off::cut_off_since;
 use crate::error::{About, BackupError, Result};
 use crate::key::Key;
 use crate::list::list;
@@ -119,11 +120,16 @@ async fn perform(
             let lock = lock(&source.directory)?;
             // The server goes first. The priority may already be as low as it can be.
             let _ = rustix::process::nice(NICENESS);
+            // The link may come back while the files, which were opened before, are copied.
+            let cut_off = cut_off_since(host.disk(), source).await;
             let made =
                 back_up(repository, &on_machine(source, machine)?, pace).await.map_err(advise_pruning)?;
             drop(lock);
             notes::note_backup(&source.directory, &made.name);
             printer.print(&Report::Made(&made, Some(source)));
+            if let Some(since) = cut_off {
+                printer.print(&Report::CutOff { since, now: made.summary.made });
+            }
             apply_keep(*keep, &made).await?;
         }
         Task::BackUpCluster { node, keep, is_new_dataset } => {

@@ -30,6 +30,12 @@ pub(super) fn print(report: &Report<'_>) {
     match *report {
         Report::Made(backup, Some(source)) => made(backup, source),
         Report::Made(backup, None) => made_of_cluster(backup),
+        Report::CutOff { since, now } => eprintln!(
+            "This replica has had no link to its primary since {}. The state in the backup is at least {} old, and \
+             lacks the primary's later writes.",
+            text(since),
+            counted(now.saturating_sub(since), "second")
+        ),
         Report::Removed(Removed { backups: 0, .. }) => {}
         Report::Removed(removed) | Report::Pruned(removed) => {
             say(&format!(

@@ -18,6 +18,11 @@ use crate::verify::Verified;
 pub(super) enum Report<'a> {
     /// The backup of a cluster has no source.
     Made(&'a Made, Option<&'a Source>),
+    /// The server of a backup is a replica that has had no link to its primary since this second.
+    CutOff {
+        since: u64,
+        now: u64,
+    },
     /// The result of `--keep` after a backup.
     Removed(Removed),
     Pruned(Removed),

@@ -328,6 +328,11 @@ impl Node {
         self.engine.data.loading
     }
 
+    /// Whether this server is a replica that does not receive the writes of a primary.
+    pub fn is_cut_off(&self) -> bool {
+        self.engine.node_status.primary_link_down
+    }
+
     /// Whether clients can connect. The dataset may still be loading.
     pub fn is_listening(&self) -> bool {
         self.subsystems.listeners.has_begun()

@@ -235,6 +235,9 @@ pub struct BaseHeader {
     pub id_without_offset: Option<String>,
     /// Whether the file is a snapshot of a server that also had an append-only file in use.
     pub is_beside_log: bool,
+    /// For a snapshot of a server that had switched its append-only file off: the sequence number of the first file
+    /// of that log.
+    pub abandoned_log: Option<u64>,
 }
 
 impl BaseHeader {
@@ -257,6 +260,7 @@ impl BaseHeader {
         };
         BaseHeader {
             is_beside_log: Mark::BesideLog.of(&aux).is_some(),
+            abandoned_log: Mark::AfterLog.of(&aux).and_then(|sequence| sequence.parse().ok()),
             id_without_offset: Mark::History.of(&aux).map(str::to_owned),
             created: aux.created_s,
             position: aux.replication.map(|position| (position.id, position.offset)),

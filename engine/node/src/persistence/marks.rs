@@ -16,6 +16,8 @@ pub(crate) enum Mark {
     Interim,
     /// The server had an append-only file in use, which has all later writes, too.
     BesideLog,
+    /// The server had switched off the append-only file whose first file has this sequence number.
+    AfterLog,
 }
 
 impl Mark {
@@ -25,6 +27,7 @@ impl Mark {
             Mark::History => "history",
             Mark::Interim => "interim",
             Mark::BesideLog => "beside-log",
+            Mark::AfterLog => "after-log",
         }
     }
 

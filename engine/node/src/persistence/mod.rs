@@ -243,6 +243,10 @@ impl Persistence {
         if engine.config.appendonly && self.log.durable().is_some() {
             Mark::BesideLog.put(&mut aux, "yes");
         }
+        // On a full disk, the log cannot say that it was given up. So the snapshot does.
+        if let Some(sequence) = self.log.abandoned_sequence() {
+            Mark::AfterLog.put(&mut aux, &sequence.to_string());
+        }
         let target = SaveTarget {
             path: engine.config.dbfilename.clone(),
             as_commands: false,

@@ -16,6 +16,7 @@ use crate::harness::{
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/earlier-backups");
 const LOG: [&str; 4] = ["--appendonly", "yes", "--save", ""];
+const UNUSED_NOTE: &str = "appendonlydir/appendonly.aof.unused";
 
 /// A target, and the environment that leads to it.
 struct Target {
@@ -233,19 +234,105 @@ fn a_backup_takes_the_files_that_the_server_uses() {
     assert_eq!(target.restored_value(&[], "orders"), value("2"));
 
     // The log is in use again, and then left behind by a server that starts without it.
+    let aside = target.scratch.path().join("dump.rdb");
+    server.signal("KILL");
+    server.await_exit();
+    fs::copy(server.file("dump.rdb"), &aside).expect("a copy");
+    fs::remove_file(server.file("dump.rdb")).expect("a snapshot");
     for (appendonly, expected) in [("yes", "1"), ("no", "2")] {
-        server.signal("KILL");
-        server.await_exit();
-        server = Server::start_in(
-            &server.directory(),
-            Program::Squall,
-            &["--appendonly", appendonly, "--save", ""],
-        );
+        server = Server::start_in(&server.directory(), Program::Squall, &["--appendonly", appendonly]);
         assert_eq!(server.client().text(&["GET", "orders"]).as_deref(), Some(expected));
         eventually("the backup has the server's data", || {
             target.back_up(&server, &[]).is_ok() && target.restored_value(&[], "orders") == value(expected)
         });
+        server.signal("KILL");
+        server.await_exit();
+        fs::copy(&aside, server.file("dump.rdb")).expect("a copy");
     }
+}
+
+#[test]
+fn a_start_that_fails_leaves_no_note() {
+    let server = Server::squall(&LOG);
+    let taken_port = ["--port", &server.port().to_string()];
+    assert!(!Server::fail_to_start(&server.directory(), Program::Squall, &taken_port).0.success());
+    assert!(!server.file(UNUSED_NOTE).exists());
+
+    fs::write(server.file("dump.rdb"), "damaged").expect("a file");
+    assert!(!Server::fail_to_start(&server.directory(), Program::Squall, &[]).0.success());
+    assert!(!server.file(UNUSED_NOTE).exists());
+}
+
+#[test]
+fn a_second_server_in_the_directory_does_not_make_backups_stale() {
+    for second_snapshot in ["dump.rdb", "second.rdb"] {
+        let target = Target::folder();
+        let server = Server::squall(&LOG);
+        let mut client = server.client();
+        client.done(&["SET", "orders", "1"]);
+        client.done(&["SAVE"]);
+        client.done(&["SET", "orders", "2"]);
+        let _second =
+            Server::start_in(&server.directory(), Program::Squall, &["--dbfilename", second_snapshot]);
+        eventually("it leaves a note", || {
+            fs::read(server.file(UNUSED_NOTE)).is_ok_and(|note| !note.is_empty())
+        });
+        target.back_up(&server, &["--appendonly", "yes"]).expect("a backup");
+        assert_eq!(target.restored_value(&[], "orders"), value("2"), "{second_snapshot}");
+
+        // A log that has grown is in use, also if the backup does not know the configuration.
+        client.done(&["SET", "orders", "3"]);
+        target.back_up(&server, &[]).expect("a backup");
+        assert_eq!(target.restored_value(&[], "orders"), value("3"), "{second_snapshot}");
+    }
+}
+
+#[test]
+fn no_server_starts_from_an_abandoned_log_beside_a_later_snapshot() {
+    let mut server = Server::squall(&LOG);
+    let mut client = server.client();
+    client.done(&["SET", "orders", "1"]);
+    client.done(&["CONFIG", "SET", "appendonly", "no"]);
+    client.done(&["SET", "orders", "2"]);
+    client.done(&["SAVE"]);
+    server.signal("TERM");
+    server.await_exit();
+    let (status, said) = Server::fail_to_start(&server.directory(), Program::Squall, &LOG);
+    assert!(!status.success() && said.contains("move 'appendonlydir' away"), "{said}");
+
+    // The new log has the numbers of the old one, and must not be taken for it at the second start.
+    fs::rename(server.file("appendonlydir"), server.file("old")).expect("a log");
+    for expected in [2, 3] {
+        server = Server::start_in(&server.directory(), Program::Squall, &LOG);
+        assert_eq!(server.client().text(&["GET", "orders"]), Some(expected.to_string()));
+        server.client().done(&["INCR", "orders"]);
+        server.signal("KILL");
+        server.await_exit();
+    }
+}
+
+#[test]
+fn the_backup_of_a_replica_without_a_link_tells_the_age_of_its_state() {
+    let target = Target::folder();
+    let primary = Server::squall(&[]);
+    primary.client().done(&["SET", "orders", "1"]);
+    let replica =
+        Server::squall(&["--appendonly", "yes", "--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    let is_reported =
+        || target.back_up(&replica, &[]).ok().map(|said| said.contains("no link to its primary since"));
+    eventually("the replica has its link", || replica.info("master_link_status") == "up");
+    eventually("a backup says nothing of the link", || is_reported() == Some(false));
+
+    primary.signal("KILL");
+    eventually("a backup reports the broken link", || is_reported() == Some(true));
+    let events = target.json("--backup", &["--dir", path_text(replica.directory().path())]);
+    assert!(
+        events.iter().any(|event| event["event"] == "cut_off" && event["age_seconds"].is_u64()),
+        "{events:?}"
+    );
+
+    replica.client().done(&["REPLICAOF", "NO", "ONE"]);
+    eventually("the backup of a primary says nothing of a link", || is_reported() == Some(false));
 }
 
 #[test]

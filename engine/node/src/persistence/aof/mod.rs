@@ -273,6 +273,12 @@ impl AppendLog {
         self.published
     }
 
+    /// The sequence number of the first file of a log that this process has loaded or written, if `appendonly` is
+    /// off now.
+    pub fn abandoned_sequence(&self) -> Option<u64> {
+        self.manifest.files().next().filter(|_| !self.wanted).map(|file| file.sequence)
+    }
+
     /// Whether there are files to read, or will be when the current work is done.
     pub fn may_be_read(&self) -> bool {
         self.published || self.manifest.base.is_some() || self.is_busy() || self.scheduled
