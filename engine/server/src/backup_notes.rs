@@ -4,13 +4,18 @@
 use squall_clock::Nanos;
 use squall_driver::{LogLevel, LogLine, RunningServer};
 use squall_net::Host;
-use squall_node::Node;
+use squall_node::{Config, Node};
 
 const LOADING_POLL: Nanos = Nanos::from_millis(10);
 const LINK_POLL: Nanos = Nanos::from_millis(200);
 
-/// Watches a server, or its first shard.
-pub(crate) async fn keep<H: Host>(host: H, running: RunningServer<H>, log: impl Fn(LogLine<'_>)) {
+/// Watches a server that has started with `config`, or its first shard.
+pub(crate) async fn keep<H: Host>(
+    host: H,
+    running: RunningServer<H>,
+    mut config: Config,
+    log: impl Fn(LogLine<'_>),
+) {
     // A start that fails must leave no note, because the directory may be that of a server which runs. The host
     // drops this task when the server ends.
     while !running.inspect(Node::is_ready) {
@@ -19,7 +24,8 @@ pub(crate) async fn keep<H: Host>(host: H, running: RunningServer<H>, log: impl 
     let warn = |message: String| {
         log(LogLine { at: host.now(), role: 'M', level: LogLevel::Warning, message: &message })
     };
-    let config = running.inspect(|node| node.config().of_server());
+    // A client may have switched the log on or off by now. A log that this process has used needs no note.
+    config.appendonly |= running.inspect(|node| node.config().appendonly);
     if let Err(error) = squall_backup::note_whether_log_is_used(host.disk(), &config).await {
         warn(format!("Backups may take the wrong files: {error}"));
     }

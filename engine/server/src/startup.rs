@@ -49,6 +49,6 @@ pub async fn start_nodes(
     };
     let running = start_shards(host.clone(), config.clone(), cores(), &log, start).await?;
     shard_directory::remove_empty_folders(config);
-    host.spawn(backup_notes::keep(host.clone(), running.clone(), log));
+    host.spawn(backup_notes::keep(host.clone(), running.clone(), config.clone(), log));
     Ok(running)
 }
