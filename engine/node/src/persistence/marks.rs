@@ -20,6 +20,8 @@ pub(crate) enum Mark {
     OpenLog,
     /// The server had an append-only file in use, which has all later writes, too.
     BesideLog,
+    /// The server had switched off the append-only file whose first file has this sequence number.
+    AfterLog,
 }
 
 impl Mark {
@@ -31,6 +33,7 @@ impl Mark {
             Mark::LaterWrite => "later-write",
             Mark::OpenLog => "open-log",
             Mark::BesideLog => "beside-log",
+            Mark::AfterLog => "after-log",
         }
     }
 
