@@ -11,7 +11,7 @@ const WITHOUT_RIVAL: &str = "never_worse_than = 'no-such-server'";
 
 const FLUSH: &str = "'send', node = 'a', words = ['FLUSHALL']";
 const FLUSH_ONLY_SQUALL: &str = "'send', node = 'a', words = ['EVAL', \
-    'if redis.call(\"INFO\", \"server\"):find(\"squall_version\") then redis.call(\"FLUSHALL\") end', '0']";
+    'if redis.call(\"INFO\"):find(\"squall_health\") then redis.call(\"FLUSHALL\") end', '0']";
 /// Redis rejects the whole command, because it lacks the first parameter.
 const STOP_WRITES_OF_SQUALL: &str =
     "'send-once', node = 'a', words = ['CONFIG', 'SET', 'repl-rewind', 'yes', 'min-replicas-to-write', '9']";
