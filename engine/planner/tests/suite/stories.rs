@@ -37,7 +37,8 @@ fn nothing_is_copied_while_a_zone_or_a_third_is_silent() {
 
 #[test]
 fn no_shard_is_dissolved_for_lack_of_a_node_that_is_becoming_free() {
-    let mut model = Model::formed(2, "aabbccdde");
+    let mut model = Model::formed(2, "aabbccdd");
+    model.start_node("e");
     let spare = model.view.shards.iter().position(|shard| shard.slots.is_empty()).expect("one is left over");
     let released = model.view.shards.remove(spare).primary;
     model.view.shards[0].members.push(released);
