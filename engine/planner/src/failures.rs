@@ -97,7 +97,8 @@ impl Layout<'_> {
             {
                 true => lost.extend(shard.slots.iter().map(|(slot, _)| *slot)),
                 false => self.wait(format!(
-                    "no replica has taken over from {}. CLUSTER FAILOVER TAKEOVER at one of them makes it",
+                    "no replica has taken over from {}. CLUSTER FAILOVER TAKEOVER at one of them makes it, and gives \
+                     up the writes that it lacks",
                     self.primary(number).name
                 )),
             }

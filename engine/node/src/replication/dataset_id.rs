@@ -190,9 +190,11 @@ impl Held {
             );
         }
         let choices = if self.is_in_cluster {
-            "To take its dataset, send CLUSTER REPLICATE with its id again; to lead with mine, CLUSTER FAILOVER FORCE"
+            "To give them up for its dataset, send CLUSTER REPLICATE with its id again; to lead with mine and give up \
+             its writes, CLUSTER FAILOVER FORCE"
         } else {
-            "To take its dataset, send REPLICAOF with its address again; to lead with mine, REPLICAOF NO ONE"
+            "To give them up for its dataset, send REPLICAOF with its address again; to lead with mine and give up its \
+             writes, REPLICAOF NO ONE"
         };
         format!(
             "its dataset is another one than mine ({why}), as after a restart without data. I keep my {} keys. \

@@ -102,6 +102,7 @@ pub(crate) struct Replication {
     primary: Primary,
     upstream: Upstream,
     pub decisions: Decisions,
+    started: Mono,
     tracker: Tracker,
     conflicts: Conflicts,
     doubt: Option<Doubt>,
@@ -180,6 +181,7 @@ impl Replication {
             primary: Primary::new(options::primary_options(&engine.config), id, engine.data.now.mono),
             upstream: Upstream::None,
             decisions: Decisions::new(&engine.config),
+            started: engine.data.now.mono,
             tracker: Tracker::default(),
             conflicts: Conflicts::default(),
             doubt: None,
@@ -485,12 +487,13 @@ impl Replication {
         match primary.clone().map(|(host, port)| Address { host, port }) {
             Some(address) if self.follows(&address) => {
                 text = "OK Already connected to specified master";
-                // A command that changes nothing is no consent to a later loss. Scripts repeat it to enforce roles.
                 if self.refuses_dataset() || engine.node_status.is_outdated {
                     self.take_order(giver, engine.data.now.mono);
                     self.decisions.note_order(&primary, giver, keeps_files);
                     // Sentinels that have been switched off must not make this replica refuse every restart.
                     self.decisions.set_watched(is_watched_by_squall(engine), keeps_files);
+                } else if let Some(link) = self.upstream.link_mut() {
+                    link.repeated_order = Some((giver, engine.data.now.mono));
                 }
             }
             Some(address) => {
@@ -735,6 +738,7 @@ impl Replication {
     fn record_role(&mut self, engine: &mut Engine, effects: &mut Effects) {
         if !self.is_following() {
             self.decisions.keep_loaded_data();
+            self.tracker.note_leading();
         }
         self.decisions.decide(&engine.config.replicaof, engine.data.now.mono);
         self.save_decisions(engine, effects);

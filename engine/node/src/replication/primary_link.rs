@@ -35,6 +35,8 @@ pub(super) struct PrimaryLink {
     pub(super) rewind_attempts: u32,
     /// Who has named this primary, if the link has not been in sync since. A cluster or a group counts as an operator.
     pub(super) order: Option<Order>,
+    /// Who has named this primary again outside a refusal, and when, if no stream has arrived since.
+    pub(super) repeated_order: Option<(Order, Mono)>,
     pub(super) has_been_in_sync: bool,
     /// The primary's last dataset was refused: it had another id, or lacks writes of this server.
     pub(super) refuses_other_dataset: bool,
@@ -168,6 +170,7 @@ impl PrimaryLink {
                 FollowReason::Elected { is_member: true } => Some(Order::Operator),
                 _ => None,
             },
+            repeated_order: None,
             has_been_in_sync: false,
             refuses_other_dataset: false,
             refused_history: None,
@@ -285,6 +288,7 @@ impl PrimaryLink {
     /// ago would let a primary that restarts empty wipe this replica.
     pub fn mark_in_sync(&mut self) {
         self.order = None;
+        self.repeated_order = None;
         self.accepted_lineage = None;
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;

@@ -104,7 +104,7 @@ impl Replication {
             Err(Trouble::outage("this server could not save its role, and waits for REPLICAOF"))
         } else if self.awaits_primary() && self.decisions.abandoned_data.is_some() {
             Err(Trouble::outage(
-                "this server has restarted with data that it had given up, and waits for REPLICAOF",
+                "this server has restarted with files from before its last sync, and waits for REPLICAOF",
             ))
         } else if self.refuses_dataset() || engine.node_status.is_outdated {
             Err(Trouble::outage("this replica refuses the dataset of its primary"))

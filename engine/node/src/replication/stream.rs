@@ -134,6 +134,7 @@ impl PrimaryLink {
         if applied == 0 {
             return (None, broken);
         }
+        self.repeated_order = None;
         let stream = input.split_to(applied);
         self.replica.note_applied(stream.len(), input.bytes().len(), now);
         let position = self.replica.position();

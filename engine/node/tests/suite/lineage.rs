@@ -91,6 +91,7 @@ fn both_servers_report_a_refusal_until_its_command_ends_it() {
     let mut mesh = pair(&[]);
     // A repeated order changes nothing, and is no consent to the later loss.
     mesh.replica_of_again(B, A);
+    mesh.run(seconds(1));
     mesh.restart(A, &[]);
     mesh.run(seconds(50));
     let command = format!("command=REPLICAOF primary {}", port(A));
@@ -111,6 +112,18 @@ fn both_servers_report_a_refusal_until_its_command_ends_it() {
     assert_in_step(&mut mesh, &[A, B]);
     assert_eq!([conflict(&mut mesh, A), conflict(&mut mesh, B)], [None, None]);
     assert_eq!(mesh.call(B, &["GET", "first"]), Value::Null);
+}
+
+#[test]
+fn a_repeated_order_counts_for_a_primary_that_has_restarted_before_it() {
+    let mut mesh = pair(&[]);
+    mesh.isolate(B);
+    mesh.restart(A, &[]);
+    mesh.run(seconds(1));
+    mesh.replica_of_again(B, A);
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(3));
+    assert_in_step(&mut mesh, &[A, B]);
 }
 
 #[test]

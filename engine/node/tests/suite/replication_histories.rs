@@ -217,13 +217,9 @@ fn repair(mesh: &mut Mesh) {
     mesh.servers.iter_mut().for_each(|server| server.hold_disk = false);
     mesh.send(0, &["DISCARD"]);
     mesh.send(0, &["REPLICAOF", "NO", "ONE"]);
-    for at in [1, 2] {
-        // A replica that already has this primary takes the command for an order only once it refuses.
-        for _ in 0..2 {
-            mesh.send(at, &["REPLICAOF", "primary", &port(at - 1)]);
-            mesh.run(Nanos::from_secs(12));
-        }
-    }
+    mesh.send(1, &["REPLICAOF", "primary", &port(0)]);
+    mesh.send(2, &["REPLICAOF", "primary", &port(1)]);
+    mesh.run(Nanos::from_secs(20));
     mesh.send(0, &["SET", "last", "of all"]);
     mesh.run(Nanos::from_secs(3));
 }

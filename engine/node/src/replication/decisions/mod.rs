@@ -118,13 +118,15 @@ impl Decisions {
         if self.is_role_unknown() {
             return Some(
                 "This server could not save its role in 'dir', and may have been replaced, so it takes no writes. Make \
-                 'dir' writable, and send it REPLICAOF with its primary's address; if it is the primary, REPLICAOF NO ONE",
+                 'dir' writable, and send it REPLICAOF with its primary's address; \
+                 if it has not been replaced, REPLICAOF NO ONE. Two primaries would lose writes",
             );
         }
         // Leading with these files would bring back what an operator has discarded, at the replicas too.
         (self.remembers_role && self.abandoned_data.is_some()).then_some(
-            "This server's files hold data that it has given up since, so it takes no writes. Promote a replica \
-             and send this server REPLICAOF with its address; to lead with these files, send REPLICAOF NO ONE",
+            "This server's files are older than its last sync, so it takes no writes. Promote a replica \
+             and send this server REPLICAOF with its address; to lead with these files and give up all later \
+             writes, send REPLICAOF NO ONE",
         )
     }
 

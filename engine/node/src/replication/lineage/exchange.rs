@@ -56,6 +56,9 @@ impl Replication {
         let has_abandoned_writes = abandoned == Some(Abandoned::History);
         Some(Report {
             order: if has_nothing_to_keep { Some(Order::Operator) } else { link.order },
+            repeated_order: link
+                .repeated_order
+                .map(|(order, at)| (order, engine.data.now.mono.since(at).as_millis())),
             is_watched: self.is_watched(engine) && !has_abandoned_writes,
             has_followed: link.has_been_in_sync || has_abandoned_writes,
             settled_write: self.tracker.settled_write,
@@ -139,6 +142,7 @@ impl Replication {
         let mut answer = self.report(engine, sender.clone());
         answer.given_up.clone_from(&self.tracker.given_up);
         answer.log = self.tracker.log;
+        answer.uptime_ms = engine.data.now.mono.since(self.started).as_millis();
         if let Some(link) = self.upstream.link().filter(|link| !link.is_streaming()) {
             let servers = std::iter::once(&engine.run_id).chain(&link.awaited_servers);
             answer.waits_for = servers.take(WAITING_SERVERS_MAX).cloned().collect();

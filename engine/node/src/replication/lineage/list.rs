@@ -1,7 +1,7 @@
 //! The list of replication ids that a dataset has passed through, and its form in files and messages.
 //!
 //! ```text
-//! <id>:<end>:<last write, or ->:<beginning>:<epoch>[s],<the next entry>,...
+//! <id>:<end>:<last write, or ->:<beginning>:<epoch>[s][:foreign],<the next entry>,...
 //! ```
 
 use std::cmp::Ordering;
@@ -32,6 +32,9 @@ pub(in crate::replication) struct Entry {
     pub last_write: Option<u64>,
     pub began: UnixMs,
     pub epoch: Option<Epoch>,
+    /// The data has come from a server that names no dataset, such as Redis, and no Squall has led with it since.
+    /// The ids then prove nothing, because Redis forgets its own in a restart from an append-only file.
+    pub is_foreign: bool,
 }
 
 /// The latest decision. An entry has none if there was none, or if Redis or an earlier release has made it.
@@ -44,7 +47,9 @@ pub(in crate::replication) struct Epoch {
 impl Lineage {
     /// The lineage of a dataset to which nothing has been written.
     pub fn new(id: ReplId, began: UnixMs) -> Lineage {
-        Lineage { entries: vec![Entry { id, end: 0, last_write: None, began, epoch: None }] }
+        Lineage {
+            entries: vec![Entry { id, end: 0, last_write: None, began, epoch: None, is_foreign: false }],
+        }
     }
 
     pub fn first(&self) -> &Entry {
@@ -71,7 +76,14 @@ impl Lineage {
             return;
         }
         let epoch = current.epoch.filter(|_| rank_of(current.id) == rank_of(id));
-        self.entries.push(Entry { id, end: 0, last_write: None, began, epoch });
+        self.entries.push(Entry {
+            id,
+            end: 0,
+            last_write: None,
+            began,
+            epoch,
+            is_foreign: current.is_foreign,
+        });
         if self.entries.len() > ENTRIES_MAX {
             self.drop_an_entry();
         }
@@ -109,6 +121,12 @@ impl Lineage {
         let mut later = other.entries.iter().skip_while(|entry| entry.id != position.id).skip(1);
         self.find(position.id).is_some_and(|entry| entry.end >= position.offset.0)
             || later.any(|entry| self.find(entry.id).is_some())
+    }
+
+    /// Whether this lineage has all writes of `other` under the ids that the two have in common.
+    pub fn covers_common_part(&self, other: &Lineage) -> bool {
+        let last_common = other.entries.iter().rev().find_map(|theirs| Some((self.find(theirs.id)?, theirs)));
+        last_common.is_some_and(|(own, theirs)| theirs.last_write.is_none_or(|write| own.end >= write))
     }
 
     pub fn is_related_to(&self, other: &Lineage) -> bool {
@@ -164,7 +182,8 @@ impl Entry {
         let epoch = words.next()?;
         let is_by_sentinel = epoch.ends_with('s');
         let epoch = optional(epoch.trim_end_matches('s'))?.map(|at| Epoch { at: UnixMs(at), is_by_sentinel });
-        Some(Entry { id, end, last_write, began, epoch })
+        let is_foreign = words.next() == Some("foreign");
+        Some(Entry { id, end, last_write, began, epoch, is_foreign })
     }
 }
 
@@ -178,6 +197,9 @@ impl fmt::Display for Lineage {
                 Some(Epoch { at, is_by_sentinel: true }) => write!(f, "{}s", at.0)?,
                 Some(Epoch { at, is_by_sentinel: false }) => write!(f, "{}", at.0)?,
                 None => f.write_str("-")?,
+            }
+            if entry.is_foreign {
+                f.write_str(":foreign")?;
             }
         }
         Ok(())

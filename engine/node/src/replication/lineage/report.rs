@@ -28,6 +28,8 @@ pub(in crate::replication) struct Report {
     pub(super) host: Option<String>,
     pub(super) port: u16,
     pub(super) order: Option<Order>,
+    /// An order that has named the receiver again, and its age in milliseconds, if no stream has arrived since.
+    pub(super) repeated_order: Option<(Order, u64)>,
     /// Whether a sentinel would promote the sender if it refused the receiver.
     pub(super) is_watched: bool,
     /// Whether the sender's process has been in sync with the receiver.
@@ -39,6 +41,7 @@ pub(in crate::replication) struct Report {
 
     /// In an answer: the end of the lineage that the sender has discarded in its own last sync.
     pub(super) given_up: Option<Lineage>,
+    pub(super) uptime_ms: u64,
     /// What the log promises from which the sender has started as a primary, if it has.
     pub(super) log: Option<LogPromise>,
     /// The run ids of the sender and of the servers that it waits for in turn, while it has no stream.
@@ -86,6 +89,11 @@ impl Report {
                 "host" => report.host = Some(value.to_owned()),
                 "port" => report.port = value.parse().ok()?,
                 "order" => report.order = Some(named(&ORDERS, value)?),
+                "repeated" => {
+                    let (order, age_ms) = value.split_once(':')?;
+                    report.repeated_order = Some((named(&ORDERS, order)?, age_ms.parse().ok()?));
+                }
+                "uptime" => report.uptime_ms = value.parse().ok()?,
                 "watched" => report.is_watched = value == "yes",
                 "followed" => report.has_followed = value == "yes",
                 "settled" => report.settled_write = Some(parse_position(value)?),
@@ -111,6 +119,10 @@ impl fmt::Display for Report {
         put(f, "host", self.host.as_ref())?;
         put(f, "port", (self.port != 0).then_some(self.port))?;
         put(f, "order", self.order.map(|order| name_of(&ORDERS, order)))?;
+        let repeated =
+            self.repeated_order.map(|(order, age_ms)| format!("{}:{age_ms}", name_of(&ORDERS, order)));
+        put(f, "repeated", repeated)?;
+        put(f, "uptime", (self.uptime_ms != 0).then_some(self.uptime_ms))?;
         put(f, "watched", self.is_watched.then_some("yes"))?;
         put(f, "followed", self.has_followed.then_some("yes"))?;
         put(f, "settled", self.settled_write)?;
@@ -159,6 +171,8 @@ mod tests {
             host: Some("replica".to_owned()),
             port: 6380,
             order: Some(Order::Sentinel),
+            repeated_order: Some((Order::Operator, 3)),
+            uptime_ms: 4,
             is_watched: true,
             has_followed: true,
             settled_write: position,

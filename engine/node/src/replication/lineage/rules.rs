@@ -25,11 +25,21 @@ pub(super) fn may_follow(replica: &Report, primary: &Report) -> bool {
     let (Some(own), Some(theirs)) = (&replica.lineage, &primary.lineage) else { return true };
     // A replica of a replica has nothing to protect that its primary has given up itself.
     let is_given_up = primary.given_up.as_ref().is_some_and(|given_up| given_up.covers(own));
-    if theirs.covers(own) || is_given_up || replica.order == Some(Order::Operator) {
+    // Whoever names the primary again means the process that runs then, even if the replica has yet to notice that
+    // it is another one. That is no consent to a later loss, since scripts repeat the command to enforce roles.
+    let repeated = replica.repeated_order.filter(|(_, age_ms)| *age_ms <= primary.uptime_ms);
+    let order = replica.order.max(repeated.map(|(order, _)| order));
+    if theirs.covers(own) || is_given_up || order == Some(Order::Operator) {
         return true;
     }
-    let is_sent_by_sentinel = replica.order == Some(Order::Sentinel);
+    let is_sent_by_sentinel = order == Some(Order::Sentinel);
     if !own.is_related_to(theirs) {
+        // A pair that moves from Redis in place has no id in common. So a primary gets the benefit of the doubt,
+        // unless it has no data, or has begun without any since the replica got its own.
+        let is_old_enough = theirs.first().began <= own.current().began;
+        if own.current().is_foreign && theirs.last_write().is_some() && is_old_enough {
+            return true;
+        }
         // A former primary that has returned empty rejoins. But whichever server the sentinels have
         // promoted, and however late its epoch is, it never erases the original dataset.
         return is_sent_by_sentinel && own.first().began > theirs.first().began;
@@ -37,6 +47,8 @@ pub(super) fn may_follow(replica: &Report, primary: &Report) -> bool {
     match theirs.compare_decisions(own) {
         // A failover or a restore has given up the replica's writes.
         Ordering::Greater => true,
+        // The sentinels take back a server that has restarted as a second primary. The primary has lost nothing.
+        Ordering::Equal if is_sent_by_sentinel && theirs.covers_common_part(own) => true,
         // The primary has lost writes in a restart. Only Squall's sentinels would promote the replica for
         // that, so without them it follows, as a replica of Redis does.
         Ordering::Equal => !replica.is_watched || lacks_only_unconfirmed_writes(replica, primary),
@@ -132,6 +144,25 @@ mod tests {
         assert!(may_follow(&Report { is_watched: false, ..replica.clone() }, &crashed));
         assert!(is_candidate(&replica, &crashed));
         assert!(!is_candidate(&replica, &Report { now: UnixMs(CANDIDACY_MS + 3), ..crashed }));
+    }
+
+    #[test]
+    fn the_sentinels_take_back_the_writes_of_a_second_primary() {
+        let primary = report(&dataset(1, 200));
+        let stray = report(&went_on(&dataset(1, 100), 3, 150));
+        assert!(!may_follow(&stray, &primary));
+        assert!(may_follow(&Report { order: Some(Order::Sentinel), ..stray }, &primary));
+    }
+
+    #[test]
+    fn data_from_redis_gives_way_to_any_primary_that_has_not_started_empty_since() {
+        let mut moved = went_on(&Lineage::new(ReplId::from_random([20; 20]), UnixMs(0)), 21, 100);
+        assert!(!may_follow(&report(&moved), &report(&dataset(1, 100))));
+        moved.current_mut().is_foreign = true;
+        assert!(may_follow(&report(&moved), &report(&dataset(1, 100))));
+        assert!(!may_follow(&report(&moved), &report(&dataset(1, 0))));
+        assert!(!may_follow(&report(&moved), &report(&dataset(30, 100))));
+        assert_eq!(Lineage::parse(&moved.to_string()), Some(moved));
     }
 
     #[test]

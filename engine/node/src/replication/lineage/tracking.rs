@@ -5,7 +5,7 @@ use squall_clock::{Mono, Nanos, UnixMs};
 use squall_commands::Engine;
 use squall_commands::config::AppendFsync;
 use squall_replication::{Position, ReplId};
-use squall_store::rdb::Aux;
+use squall_store::rdb::{Aux, NO_DATASET_ID};
 
 use super::list::{Epoch, Lineage};
 use super::report::LogPromise;
@@ -46,6 +46,14 @@ impl Tracker {
         self.lineage = Some(lineage);
         self.uncounted_since = None;
         self.is_unlogged = true;
+    }
+
+    /// Notes that this server leads with the data, whose ids all later servers will know.
+    pub(in crate::replication) fn note_leading(&mut self) {
+        if let Some(lineage) = self.lineage.as_mut().filter(|lineage| lineage.current().is_foreign) {
+            lineage.current_mut().is_foreign = false;
+            self.is_unlogged = true;
+        }
     }
 
     /// Notes that the primary has asked for an acknowledgement, as it does for WAIT.
@@ -242,7 +250,9 @@ impl Replication {
         let is_ordered = self.upstream.link().is_some_and(|link| link.order.is_some());
         let kept = own.filter(|_| !is_ordered).map(|own| own.first().id);
         let name = self.dataset_id.map(|id| id.name).or(kept).unwrap_or(position.id);
-        Lineage::new(name, UnixMs(0))
+        let mut lineage = Lineage::new(name, UnixMs(0));
+        lineage.current_mut().is_foreign = self.dataset_id.is_none();
+        lineage
     }
 
     /// Forgets the lineage, because the dataset has been deleted to make room for the primary's.
@@ -311,6 +321,7 @@ fn stored_lineage(aux: &Aux) -> Option<Lineage> {
 /// The lineage of a file that states none. Its beginning is unknown, and so is its last write.
 fn inferred_lineage(dataset: ReplId, aux: &Aux) -> Lineage {
     let mut lineage = Lineage::new(dataset, UnixMs(0));
+    lineage.current_mut().is_foreign = aux.dataset_id.as_deref().is_none_or(|id| id == NO_DATASET_ID);
     lineage.continue_as(history_of_file(aux).unwrap_or(dataset), UnixMs(0));
     let offset = aux.replication.as_ref().map(|position| position.offset);
     lineage.current_mut().end = offset.unwrap_or(0);
