@@ -317,7 +317,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "cluster-swarm",
         title: "Each seed generates a cluster, its configuration, clients, faults, failovers and slot migrations",
         is_clustered: true,
-        draw: |seed| loss_age::bounded(cluster_swarm::draw(seed)),
+        draw: |seed| compared(loss_age::bounded(cluster_swarm::draw(seed))),
     },
     GeneratedScenario {
         name: GROUP_SWARM,

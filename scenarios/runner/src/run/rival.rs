@@ -179,6 +179,9 @@ fn for_rival(
     }
     if !rival.is_squall {
         configs.into_iter().try_for_each(remove_squalls_settings)?;
+        // With `save ""` and no log, Squall writes no data file at all. This makes that mean the same for Redis, which
+        // would leave the snapshot of its last full sync behind. It has no effect on a server with persistence.
+        theirs.server.entry("rdb-del-sync-files".to_owned()).or_insert(Setting::Flag(true));
     }
     theirs.sentinels.iter_mut().for_each(|group| group.get_mut().binary = None);
     Ok(theirs)

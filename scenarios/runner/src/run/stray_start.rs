@@ -1,5 +1,6 @@
 //! The order `stray-start`: a second server starts without a configuration in the directory of a running one, as when
-//! somebody types `squall-server` there. It takes the steps of any start until it finds the port in use.
+//! somebody types `squall-server` there. It takes the steps of any start until it finds the port in use. The
+//! notes for backups are not among them, because `squall-server` writes those only once it is ready.
 
 use squall_clock::Nanos;
 use squall_driver::{CONFIG_READER, Launcher, LogLine, ProcessInfo, ServerOptions};
@@ -19,8 +20,6 @@ pub(crate) async fn start_stray_server(host: &SimHost, port: u16) -> Result<(), 
     let (sender, receiver) = oneshot::channel();
     let machine = host.clone();
     host.spawn(async move {
-        // As in `squall-server`, a failure does not prevent the start.
-        let _ = squall_backup::note_whether_log_is_used(machine.disk(), &config).await;
         let logging = machine.clone();
         let log = move |line: LogLine<'_>| {
             logging
