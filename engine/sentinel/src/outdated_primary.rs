@@ -113,8 +113,10 @@ impl Group {
         }
         let primary = self.primary();
         let follows_predecessor = self.replicas().any(|replica| primary.refuses_as_outdated(replica));
-        let is_last_resort =
-            primary.info.priority > 0 && self.is_primary_in_circle() && !self.has_candidate(core);
+        // Servers without data show priority zero. If all are without, as caches after a restart, any of them may lead.
+        let is_empty = |server: &Server| server.commands.is_open() && server.info.offset == 0;
+        let may_lead = primary.info.priority > 0 || self.servers.values().all(is_empty);
+        let is_last_resort = may_lead && self.is_primary_in_circle() && !self.has_candidate(core);
         if follows_predecessor || is_last_resort {
             let address = self.primary.clone();
             self.order_role(core, &address, None);

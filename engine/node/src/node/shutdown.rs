@@ -71,6 +71,10 @@ impl Shutdown {
         matches!(self.stage, Stage::WaitingForReplicas { .. })
     }
 
+    pub fn is_saving(&self) -> bool {
+        self.stage == Stage::Saving
+    }
+
     pub fn deadline(&self, now: Mono) -> Option<Mono> {
         match self.stage {
             Stage::Asked => Some(now),
@@ -281,6 +285,9 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
     }
     subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
     set_stage(subsystems, Stage::Saving);
+    // Keys that expired from here on would be deleted at the replicas, but not in the snapshot. The replicas
+    // would then take the restarted server for one that has lost writes.
+    engine.data.write_holds.by_shutdown = Some(engine.data.now.mono);
     let aux = subsystems.replication.snapshot_aux(engine);
     let started =
         subsystems.persistence.start_saving(engine, &mut subsystems.effects, aux, SaveFor::Shutdown);

@@ -350,6 +350,11 @@ impl Subsystems {
         }
         let arrived = input.len();
         let Subsystems { replication, persistence, effects, .. } = self;
+        // A sync would abort the final snapshot, for which the shutdown would then wait for ever.
+        let is_saving = self.shutdown.as_ref().is_some_and(Shutdown::is_saving);
+        if is_saving && replication.has_link(id) && engine.node_status.primary_link_down {
+            replication.reconnect_primary(engine, persistence, effects);
+        }
         if !replication.primary_data(engine, persistence, effects, id, input) {
             return input.clear();
         }

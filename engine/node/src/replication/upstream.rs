@@ -290,7 +290,8 @@ impl Replication {
     ) {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
         self.empty_start = None;
-        let own_lineage = self.lineage(engine);
+        // A dataset that has made room is still in the files.
+        let own_lineage = if made_room { self.tracker.given_up.clone() } else { self.lineage(engine) };
         let their_lineage = Mark::Lineage.of(&loaded.aux).and_then(Lineage::parse);
         // A member keeps the name of the dataset that its group was founded with, by which a backup target
         // recognises a restored group. What the member itself had before is of no interest.
@@ -301,8 +302,8 @@ impl Replication {
         // A running save reads the keyspace that is about to be replaced.
         persistence.abort_saving(engine, effects);
         self.primary.adopt_history(position, engine.data.now.mono);
-        let has_discarded = self.adopt_lineage(engine, own_lineage, their_lineage, position);
-        self.note_replaced_data(engine, persistence, effects, has_discarded || made_room);
+        let abandoned = self.adopt_lineage(engine, own_lineage, their_lineage, position);
+        self.note_replaced_data(engine, persistence, effects, abandoned);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
         self.advance_full_sync(engine, effects);
         engine.replace_keyspace(keyspace);

@@ -127,6 +127,35 @@ fn a_repeated_order_counts_for_a_primary_that_has_restarted_before_it() {
 }
 
 #[test]
+fn no_key_expires_during_the_final_snapshot() {
+    let mut mesh = pair(SNAPSHOTS);
+    watch(&mut mesh, B);
+    mesh.call(A, &["SET", "volatile", "1", "PX", "1500"]);
+    mesh.servers[A].hold_disk = true;
+    mesh.send(A, &["SHUTDOWN"]);
+    mesh.run(seconds(3));
+    assert!(mesh.has_logged(A, "Saving the final RDB snapshot"));
+    assert_eq!(mesh.text(B, &["DBSIZE"]), "2", "the replica has no write that the snapshot lacks");
+}
+
+#[test]
+fn a_replica_tells_of_sentinels_that_take_it_for_the_primary() {
+    let mut mesh = Mesh::of(2, &["--replica-announce-ip", "replica"]);
+    mesh.replica_of(B, A);
+    mesh.call(B, &["SUBSCRIBE", "__sentinel__:hello"]);
+    mesh.another_client(B);
+    let own_port = mesh.info(B, "tcp_port");
+    for (host, is_conflict) in [("replica", true), ("other", false)] {
+        mesh.call(B, &["PUBLISH", "__sentinel__:hello", &format!("s,1,id,0,main,{host},{own_port},0")]);
+        mesh.run(seconds(12));
+        assert_eq!(
+            conflict(&mut mesh, B).is_some_and(|text| text.contains("FAILOVER TO replica")),
+            is_conflict
+        );
+    }
+}
+
+#[test]
 fn a_replica_that_returns_late_is_outdated_at_once() {
     let mut mesh = configured_pair(2, LOG);
     mesh.isolate(B);

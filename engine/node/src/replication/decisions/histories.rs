@@ -9,7 +9,7 @@
 
 use squall_clock::UnixMs;
 use squall_commands::Engine;
-use squall_replication::ReplId;
+use squall_replication::{Position, ReplId};
 use squall_store::rdb::Loaded;
 
 use super::Decisions;
@@ -19,6 +19,9 @@ use crate::persistence::Persistence;
 use crate::replication::Replication;
 use crate::replication::generation::{Generation, history_of_file, is_plain};
 use crate::replication::lineage::Lineage;
+
+/// The most discarded histories in the record. Each save after a sync empties the list.
+const ABANDONED_MAX: usize = 128;
 
 /// A full sync or a rewind that the data files do not have yet.
 pub(in crate::replication) struct UnsavedSync {
@@ -138,23 +141,27 @@ impl Decisions {
 }
 
 impl Replication {
-    /// Notes the full sync or the rewind that has just ended, and whether it has discarded writes or a decision.
+    /// Notes the full sync or the rewind that has just ended, and the histories that it has discarded.
     pub(in crate::replication) fn note_replaced_data(
         &mut self,
         engine: &mut Engine,
         persistence: &Persistence,
         effects: &mut Effects,
-        has_discarded: bool,
+        abandoned: Vec<Position>,
     ) {
-        let had_abandoned_data = self.decisions.abandoned_data.take().is_some();
+        self.decisions.abandoned_data = None;
         if !is_plain(engine) || !persistence.keeps_files(engine) {
             return;
         }
         let id = self.primary.history().id;
         self.unsaved_sync = Some(UnsavedSync { id, is_failing: false });
         let record = &mut self.decisions.record;
-        let are_files_outdated = has_discarded || had_abandoned_data || record.synced.is_some();
-        record.synced = (are_files_outdated && engine.config.replica_keep_dataset).then_some(id);
+        record.synced = record.synced.and(Some(id));
+        if engine.config.replica_keep_dataset {
+            // If no save succeeds, the files stay as they were at the first sync, so later entries matter least.
+            record.abandoned.extend(abandoned);
+            record.abandoned.truncate(ABANDONED_MAX);
+        }
         self.save_decisions(engine, effects);
     }
 

@@ -165,7 +165,7 @@ impl Decisions {
     pub(super) fn doubt_at_start(&self, role: &ReplicaOf, now: Mono) -> Option<Doubt> {
         match (self.configured.first().filter(|_| matches!(self.stage, Stage::Running))?, role) {
             (Some((host, port)), None) => Some(Doubt::leads(Address::new(host, *port), now)),
-            (None, Some(_)) => Some(Doubt::follows()),
+            (None, Some(_)) => Some(Doubt::Follows),
             _ => None,
         }
     }

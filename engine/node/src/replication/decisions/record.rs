@@ -6,8 +6,8 @@
 //! overrides no one               a configured `replicaof` that is older than that decision
 //! ordered "10.0.0.2" 6379        REPLICAOF has named this primary, and no sync has followed yet
 //! ordered-by operator            that command was not a sentinel's
-//! synced <id>                    data files without this replication id are from before the last sync
-//! abandoned <id> <offset>        from releases up to 0.4: a history that was given up from this offset on
+//! synced <id>                    the server was promoted before its files had the sync that brought this id
+//! abandoned <id> <offset>        the files may still have this history, which a sync has discarded from this offset on
 //! restore "<id>" led|followed    what this server has done with the files of a restore
 //! restore-epoch <Unix ms>        when it has first led with them
 //! watched                        a sentinel of Squall has watched this server

@@ -23,6 +23,8 @@ use crate::replication::generation::is_plain;
 const REMEMBERED_FOR: Nanos = Nanos::from_secs(6);
 /// The most conflicts that are remembered. Any client with the right to REPLCONF can add one.
 const REMEMBERED_MAX: usize = 64;
+/// How long sentinels have to name a replica as their primary before that is a conflict. They may be about to notice.
+const SENTINELS_PATIENCE: Nanos = Nanos::from_secs(10);
 
 #[derive(Default)]
 pub(in crate::replication) struct Conflicts {
@@ -30,6 +32,10 @@ pub(in crate::replication) struct Conflicts {
     by_server: BTreeMap<Address, (Conflict, Mono)>,
     /// Since when this replica refuses its primary.
     refusing_since: Option<Mono>,
+    /// Since when sentinels other than Squall's name this server as their primary.
+    named_since: Option<Mono>,
+    /// Whether the log says that they name a replica.
+    is_naming_logged: bool,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -48,7 +54,7 @@ pub(super) enum Kind {
     RefusedSync,
     /// A server leads as it has recorded, and the primary of its configuration does not follow it.
     SecondPrimary,
-    /// Sentinels that cannot learn a recorded role take this replica for the primary.
+    /// Sentinels that cannot learn of a failover take this replica for the primary.
     SentinelsNameAReplica,
     /// Replicas follow each other, and the sentinels do not promote any of them.
     Circle,
@@ -111,7 +117,8 @@ impl Replication {
     pub(in crate::replication) fn review_conflicts(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let now = engine.data.now.mono;
         self.conflicts.by_server.retain(|_, (_, confirmed)| now.since(*confirmed) < REMEMBERED_FOR);
-        if !self.refuses_dataset() || !is_plain(engine) {
+        self.review_sentinels(engine, effects);
+        if !self.refuses_dataset() {
             self.conflicts.refusing_since = None;
             return;
         }
@@ -123,6 +130,39 @@ impl Replication {
                  MASTERDOWN, and no failover promotes it. REPLICAOF ends this",
             );
         }
+    }
+
+    fn review_sentinels(&mut self, engine: &Engine, effects: &mut Effects) {
+        // Squall's sentinels find the primary by themselves.
+        let is_named = engine.node_status.is_named_by_sentinel
+            && engine.subscriptions.is_watched_by_sentinel()
+            && !is_watched_by_squall(engine);
+        let since = self.conflicts.named_since.unwrap_or(engine.data.now.mono);
+        self.conflicts.named_since = is_named.then_some(since);
+        let conflict = self.conflict_with_sentinels(engine);
+        let was_logged = std::mem::replace(&mut self.conflicts.is_naming_logged, conflict.is_some());
+        if let Some(conflict) = conflict.filter(|_| !was_logged) {
+            effects.warning(conflict.explanation());
+        }
+    }
+
+    /// The conflict of a replica whose sentinels have forgotten a failover, and cannot learn of it.
+    fn conflict_with_sentinels(&self, engine: &Engine) -> Option<Conflict> {
+        let named_for = engine.data.now.mono.since(self.conflicts.named_since?);
+        let link = self.upstream.link().filter(|_| named_for >= SENTINELS_PATIENCE)?;
+        let (host, port) = link.primary_address();
+        let with = Some(Address::new(host, port));
+        if link.is_streaming() {
+            let command = format!("FAILOVER TO {}", link.own_address.as_ref()?.words());
+            return Some(Conflict {
+                kind: Kind::SentinelsNameAReplica,
+                send_to: with.clone(),
+                with,
+                command,
+            });
+        }
+        let conflict = Conflict { kind: Kind::Circle, with, send_to: None, command: LEAD.to_owned() };
+        self.is_in_circle(engine).then_some(conflict)
     }
 
     /// Adds a line for each conflict to INFO.
@@ -159,6 +199,12 @@ impl Replication {
     }
 }
 
+/// Whether one of Squall's sentinels is connected, which says so in the name of its subscription.
+pub(in crate::replication) fn is_watched_by_squall(engine: &Engine) -> bool {
+    let mut sentinels = engine.subscriptions.sentinels().filter_map(|id| engine.clients.get(id));
+    sentinels.any(|client| client.session.name.ends_with(b"-pubsub-squall"))
+}
+
 /// Which of two rivals should follow the other.
 pub(super) enum Yielding {
     /// The server that leads against its configuration.
@@ -193,7 +239,7 @@ pub(super) fn judge_rivals(question: &Report, answer: &Report) -> Option<Yieldin
 }
 
 /// The command that makes a server a primary.
-pub(super) const LEAD: &str = "REPLICAOF NO ONE";
+const LEAD: &str = "REPLICAOF NO ONE";
 
 /// The command that makes a server follow `primary`.
 pub(super) fn follow(primary: &Address) -> String {

@@ -15,7 +15,7 @@ use squall_commands::Engine;
 use squall_replication::{LINEAGE, LINEAGE_OPTION};
 use squall_resp::Value;
 
-use super::conflicts::{Conflict, Kind, LEAD, Yielding, follow, judge_rivals};
+use super::conflicts::{Conflict, Kind, Yielding, follow, judge_rivals};
 use super::report::{Report, Standing};
 use super::rules::may_lead;
 use crate::effect::{Effects, LinkId};
@@ -26,15 +26,13 @@ use crate::replication::{Replication, RoleChange};
 const FIRST_ANSWER_WAIT: Nanos = Nanos::from_secs(2);
 const QUESTION_PERIOD: Nanos = Nanos::from_secs(1);
 const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(4);
-/// How long the sentinels have to name a replica before that counts as a conflict. They may be about to notice.
-const SENTINELS_PATIENCE: Nanos = Nanos::from_secs(10);
 
 /// How this server's role differs from its configuration, until somebody decides that role anew.
 pub(in crate::replication) enum Doubt {
     /// The server leads, and its configuration names a primary.
     Leads(Box<Inquiry>),
-    /// The server follows, and is configured as a primary. Sentinels may have named it as theirs since then.
-    Follows { named_since: Option<Mono>, is_logged: bool },
+    /// The server follows, and is configured as a primary.
+    Follows,
 }
 
 pub(in crate::replication) struct Inquiry {
@@ -49,10 +47,6 @@ impl Doubt {
     pub fn leads(configured: Address, now: Mono) -> Doubt {
         let holds_writes_until = Some(now + FIRST_ANSWER_WAIT);
         Doubt::Leads(Box::new(Inquiry { configured, link: None, next_question: now, holds_writes_until }))
-    }
-
-    pub fn follows() -> Doubt {
-        Doubt::Follows { named_since: None, is_logged: false }
     }
 }
 
@@ -72,36 +66,17 @@ impl Replication {
         }
     }
 
-    /// Asks the configured primary if that is due, or looks whether the sentinels are misled.
-    pub(in crate::replication) fn review_doubt(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    /// Asks the configured primary if that is due.
+    pub(in crate::replication) fn review_doubt(&mut self, engine: &Engine, effects: &mut Effects) {
         let now = engine.data.now.mono;
-        match &mut self.doubt {
-            None => {}
-            Some(Doubt::Follows { named_since, .. }) => {
-                // Squall's sentinels find the primary by themselves.
-                let is_misleading = engine.node_status.is_named_by_sentinel
-                    && engine.subscriptions.is_watched_by_sentinel()
-                    && !is_watched_by_squall(engine);
-                *named_since = is_misleading.then(|| named_since.unwrap_or(now));
-                let conflict = self.conflict_with_sentinels(engine);
-                if let Some(Doubt::Follows { is_logged, .. }) = &mut self.doubt
-                    && !std::mem::replace(is_logged, conflict.is_some())
-                    && let Some(conflict) = conflict
-                {
-                    effects.warning(conflict.explanation());
-                }
-            }
-            Some(Doubt::Leads(inquiry)) => {
-                inquiry.holds_writes_until.take_if(|until| *until <= now);
-                let is_overdue =
-                    |link: &mut PeerLink| link.deadline(ANSWER_TIMEOUT).is_some_and(|at| at <= now);
-                if let Some(link) = inquiry.link.take_if(is_overdue) {
-                    effects.close_link(link.id);
-                }
-                if inquiry.link.is_none() && inquiry.next_question <= now {
-                    self.ask_configured_primary(engine, effects);
-                }
-            }
+        let Some(Doubt::Leads(inquiry)) = &mut self.doubt else { return };
+        inquiry.holds_writes_until.take_if(|until| *until <= now);
+        let is_overdue = |link: &mut PeerLink| link.deadline(ANSWER_TIMEOUT).is_some_and(|at| at <= now);
+        if let Some(link) = inquiry.link.take_if(is_overdue) {
+            effects.close_link(link.id);
+        }
+        if inquiry.link.is_none() && inquiry.next_question <= now {
+            self.ask_configured_primary(engine, effects);
         }
     }
 
@@ -213,7 +188,7 @@ impl Replication {
     /// 1. P hands its role to R, which then loses its disk, and with it the record of its promotion.
     /// 2. R follows P as it is configured, and P follows R as it has recorded. Nobody leads, even after restarts.
     pub(super) fn leave_circle(&mut self, engine: &Engine, effects: &mut Effects) {
-        let is_configured_to_lead = matches!(self.doubt, Some(Doubt::Follows { .. }));
+        let is_configured_to_lead = matches!(self.doubt, Some(Doubt::Follows));
         if is_configured_to_lead
             && self.is_in_circle(engine)
             && self.decisions.objection_to_leading().is_none()
@@ -230,26 +205,4 @@ impl Replication {
             .link()
             .is_some_and(|link| link.awaited_servers.iter().skip(1).any(|id| *id == engine.run_id))
     }
-
-    /// The conflict of a recorded replica whose sentinels have forgotten the failover, and cannot learn of it.
-    pub(super) fn conflict_with_sentinels(&self, engine: &Engine) -> Option<Conflict> {
-        let Some(Doubt::Follows { named_since: Some(since), .. }) = self.doubt else { return None };
-        let link =
-            self.upstream.link().filter(|_| engine.data.now.mono.since(since) >= SENTINELS_PATIENCE)?;
-        let (host, port) = link.primary_address();
-        let with = Some(Address::new(host, port));
-        if link.is_streaming() {
-            let command = format!("FAILOVER TO {}", link.own_address.as_ref()?.words());
-            Some(Conflict { kind: Kind::SentinelsNameAReplica, send_to: with.clone(), with, command })
-        } else {
-            let kind = if self.is_in_circle(engine) { Kind::Circle } else { Kind::SentinelsNameAReplica };
-            Some(Conflict { kind, with, send_to: None, command: LEAD.to_owned() })
-        }
-    }
-}
-
-/// Whether one of Squall's sentinels is connected, which says so in the name of its subscription.
-pub(in crate::replication) fn is_watched_by_squall(engine: &Engine) -> bool {
-    let mut sentinels = engine.subscriptions.sentinels().filter_map(|id| engine.clients.get(id));
-    sentinels.any(|client| client.session.name.ends_with(b"-pubsub-squall"))
 }

@@ -61,6 +61,7 @@ impl Replication {
                 .map(|(order, at)| (order, engine.data.now.mono.since(at).as_millis())),
             is_watched: self.is_watched(engine) && !has_abandoned_writes,
             has_followed: link.has_been_in_sync || has_abandoned_writes,
+            has_led: link.was_primary && !link.has_been_in_sync,
             settled_write: self.tracker.settled_write,
             awaited_write: self.tracker.awaited_write,
             ..self.question(engine, Address::new(host, port))

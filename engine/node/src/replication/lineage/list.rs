@@ -129,6 +129,20 @@ impl Lineage {
         last_common.is_some_and(|(own, theirs)| theirs.last_write.is_none_or(|write| own.end >= write))
     }
 
+    /// The positions from which on the histories of this lineage are not those of `other`.
+    pub fn parts_missing_in(&self, other: &Lineage) -> Vec<Position> {
+        let missing = |entry: &Entry| {
+            let offset = match other.find(entry.id) {
+                None => 0,
+                Some(theirs) => {
+                    entry.last_write.filter(|write| *write > theirs.end).map(|_| theirs.end + 1)?
+                }
+            };
+            Some(Position { id: entry.id, offset: ReplOffset(offset) })
+        };
+        self.entries.iter().filter_map(missing).collect()
+    }
+
     pub fn is_related_to(&self, other: &Lineage) -> bool {
         self.entries.iter().any(|entry| other.find(entry.id).is_some())
     }

@@ -22,8 +22,8 @@ mod report;
 mod rules;
 mod tracking;
 
-pub(super) use self::conflicts::Conflicts;
-pub(super) use self::doubt::{Doubt, is_watched_by_squall};
+pub(super) use self::conflicts::{Conflicts, is_watched_by_squall};
+pub(super) use self::doubt::Doubt;
 pub(super) use self::exchange::Cause;
 pub(super) use self::list::Lineage;
 pub(super) use self::report::Report;

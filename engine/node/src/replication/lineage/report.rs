@@ -34,6 +34,8 @@ pub(in crate::replication) struct Report {
     pub(super) is_watched: bool,
     /// Whether the sender's process has been in sync with the receiver.
     pub(super) has_followed: bool,
+    /// Whether the sender has been a primary until it was told to follow the receiver.
+    pub(super) has_led: bool,
     /// The latest write after which the primary has gone on for seconds, so that its log must have it.
     pub(super) settled_write: Option<Position>,
     /// The latest write for which a client may have waited with WAIT or WAITAOF.
@@ -96,6 +98,7 @@ impl Report {
                 "uptime" => report.uptime_ms = value.parse().ok()?,
                 "watched" => report.is_watched = value == "yes",
                 "followed" => report.has_followed = value == "yes",
+                "led" => report.has_led = value == "yes",
                 "settled" => report.settled_write = Some(parse_position(value)?),
                 "awaited" => report.awaited_write = Some(parse_position(value)?),
                 "given-up" => report.given_up = Some(Lineage::parse(value)?),
@@ -125,6 +128,7 @@ impl fmt::Display for Report {
         put(f, "uptime", (self.uptime_ms != 0).then_some(self.uptime_ms))?;
         put(f, "watched", self.is_watched.then_some("yes"))?;
         put(f, "followed", self.has_followed.then_some("yes"))?;
+        put(f, "led", self.has_led.then_some("yes"))?;
         put(f, "settled", self.settled_write)?;
         put(f, "awaited", self.awaited_write)?;
         put(f, "given-up", self.given_up.as_ref())?;
@@ -175,6 +179,7 @@ mod tests {
             uptime_ms: 4,
             is_watched: true,
             has_followed: true,
+            has_led: true,
             settled_write: position,
             awaited_write: position,
             given_up: lineage,

@@ -44,11 +44,14 @@ pub(super) fn may_follow(replica: &Report, primary: &Report) -> bool {
         // promoted, and however late its epoch is, it never erases the original dataset.
         return is_sent_by_sentinel && own.first().began > theirs.first().began;
     }
+    // If the primary has restarted, the ids that it lacks may be its own, unless the replica has led with them.
+    let has_only_stray_writes =
+        theirs.covers_common_part(own) && (replica.has_led || theirs.fork_from(own).is_none());
     match theirs.compare_decisions(own) {
         // A failover or a restore has given up the replica's writes.
         Ordering::Greater => true,
         // The sentinels take back a server that has restarted as a second primary. The primary has lost nothing.
-        Ordering::Equal if is_sent_by_sentinel && theirs.covers_common_part(own) => true,
+        Ordering::Equal if is_sent_by_sentinel && has_only_stray_writes => true,
         // The primary has lost writes in a restart. Only Squall's sentinels would promote the replica for
         // that, so without them it follows, as a replica of Redis does.
         Ordering::Equal => !replica.is_watched || lacks_only_unconfirmed_writes(replica, primary),
@@ -151,7 +154,11 @@ mod tests {
         let primary = report(&dataset(1, 200));
         let stray = report(&went_on(&dataset(1, 100), 3, 150));
         assert!(!may_follow(&stray, &primary));
-        assert!(may_follow(&Report { order: Some(Order::Sentinel), ..stray }, &primary));
+        let ordered = Report { order: Some(Order::Sentinel), ..stray };
+        assert!(may_follow(&ordered, &primary));
+        let restarted = report(&went_on(&dataset(1, 100), 4, 0));
+        assert!(!may_follow(&ordered, &restarted));
+        assert!(may_follow(&Report { has_led: true, ..ordered }, &restarted));
     }
 
     #[test]

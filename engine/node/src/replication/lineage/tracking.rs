@@ -29,7 +29,7 @@ pub(in crate::replication) struct Tracker {
     /// Whether the lineage has changed since it was last given to the append-only file.
     is_unlogged: bool,
     // The fields of these names in a `Report` explain the next four.
-    pub(super) given_up: Option<Lineage>,
+    pub(in crate::replication) given_up: Option<Lineage>,
     pub(super) log: Option<LogPromise>,
     pub(super) settled_write: Option<Position>,
     pub(super) awaited_write: Option<Position>,
@@ -210,16 +210,16 @@ impl Replication {
     }
 
     /// Takes over the primary's lineage after a full sync or a rewind to `position`. `own` is the lineage of the
-    /// replaced data. Returns whether writes or a decision have been discarded.
+    /// replaced data. If writes or a decision have been discarded, returns the positions at which they begin.
     pub(in crate::replication) fn adopt_lineage(
         &mut self,
         engine: &Engine,
         own: Option<Lineage>,
         theirs: Option<Lineage>,
         position: Position,
-    ) -> bool {
+    ) -> Vec<Position> {
         if !is_plain(engine) {
-            return false;
+            return Vec::new();
         }
         let ends_there = |theirs: &Lineage| {
             theirs.current().id == position.id && theirs.current().end == position.offset.0
@@ -232,16 +232,15 @@ impl Replication {
             lineage.current_mut().end = position.offset.0;
             lineage.current_mut().last_write = Some(position.offset.0);
         }
-        let has_lost_decision = own.as_ref().is_some_and(|own| own.compare_decisions(&lineage).is_gt());
-        let discarded = own.filter(|own| !lineage.covers(own));
-        let has_discarded = discarded.is_some() || has_lost_decision;
+        let discarded = own.filter(|own| !lineage.covers(own) || own.compare_decisions(&lineage).is_gt());
+        let abandoned = discarded.as_ref().map_or(Vec::new(), |own| own.parts_missing_in(&lineage));
         if let Some(discarded) = discarded {
             self.tracker.given_up = Some(discarded.tail(GIVEN_UP_ENTRIES_MAX));
         }
         self.tracker.replace(lineage);
         self.tracker.log = None;
         self.name_dataset_after_lineage();
-        has_discarded
+        abandoned
     }
 
     /// The beginning of the lineage of a primary that states none. Redis names no dataset either, so its first

@@ -160,8 +160,8 @@ impl Replication {
         let their_lineage = link.and_then(|link| link.accepted_lineage.clone());
         let own_lineage = self.lineage(engine);
         self.primary.adopt_history(position, now);
-        let has_discarded = self.adopt_lineage(engine, own_lineage, their_lineage, position);
-        self.note_replaced_data(engine, persistence, effects, has_discarded);
+        let abandoned = self.adopt_lineage(engine, own_lineage, their_lineage, position);
+        self.note_replaced_data(engine, persistence, effects, abandoned);
         engine.data.observer.journal.forget_history();
         engine.data.observer.journal.reached(position.offset.0);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
