@@ -106,5 +106,6 @@ fn a_redis_replica_takes_whatever_its_primary_has() {
     drop(first);
     address.lead_to(&reborn);
     eventually("the dataset is refused", || second.info("master_dataset_refused") == "1");
-    assert_eq!(keys(&second), Value::Integer(KEYS));
+    // Its own dataset is the younger one, so the replica is outdated at once, and answers only INFO.
+    assert!(second.info("db0").starts_with(&format!("keys={KEYS},")));
 }
