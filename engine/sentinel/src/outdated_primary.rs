@@ -116,23 +116,11 @@ impl Group {
         // Servers without data show priority zero. If all are without, as caches after a restart, any of them may lead.
         let is_empty = |server: &Server| server.commands.is_open() && server.info.offset == 0;
         let may_lead = primary.info.priority > 0 || self.servers.values().all(is_empty);
-        let is_last_resort = may_lead && self.is_primary_in_circle() && !self.has_candidate(core);
+        let is_last_resort = may_lead && primary.info.is_in_circle && !self.has_candidate(core);
         if follows_predecessor || is_last_resort {
             let address = self.primary.clone();
             self.order_role(core, &address, None);
             self.event_of_primary(core, LogLevel::Warning, "+fix-master-config", "");
         }
-    }
-
-    /// Whether the chain of the primary's own primaries leads back to it, through servers that wait for a stream.
-    fn is_primary_in_circle(&self) -> bool {
-        let next = |server: &&Server| {
-            let is_waiting =
-                server.reported == Role::Replica && server.commands.is_open() && !server.info.is_linked;
-            self.server_at(server.info.primary.as_ref().filter(|_| is_waiting)?)
-        };
-        let chain = std::iter::successors(Some(self.primary()), next).take(self.servers.len() + 1);
-        // A server that follows itself waits for its role on purpose.
-        chain.skip(1).position(|server| server.address == self.primary).is_some_and(|steps| steps > 0)
     }
 }

@@ -32,6 +32,8 @@ pub(crate) struct ServerInfo {
     pub refuses_dataset: bool,
     /// The replication id of that primary, if promoting the replica would end the refusal.
     pub outdated_history: Option<String>,
+    /// The chain of its primaries leads back to it, under whatever names they know each other.
+    pub is_in_circle: bool,
     /// It would refuse another dataset.
     pub keeps_dataset: bool,
     /// How long the link to the primary has been down. `None` if it is up, or has never been up.
@@ -63,6 +65,7 @@ impl Default for ServerInfo {
             is_linked: false,
             refuses_dataset: false,
             outdated_history: None,
+            is_in_circle: false,
             keeps_dataset: false,
             link_down_seconds: None,
             priority: 100,
@@ -101,6 +104,7 @@ impl ServerInfo {
                 "master_link_status" => info.is_linked = value == "up",
                 "master_dataset_refused" => info.refuses_dataset = value == "1",
                 "master_outdated_replid" => info.outdated_history = Some(value.to_owned()),
+                "master_in_circle" => info.is_in_circle = value == "1",
                 "replica_keeps_dataset" => info.keeps_dataset = value == "1",
                 "master_link_down_since_seconds" => info.link_down_seconds = value.parse().ok(),
                 "slave_priority" => info.priority = value.parse().unwrap_or(info.priority),

@@ -262,6 +262,9 @@ impl Replication {
             // An operator's SENTINEL FAILOVER may choose this replica all the same.
             fields.add("slave_configured_priority", engine.config.replica_priority);
         }
+        if self.is_in_circle(engine) {
+            fields.add("master_in_circle", true);
+        }
         if is_outdated {
             fields.add("replica_outdated", true);
         }

@@ -216,8 +216,6 @@ fn a_replica_that_was_sent_back_follows_its_primary_after_a_crash() {
 #[test]
 fn abandoned_writes_are_not_promoted_but_the_dataset_stays_guarded() {
     let mut mesh = promoted_by_mistake(&[]);
-    // A save pauses only between its keys.
-    mesh.call(A, &["MSET", "second", "2", "third", "3"]);
     delay_saves(&mut mesh, B);
     mesh.replica_of(B, A);
     mesh.run(seconds(2));

@@ -131,9 +131,11 @@ impl Decisions {
         self.record.synced = None;
     }
 
-    /// This replica is in sync.
+    /// This replica is in sync, which carries out the order to follow its primary. If the order outlived the sync,
+    /// a crash of both servers would let a primary that returns empty erase this replica.
     pub(in crate::replication) fn note_sync(&mut self) {
         self.keep_loaded_data();
+        self.record.close_order();
         if let Some(restore) = self.unused_restore.take() {
             self.record.restore = Some((restore.id, RestoreUse::Followed));
         }
@@ -178,18 +180,14 @@ impl Replication {
         self.unsaved_sync.as_ref().is_some_and(|sync| !sync.is_failing)
     }
 
-    /// Completes the last sync once the files have it. That also carries out the order to follow the primary.
+    /// Completes the last sync once the files have it.
     pub(super) fn check_unsaved_sync(&mut self, engine: &Engine, persistence: &Persistence) {
-        if let Some(sync) = &mut self.unsaved_sync {
-            if persistence.lacks_last_sync(engine) {
-                sync.is_failing = persistence.is_failing(engine);
-                return;
-            }
+        let Some(sync) = &mut self.unsaved_sync else { return };
+        if persistence.lacks_last_sync(engine) {
+            sync.is_failing = persistence.is_failing(engine);
+        } else {
             self.unsaved_sync = None;
             self.decisions.forget_abandoned();
-        }
-        if self.upstream.link().is_some_and(|link| link.is_streaming()) {
-            self.decisions.record.close_order();
         }
     }
 }

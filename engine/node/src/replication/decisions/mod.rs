@@ -130,7 +130,7 @@ impl Decisions {
         )
     }
 
-    /// Who has named the current primary in an earlier process, if the files do not have its data yet.
+    /// Who has named the current primary in an earlier process, if no sync has followed.
     pub(super) fn open_order(&self) -> Option<Order> {
         let order = if self.record.is_ordered_by_operator { Order::Operator } else { Order::Sentinel };
         self.record.ordered.as_ref().map(|_| order)
