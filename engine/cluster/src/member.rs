@@ -151,6 +151,8 @@ pub struct Member {
     pub orphaned_since: Option<Mono>,
     /// Another node that has answered at the member's address.
     pub replaced_by: Option<NodeId>,
+    /// Whether nodes.conf has listed the member when this node started.
+    pub is_from_file: bool,
 }
 
 impl Member {

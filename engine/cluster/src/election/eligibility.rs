@@ -107,11 +107,13 @@ impl Cluster {
         let Some(primary) = self.members.my_primary() else { return false };
         let Some(since) = self.members.failed_since(primary.id) else { return false };
         // If a member with data answers at its address, the nodes have only swapped their addresses. The
-        // primary then still has its disk, and may just be starting.
+        // primary then still has its disk, and may just be starting. A member that has joined since this node's
+        // start is no such sign: it may be the primary itself, which has returned empty and synced another shard.
         let has_data = |node: &Member| {
             node.is_voter() || !node.is_primary() && (node.repl_offset > 0 || node.is_loading)
         };
-        let has_moved = primary.replaced_by.and_then(|id| self.members.get(id)).is_some_and(has_data);
+        let replacement = primary.replaced_by.and_then(|id| self.members.get(id));
+        let has_moved = replacement.is_some_and(|node| node.is_from_file && has_data(node));
         let patience = match &self.options.management {
             _ if primary.has_vanished() && !has_moved => {
                 self.options.node_timeouts(EMPTY_PRIMARY_NODE_TIMEOUTS)

@@ -114,6 +114,7 @@ fn parse_line(line: &str, now: Now) -> Result<Line, &'static str> {
     let mut word = || words.next().filter(|word| !word.is_empty()).ok_or("too few words");
     let id = NodeId::parse(word()?.as_bytes()).ok_or("this is no node's name")?;
     let mut node = Member::new(id, JoinState::Joined);
+    node.is_from_file = true;
     let address = word()?;
     parse_address(address, &mut node)?;
     let mut is_myself = false;

@@ -158,5 +158,5 @@ fn maybe_write_roles_down(story: &mut Story<'_>) {
 
 fn draw_replica(story: &mut Story<'_>) -> &'static str {
     let replicas = story.replicas();
-    *pick(&mut story.rng, &replicas)
+    pick::<&str>(&mut story.rng, &replicas)
 }
