@@ -25,7 +25,7 @@ pub(crate) struct CommandEncoder {
     /// The replication position of the snapshot, which is written at the end of the base. It includes the
     /// selected database, on which the next command of the stream may rely.
     position: Option<ReplicationAux>,
-    /// The lineage, which follows the position, so that the base's commands do not count as later writes.
+    /// The lineage, which follows the base's commands, so that they do not count as later writes.
     lineage: Option<String>,
     /// Commands that have not been handed out.
     commands: BytesMut,
@@ -70,14 +70,18 @@ impl CommandEncoder {
                 drop(self.entries.flush(db));
             }
         }
-        if matches!(loading, Loading::Done(_))
-            && let Some(position) = self.position.take()
-        {
-            self.select(position.stream_db.unwrap_or(0) as usize);
-            put_position(&position.id, Some(position.offset), &mut self.commands);
-        }
-        if let Some(lineage) = self.lineage.take_if(|_| matches!(loading, Loading::Done(_))) {
-            put_lineage(&mut self.commands, &lineage);
+        if matches!(loading, Loading::Done(_)) {
+            let position = self.position.take();
+            if let Some(position) = &position {
+                self.select(position.stream_db.unwrap_or(0) as usize);
+            }
+            if let Some(lineage) = self.lineage.take() {
+                put_lineage(&mut self.commands, &lineage);
+            }
+            // Backups read the position from the last lines of the base.
+            if let Some(position) = position {
+                put_position(&position.id, Some(position.offset), &mut self.commands);
+            }
         }
         Ok(self.commands.split().freeze())
     }
