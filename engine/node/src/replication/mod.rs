@@ -235,9 +235,8 @@ impl Replication {
             None => Some(0),
         };
         if let Some(loaded) = loaded.filter(|_| is_plain(engine)) {
-            let dataset = self.dataset_id.map(|id| id.name);
             let of_file = Generation::of_file(&loaded.aux);
-            self.generation_at_start = self.decisions.judge_files(engine, loaded, dataset, of_file);
+            self.generation_at_start = self.decisions.recognise_restore(engine, loaded, of_file);
             // This id stays if the history cannot be continued.
             self.primary.reset_replication_id(self.generation_at_start.new_id(engine));
         }
@@ -246,7 +245,7 @@ impl Replication {
         }
         if is_plain(engine) {
             self.load_lineage(engine, loaded.map(|loaded| &loaded.aux));
-            self.decisions.check_last_sync(self.lineage(engine).as_ref());
+            self.decisions.judge_files(self.lineage(engine).as_ref());
         }
     }
 

@@ -9,7 +9,7 @@
 
 use squall_clock::UnixMs;
 use squall_commands::Engine;
-use squall_replication::{Position, ReplId};
+use squall_replication::{Position, ReplId, ReplOffset};
 use squall_store::rdb::Loaded;
 
 use super::Decisions;
@@ -17,7 +17,7 @@ use super::record::RestoreUse;
 use crate::effect::Effects;
 use crate::persistence::Persistence;
 use crate::replication::Replication;
-use crate::replication::generation::{Generation, history_of_file, is_plain};
+use crate::replication::generation::{Generation, is_plain};
 use crate::replication::lineage::Lineage;
 
 /// The most discarded histories in the record. Each save after a sync empties the list.
@@ -40,45 +40,34 @@ pub(in crate::replication) enum Abandoned {
 }
 
 impl Decisions {
-    /// Judges the files that the server has loaded. Returns the generation in which it would go on as a
-    /// primary, which is `of_file` unless the files come from a restore.
-    pub(in crate::replication) fn judge_files(
+    /// Checks whether the loaded files come from a restore. Returns the generation in which the server would go
+    /// on as a primary, which is `of_file` unless they do.
+    pub(in crate::replication) fn recognise_restore(
         &mut self,
         engine: &Engine,
         loaded: &Loaded,
-        dataset: Option<ReplId>,
         of_file: Generation,
     ) -> Generation {
-        if let Some(restore) = self.restore.take().filter(|restore| restore.has_written(&loaded.aux)) {
-            match self.record.restore.as_ref().filter(|(id, _)| *id == restore.id) {
-                None => {
-                    // The operator may have restored the very data that was given up earlier.
-                    self.forget_abandoned();
-                    self.unused_restore = Some(restore);
-                    self.leads_with_restore = engine.config.replicaof.is_none();
-                    return if self.leads_with_restore { self.use_restore(of_file) } else { of_file };
-                }
-                // This is a restart, and no second restore. Without a log, only the replicas have the writes
-                // since the first start, so they must get their chance to take over.
-                Some((_, RestoreUse::Led)) => {
-                    // An earlier release has not recorded when it led, so the digits of the id have to do.
-                    self.leads_with_restore = self.record.restore_epoch.is_some();
-                    return of_file.restored(restore.began).after_restart(!engine.config.appendonly);
-                }
-                Some((_, RestoreUse::Followed)) => {}
-            }
-        }
-        let history = history_of_file(&loaded.aux);
-        let offset = loaded.aux.replication.as_ref().map_or(0, |position| position.offset);
-        let is_abandoned = |id: Option<ReplId>| {
-            self.record.abandoned.iter().any(|from| Some(from.id) == id && from.offset.0 <= offset)
+        let Some(restore) = self.restore.take().filter(|restore| restore.has_written(&loaded.aux)) else {
+            return of_file;
         };
-        if is_abandoned(dataset) {
-            self.abandoned_data = Some(Abandoned::Dataset);
-        } else if is_abandoned(history) {
-            self.abandoned_data = Some(Abandoned::History);
+        match self.record.restore.as_ref().filter(|(id, _)| *id == restore.id) {
+            None => {
+                // The operator may have restored the very data that was given up earlier.
+                self.forget_abandoned();
+                self.unused_restore = Some(restore);
+                self.leads_with_restore = engine.config.replicaof.is_none();
+                if self.leads_with_restore { self.use_restore(of_file) } else { of_file }
+            }
+            // This is a restart, and no second restore. Without a log, only the replicas have the writes
+            // since the first start, so they must get their chance to take over.
+            Some((_, RestoreUse::Led)) => {
+                // An earlier release has not recorded when it led, so the digits of the id have to do.
+                self.leads_with_restore = self.record.restore_epoch.is_some();
+                of_file.restored(restore.began).after_restart(!engine.config.appendonly)
+            }
+            Some((_, RestoreUse::Followed)) => of_file,
         }
-        of_file
     }
 
     /// Returns the generation of a server that becomes a primary. The first time that it does so with
@@ -108,13 +97,22 @@ impl Decisions {
         self.record.restore_epoch = epoch;
     }
 
-    /// Compares the lineage of the loaded files with the last sync of the previous process.
-    pub(in crate::replication) fn check_last_sync(&mut self, lineage: Option<&Lineage>) {
-        let Some(id) = self.record.synced else { return };
-        if lineage.is_some_and(|lineage| lineage.find(id).is_some()) {
-            self.record.synced = None;
+    /// Finds out whether the previous process had given up the loaded data, whose lineage is `loaded`.
+    pub(in crate::replication) fn judge_files(&mut self, loaded: Option<&Lineage>) {
+        let has_id = |id: &mut ReplId| loaded.is_some_and(|lineage| lineage.find(*id).is_some());
+        self.record.synced.take_if(has_id);
+        let of_files = loaded.and_then(|lineage| self.abandoned_part(lineage));
+        self.abandoned_data = of_files.or(self.record.synced.map(|_| Abandoned::History));
+    }
+
+    /// How much of `lineage` a sync has discarded.
+    fn abandoned_part(&self, lineage: &Lineage) -> Option<Abandoned> {
+        let beginning = Position { id: lineage.first().id, offset: ReplOffset(0) };
+        let is_reached = |from: &Position| lineage.find(from.id).is_some_and(|entry| entry.end >= from.offset.0);
+        if self.record.abandoned.contains(&beginning) {
+            Some(Abandoned::Dataset)
         } else {
-            self.abandoned_data.get_or_insert(Abandoned::History);
+            self.record.abandoned.iter().any(is_reached).then_some(Abandoned::History)
         }
     }
 
