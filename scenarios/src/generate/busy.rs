@@ -6,9 +6,9 @@
 //! its checkers judge their operations too.
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{ClientGroup, Scenario};
+use squall_scenario_format::file::{Bound, ClientGroup, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Backoff, Span, WorkKind, WorkSpec};
+use squall_sim::{Backoff, Size, Span, WorkKind, WorkSpec};
 
 use super::swarm::{expect_zero, family_of, pick, unspanned};
 
@@ -59,11 +59,38 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
         if work.is_pipelined() && matches!(work.kind, WorkKind::Appends | WorkKind::Lists) {
             scenario.expectations.push(unspanned(expect_zero("reordered-requests")));
         }
+        count_syncs_after_overflow(scenario, &work);
         add_client(scenario, "burst", work);
     }
     if let Some(work) = heavy {
         add_client(scenario, "heavy-request", work);
     }
+}
+
+/// Adds one full sync for each replica to the scenario's bound, if the burst is larger than a replica's output buffer.
+/// Writes wait only for a replica that is catching up, so one that is in sync is disconnected at that limit.
+fn count_syncs_after_overflow(scenario: &mut Scenario, burst: &WorkSpec) {
+    let (Some(from), Some(until)) = (burst.from, burst.until) else { return };
+    let seconds = (until.0.as_millis() - from.0.as_millis()) as f64 / 1_000.0;
+    let bytes = (burst.rate * seconds) as u64 * burst.value.0;
+    if replica_buffer_limit(scenario).is_none_or(|limit| bytes <= limit) {
+        return;
+    }
+    let replicas = scenario.nodes.len() as u64 - 1;
+    for expectation in scenario.expectations.iter_mut().map(toml::Spanned::get_mut) {
+        if let ("full-resyncs", Some(Bound::Count(most))) =
+            (expectation.measure.as_str(), &mut expectation.at_most)
+        {
+            *most += replicas;
+        }
+    }
+}
+
+/// The hard limit of a replica's output buffer in bytes, if the scenario sets one.
+fn replica_buffer_limit(scenario: &Scenario) -> Option<u64> {
+    let Some(Setting::Text(limits)) = scenario.server.get("client-output-buffer-limit") else { return None };
+    let hard_limit: Size = limits.strip_prefix("replica ")?.split(' ').next()?.parse().ok()?;
+    (hard_limit.0 > 0).then_some(hard_limit.0)
 }
 
 /// The `wanted` speed, or a higher one if the scenario's own clients would keep such a core too busy.
