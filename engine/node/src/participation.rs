@@ -1,5 +1,7 @@
 //! This node's part in a cluster or in a group. It begins when the files of the last process have been read.
 
+use squall_commands::Engine;
+
 #[derive(Default)]
 pub(crate) enum Participation<Files, State> {
     /// The node is not configured to take part.
@@ -37,4 +39,9 @@ impl<Files, State> Participation<Files, State> {
             other => other,
         };
     }
+}
+
+/// Whether the node takes part in neither a cluster nor a group, so that operators or sentinels choose its primary.
+pub(crate) fn is_plain(engine: &Engine) -> bool {
+    !engine.config.cluster_enabled && engine.config.group_members.is_empty()
 }

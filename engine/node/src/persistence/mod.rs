@@ -49,6 +49,7 @@ use squall_replication::Position;
 use squall_store::rdb::{Aux, Loaded, NO_DATASET_ID};
 
 use crate::effect::{DiskDone, Effects};
+use crate::participation::is_plain;
 use crate::probes::Probe;
 pub use aof::first_log;
 pub(crate) use aof::{AppendLog, LogPosition, Recorded};
@@ -309,10 +310,9 @@ impl Persistence {
     /// their files are outdated.
     fn wants_snapshot_after_sync(&self, engine: &Engine) -> bool {
         let config = &engine.config;
-        let is_plain = !config.cluster_enabled && config.group_members.is_empty();
         self.has_unsaved_dataset
             && !config.appendonly
-            && (!config.save.is_empty() || is_plain && self.has_snapshot)
+            && (!config.save.is_empty() || is_plain(engine) && self.has_snapshot)
     }
 
     /// Whether a restart would still find the data from before the last full sync or rewind.

@@ -20,6 +20,7 @@ use squall_store::rdb::Aux;
 use super::dataset_id::is_guarded;
 use super::lineage::Cause;
 use super::{Replication, fresh_id};
+use crate::participation::is_plain;
 use crate::persistence::Mark;
 
 const RANDOM_DIGITS: usize = 26;
@@ -114,12 +115,6 @@ pub(super) fn history_of_file(aux: &Aux) -> Option<ReplId> {
 pub fn rank_of_history(id: &str) -> Option<(u64, u32)> {
     let generation = Generation::of(ReplId::parse(id.as_bytes())?)?;
     Some((u64::from(generation.restored_at), generation.promotions))
-}
-
-/// Whether operators or sentinels choose this server's primary.
-pub(super) fn is_plain(engine: &Engine) -> bool {
-    let config = &engine.config;
-    !config.cluster_enabled && config.group_members.is_empty()
 }
 
 impl Replication {

@@ -15,10 +15,10 @@ use squall_replication::{
 use squall_resp::{Args, Reply};
 
 use super::empty_start::EmptyStart;
-use super::generation::is_plain;
 use super::lineage::Order;
 use super::{Replication, RoleChange};
 use crate::effect::{Effect, Effects};
+use crate::participation::is_plain;
 use crate::probes::Probe;
 
 impl Replication {

@@ -15,9 +15,10 @@ use squall_store::rdb::Loaded;
 use super::Decisions;
 use super::record::RestoreUse;
 use crate::effect::Effects;
+use crate::participation::is_plain;
 use crate::persistence::Persistence;
 use crate::replication::Replication;
-use crate::replication::generation::{Generation, is_plain};
+use crate::replication::generation::Generation;
 use crate::replication::lineage::Lineage;
 
 /// The most discarded histories in the record. Each save after a sync empties the list.
@@ -108,7 +109,8 @@ impl Decisions {
     /// How much of `lineage` a sync has discarded.
     fn abandoned_part(&self, lineage: &Lineage) -> Option<Abandoned> {
         let beginning = Position { id: lineage.first().id, offset: ReplOffset(0) };
-        let is_reached = |from: &Position| lineage.find(from.id).is_some_and(|entry| entry.end >= from.offset.0);
+        let is_reached =
+            |from: &Position| lineage.find(from.id).is_some_and(|entry| entry.end >= from.offset.0);
         if self.record.abandoned.contains(&beginning) {
             Some(Abandoned::Dataset)
         } else {

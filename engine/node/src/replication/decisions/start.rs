@@ -8,8 +8,8 @@ use super::record::{Record, ReplicaOf};
 use super::restore::{RESTORE_FILE, Restore};
 use super::{Decisions, Stage};
 use crate::effect::{DiskDone, DiskOp, DiskQueue, Effects, FileId, OpenFor};
+use crate::participation::is_plain;
 use crate::replication::Replication;
-use crate::replication::generation::is_plain;
 use crate::state_file::{FileOutcome, StateFile};
 
 impl Decisions {

@@ -16,8 +16,8 @@ use squall_commands::administration::info::InfoFields;
 use super::report::{Report, Standing};
 use super::rules::{CANDIDACY_MS, may_follow, may_lead};
 use crate::effect::Effects;
+use crate::participation::is_plain;
 use crate::replication::Replication;
-use crate::replication::generation::is_plain;
 
 /// How long a conflict is reported after the other server has last asked, which it does every second or two.
 const REMEMBERED_FOR: Nanos = Nanos::from_secs(6);

@@ -11,9 +11,9 @@ use squall_resp::Reply;
 use super::report::{Report, Standing, WAITING_SERVERS_MAX};
 use super::rules::{Order, is_candidate, loses_writes_by_default, may_follow};
 use crate::effect::Effects;
+use crate::participation::is_plain;
 use crate::probes::Probe;
 use crate::replication::decisions::Abandoned;
-use crate::replication::generation::is_plain;
 use crate::replication::{Replication, options};
 
 impl Replication {

@@ -9,10 +9,11 @@ use squall_store::rdb::{Aux, NO_DATASET_ID};
 
 use super::list::{Epoch, Lineage};
 use super::report::LogPromise;
+use crate::participation::is_plain;
 use crate::persistence::{Mark, Persistence};
 use crate::replication::Replication;
 use crate::replication::dataset_id::{DatasetId, named_after_keys};
-use crate::replication::generation::{history_of_file, is_plain};
+use crate::replication::generation::history_of_file;
 
 /// A primary that sends more this long after a write has that write in its log, unless its disk hangs.
 const SETTLING_TIME: Nanos = Nanos::from_secs(3);

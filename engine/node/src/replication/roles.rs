@@ -1,0 +1,368 @@
+//! Changes of this server's role, which REPLICAOF, the cluster or the check of a recorded role ask for.
+//!
+//! A change is first only noted as a [`RoleChange`], and carried out at the end of the request. Every change ends in
+//! `apply_role`, which tells the engine and makes the role survive a restart.
+
+use squall_base::Address;
+use squall_clock::Mono;
+use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
+use squall_replication::ReplId;
+use squall_resp::Reply;
+
+use super::dataset_id::{DatasetId, Origin};
+use super::decisions::ReplicaOf;
+use super::lineage::{Order, is_watched_by_squall};
+use super::primary_link::{FollowReason, PrimaryLink};
+use super::upstream::Upstream;
+use super::{Replication, fresh_id};
+use crate::cluster::{AssignedPrimary, AssignedRole};
+use crate::effect::Effects;
+use crate::participation::is_plain;
+use crate::persistence::Persistence;
+use crate::probes::Probe;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum RoleChange {
+    /// REPLICAOF has named this primary.
+    Follow(Address, Order),
+    /// The cluster has assigned this primary.
+    FollowNode(AssignedPrimary),
+    Promote(Order),
+    /// Like `Promote`, but this server also gives up its dataset.
+    StartEmpty,
+    /// This primary was told to follow itself, and continues as a primary.
+    ResumePrimary,
+    /// The configured primary has succeeded this server, whose recorded promotion is outdated.
+    Yield(Address),
+    /// This server leads as it is configured, because its recorded primary waits for it.
+    Reclaim,
+}
+
+impl Replication {
+    /// `REPLICAOF`. The role changes at the end of the request.
+    pub fn replica_of(
+        &mut self,
+        engine: &Engine,
+        persistence: &Persistence,
+        effects: &mut Effects,
+        session: &mut Session,
+        primary: ReplicaOf,
+        reply: &mut Reply<'_>,
+    ) -> CommandResult {
+        // The change would close the link whose command is being executed.
+        if self.upstream.link().is_some_and(PrimaryLink::is_executing) {
+            return Err(CommandError::line(
+                "ERR a primary cannot change the role of its replica by its stream",
+            ));
+        }
+        if self.failover.is_some() {
+            return Err(CommandError::line("ERR REPLICAOF not allowed while failing over."));
+        }
+        // Redis's sentinels name their connections in this way too.
+        let giver = if session.name.starts_with(b"sentinel-") { Order::Sentinel } else { Order::Operator };
+        let keeps_files = persistence.keeps_files(engine);
+        let mut text = "OK";
+        match primary.clone().map(|(host, port)| Address { host, port }) {
+            Some(address) if self.follows(&address) => {
+                text = "OK Already connected to specified master";
+                self.repeat_order(engine, &primary, giver, keeps_files);
+            }
+            Some(address) => {
+                // An operator has given this data up, even if a sentinel names the primary anew before the sync.
+                let open = self.upstream.link().and_then(|link| link.order);
+                let order = open.map_or(giver, |open| open.max(giver));
+                self.role_change = Some(RoleChange::Follow(address, order));
+                self.decisions.note_order(&primary, order, keeps_files);
+            }
+            None => {
+                self.role_change = Some(RoleChange::Promote(giver));
+                self.decisions.keep_loaded_data();
+            }
+        }
+        if self.role_change.is_some() {
+            self.end_doubt(effects);
+        }
+        self.decisions.decide(&primary, engine.data.now.mono);
+        self.decisions.confirm(session, reply, text);
+        Ok(())
+    }
+
+    /// Handles a REPLICAOF that names the present primary. It is an order only during a refusal, because scripts
+    /// repeat the command to enforce roles, and do not mean to consent to a later loss.
+    fn repeat_order(&mut self, engine: &Engine, primary: &ReplicaOf, giver: Order, keeps_files: bool) {
+        let is_order = self.refuses_dataset() || engine.node_status.is_outdated;
+        let Some(link) = self.upstream.link_mut() else { return };
+        if is_order {
+            link.take_order(giver, engine.data.now.mono);
+            self.decisions.note_order(primary, giver, keeps_files);
+            // Sentinels that have been switched off must not make this replica refuse every restart.
+            self.decisions.set_watched(is_watched_by_squall(engine), keeps_files);
+        } else {
+            link.repeated_order = Some((giver, engine.data.now.mono));
+        }
+    }
+
+    pub fn refuses_dataset(&self) -> bool {
+        self.upstream.link().is_some_and(|link| link.refuses_other_dataset)
+    }
+
+    /// Lets the primary's next dataset replace this server's, because an operator has named that primary
+    /// again.
+    pub fn accept_any_dataset(&mut self, now: Mono) {
+        if let Some(link) = self.upstream.link_mut() {
+            link.take_order(Order::Operator, now);
+        }
+    }
+
+    /// Takes the role that the cluster has assigned. It comes into effect at the end of the request.
+    pub fn set_cluster_role(&mut self, role: AssignedRole) {
+        self.role_change = match role {
+            // The link already leads to this node. The address alone would not show that, since another node
+            // may have taken it.
+            AssignedRole::Replica(primary)
+                if self.role_change.is_none()
+                    && self.follows(&primary.address)
+                    && self.link_to(&primary).is_some() =>
+            {
+                return;
+            }
+            AssignedRole::Replica(primary) => Some(RoleChange::FollowNode(primary)),
+            AssignedRole::Primary => Some(RoleChange::Promote(Order::Operator)),
+            AssignedRole::EmptyPrimary => Some(RoleChange::StartEmpty),
+        };
+    }
+
+    pub fn has_role_change(&self) -> bool {
+        self.role_change.is_some()
+    }
+
+    /// Changes the role if the last request asked for it.
+    pub fn change_role(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
+        match self.role_change.take() {
+            None => return,
+            Some(RoleChange::Follow(primary, order)) => {
+                effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
+                self.follow(engine, effects, primary, FollowReason::Ordered(order));
+            }
+            Some(RoleChange::Yield(primary)) => {
+                effects.probe(Probe::Demoted);
+                self.end_doubt(effects);
+                self.follow(engine, effects, primary, FollowReason::Configured);
+            }
+            // This is no promotion. A replica with later writes must be able to tell that this data is older.
+            Some(RoleChange::Reclaim) => {
+                self.end_doubt(effects);
+                let own = self.generation().after_restart(true).new_id(engine);
+                self.promote_as(engine, effects, own);
+            }
+            Some(RoleChange::FollowNode(primary)) => {
+                effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
+                // Neither a restart nor a new address of the same primary is an order to take another
+                // dataset:
+                // 1. P and R lose power, and P returns without its data.
+                // 2. R finds P in its nodes.conf, and loads P's empty dataset over the last copy.
+                let link = self.link_to(&primary);
+                let is_ordered = link.map_or(!primary.is_from_file, |link| link.order.is_some());
+                let reason =
+                    if is_ordered { FollowReason::Ordered(Order::Operator) } else { FollowReason::Resumed };
+                self.follow(engine, effects, primary.address, reason);
+                if let Some(link) = self.upstream.link_mut() {
+                    link.expect_node(&engine.config, primary.id, primary.identity);
+                }
+            }
+            Some(RoleChange::ResumePrimary) => {
+                self.disconnect_primary(engine, effects);
+                self.primary.resume_as_primary();
+                self.become_primary(engine, effects);
+            }
+            Some(RoleChange::Promote(order)) => self.obey_promotion(engine, effects, order),
+            Some(RoleChange::StartEmpty) => {
+                if self.is_following() {
+                    self.drop_dataset(engine, persistence, effects);
+                    self.offset_at_start = Some(0);
+                    self.origin = Origin::FirstStart;
+                    persistence.dataset_dropped(engine, effects);
+                    let own = fresh_id(engine);
+                    self.promote_as(engine, effects, own);
+                }
+            }
+        }
+        self.serve(engine, effects);
+    }
+
+    /// `DEBUG CHANGE-REPL-ID`.
+    pub fn change_id(&mut self, engine: &mut Engine) {
+        let own = self.generation().new_id(engine);
+        self.primary.reset_replication_id(own);
+        self.extend_lineage(engine);
+    }
+
+    /// Makes this server a replica of `primary`. It keeps its data, and offers its position for a partial
+    /// sync.
+    pub(super) fn follow(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        primary: Address,
+        intent: FollowReason,
+    ) {
+        // A writable replica can change its data outside the stream, so it could not resume under the same
+        // id.
+        let keeps_history = self.upstream.is_none() && engine.config.replica_read_only;
+        self.prepare_to_follow(engine, effects);
+        // In a cluster or a group, the configuration does not say which primary this node follows.
+        if is_plain(engine) {
+            engine.set_replicaof(Some((primary.host.clone(), primary.port)));
+        }
+        let position = self.primary.position();
+        let mut primary_link = PrimaryLink::begin(engine, primary, position, self.stream_db, intent);
+        primary_link.was_primary = keeps_history;
+        self.upstream = Upstream::Link(Box::new(primary_link));
+        self.apply_role(engine, effects);
+    }
+
+    /// Prepares this server to become a replica, or the replica of another primary.
+    pub(super) fn prepare_to_follow(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        assert!(engine.data.propagation.is_empty(), "what this server did as a primary is in its history");
+        self.stream_db = self.selected_database(engine);
+        self.disconnect_primary(engine, effects);
+        self.primary.follow();
+        self.unblock_all(engine, effects);
+        engine.disconnect_blocked_clients();
+        self.next_primary = None;
+        self.has_streamed = false;
+    }
+
+    /// Makes this server a primary, under a new replication id of the next generation.
+    pub(super) fn promote(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
+        if !self.holds_dataset(engine) {
+            effects.warning("This server becomes a primary without ever having had its primary's dataset");
+        }
+        let promoted = self.generation().promoted();
+        let is_restore = self.decisions.has_unused_restore();
+        let own = self.decisions.use_restore(promoted).new_id(engine);
+        self.note_unsaved_promotion();
+        self.promote_as(engine, effects, own);
+        let epoch = self.decide_lineage(engine, None, order == Order::Sentinel);
+        if is_restore {
+            self.decisions.note_restore_epoch(epoch);
+            self.record_role(engine, effects);
+        }
+    }
+
+    /// Makes this server a primary whose history continues under the id `own`.
+    pub(super) fn promote_as(&mut self, engine: &mut Engine, effects: &mut Effects, own: ReplId) {
+        if self.is_following() && self.dataset_id.is_none() {
+            self.dataset_id = Some(DatasetId::new(fresh_id(engine)).created_at(self.origin));
+        }
+        let lineage = self.lineage(engine);
+        self.disconnect_primary(engine, effects);
+        self.primary.promote(own, engine.data.now.mono);
+        self.begin_leading_lineage(engine, lineage);
+        self.become_primary(engine, effects);
+    }
+
+    /// An operator or the cluster has made this server a primary.
+    pub(super) fn obey_promotion(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
+        engine.set_replicaof(None);
+        if self.is_following() {
+            self.promote(engine, effects, order);
+            effects.probe(Probe::Promoted);
+            effects.notice(if engine.config.cluster_enabled {
+                "MASTER MODE enabled (cluster)"
+            } else {
+                "MASTER MODE enabled (user request)"
+            });
+        }
+    }
+
+    /// Deletes the dataset and ends its history: nobody can continue from it, neither a replica of this
+    /// server nor this server as a replica.
+    pub(super) fn drop_dataset(
+        &mut self,
+        engine: &mut Engine,
+        persistence: &mut Persistence,
+        effects: &mut Effects,
+    ) {
+        persistence.abort_saving(engine, effects);
+        self.drop_lineage(engine);
+        self.end_history(engine, effects);
+        self.dataset_id = None;
+        engine.drop_dataset();
+    }
+
+    /// Gives up this server's position, because the dataset no longer matches it. A later partial sync from
+    /// that position would leave two servers with different data at the same offset.
+    ///
+    /// The dataset id stays as long as the keys do. Without it, a replica would accept the full sync of a
+    /// primary that has restarted empty and taken a few writes, and so delete the last copy of the data.
+    pub(super) fn end_history(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let own = self.generation().new_id(engine);
+        self.primary.dataset_lost(own, engine.data.now.mono);
+        self.extend_lineage(engine);
+        self.abort_full_sync(engine, effects);
+        self.serve(engine, effects);
+        self.has_streamed = false;
+        engine.data.observer.journal.forget_history();
+    }
+
+    fn become_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        engine.set_replicaof(None);
+        self.apply_role(engine, effects);
+        engine.data.propagation.continue_in(self.stream_db);
+        self.last_write = self.offset();
+        self.serve(engine, effects);
+    }
+
+    /// Passes the role on to the engine and the log. A server is a replica while it follows a primary or
+    /// waits for its group to elect one.
+    pub(super) fn apply_role(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let is_replica = self.is_following();
+        engine.data.role = if is_replica { Role::Replica } else { Role::Primary };
+        engine.node_status.primary_link_down = is_replica;
+        engine.node_status.is_outdated &= is_replica;
+        self.conflicts.forget();
+        engine.data.propagation.feeds_replicas = !is_replica && self.primary.has_backlog();
+        effects.role = if is_replica { 'S' } else { 'M' };
+        self.record_role(engine, effects);
+    }
+
+    /// Makes the current role survive a restart.
+    pub(super) fn record_role(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if !self.is_following() {
+            self.decisions.keep_loaded_data();
+            self.tracker.note_leading();
+        }
+        self.decisions.decide(&engine.config.replicaof, engine.data.now.mono);
+        self.save_decisions(engine, effects);
+    }
+
+    /// Whether this server has data to lead with. A replica that has never received its primary's dataset has
+    /// none, and its promotion would lose all keys.
+    pub fn holds_dataset(&self, engine: &Engine) -> bool {
+        self.upstream.is_none() || self.primary.position().is_some() || !engine.data.keyspace.is_empty()
+    }
+
+    /// The link, if it leads to this node of the cluster.
+    fn link_to(&self, primary: &AssignedPrimary) -> Option<&PrimaryLink> {
+        self.upstream.link().filter(|link| link.node_id() == Some(primary.id))
+    }
+
+    /// Whether this server follows that primary already, or is about to.
+    fn follows(&self, primary: &Address) -> bool {
+        match &self.role_change {
+            Some(RoleChange::Follow(next, _) | RoleChange::Yield(next)) => next == primary,
+            Some(RoleChange::FollowNode(next)) => next.address == *primary,
+            Some(
+                RoleChange::Promote(_)
+                | RoleChange::StartEmpty
+                | RoleChange::ResumePrimary
+                | RoleChange::Reclaim,
+            ) => false,
+            None => self
+                .upstream
+                .link()
+                .is_some_and(|link| link.primary_address() == (&primary.host, primary.port)),
+        }
+    }
+}
