@@ -225,6 +225,7 @@ impl Replication {
     pub(super) fn prepare_to_follow(&mut self, engine: &mut Engine, effects: &mut Effects) {
         assert!(engine.data.propagation.is_empty(), "what this server did as a primary is in its history");
         self.stream_db = self.selected_database(engine);
+        self.close_lineage(engine);
         self.disconnect_primary(engine, effects);
         self.primary.follow();
         self.unblock_all(engine, effects);

@@ -57,6 +57,20 @@ fn a_watched_replica_refuses_exactly_the_files_that_lack_a_write() {
 }
 
 #[test]
+fn a_sentinel_cannot_erase_the_older_dataset_of_a_primary_without_replicas() {
+    let mut mesh = Mesh::of(2, &[]);
+    mesh.call(A, &["SET", "first", "1"]);
+    mesh.run(seconds(1));
+    mesh.restart(B, &[]);
+    mesh.call(B, &["SET", "other", "1"]);
+    mesh.call(A, &["CLIENT", "SETNAME", "sentinel-00000000-cmd"]);
+    mesh.replica_of(A, B);
+    mesh.run(seconds(3));
+    assert!(conflict(&mut mesh, A).is_some());
+    assert_eq!(mesh.text(A, &["GET", "first"]), "1");
+}
+
+#[test]
 fn writes_before_the_first_replica_are_counted() {
     for is_write_lost in [false, true] {
         let mut mesh = Mesh::of(2, &[]);

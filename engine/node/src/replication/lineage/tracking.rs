@@ -118,6 +118,13 @@ impl Replication {
         }
     }
 
+    /// Fixes the end of the current entry, because this server is about to follow another. A primary that has never
+    /// had a replica knows its writes only from the number of changes, which a replica no longer consults. It
+    /// would seem to have nothing to lose, and so give up its data for any other.
+    pub(in crate::replication) fn close_lineage(&mut self, engine: &Engine) {
+        self.tracker.lineage = self.lineage(engine);
+    }
+
     /// Makes the replication id the current entry, and leaves the end of the previous one as it is.
     fn continue_lineage(&mut self, engine: &Engine) {
         let Some(lineage) = &mut self.tracker.lineage else { return };
