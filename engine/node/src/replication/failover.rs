@@ -139,7 +139,6 @@ impl Replication {
     fn promote_successor(&mut self, engine: &mut Engine, effects: &mut Effects, successor: Address) {
         effects.notice(format!("FAILOVER to {successor}: asking it to take over."));
         self.failover = Some(Failover::InProgress);
-        self.end_doubt(effects);
         self.follow(engine, effects, successor, FollowReason::Failover);
     }
 

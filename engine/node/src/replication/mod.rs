@@ -255,7 +255,7 @@ impl Replication {
     /// The dataset is loaded. Follows the configured primary, or becomes one.
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.will_follow(engine, None);
-        self.doubt = self.decisions.doubt_at_start(&engine.config.replicaof, engine.data.now.mono);
+        let doubt = self.decisions.doubt_at_start(&engine.config.replicaof, engine.data.now.mono);
         match (engine.config.replicaof.clone(), self.decisions.objection_to_leading()) {
             (Some((host, port)), _) => {
                 self.follow(engine, effects, Address { host, port }, FollowReason::Configured);
@@ -268,7 +268,6 @@ impl Replication {
             }
             (None, Some(objection)) => {
                 effects.warning(objection);
-                self.doubt = None;
                 self.prepare_to_follow(engine, effects);
                 self.upstream = Upstream::Awaited { since: engine.data.now.mono };
                 self.apply_role(engine, effects);
@@ -287,6 +286,8 @@ impl Replication {
             self.decisions.note_restore_epoch(epoch);
             self.record_role(engine, effects);
         }
+        // A server that waits for REPLICAOF has taken no role that could be doubted.
+        self.doubt = doubt.filter(|_| !self.awaits_primary());
         self.review_doubt(engine, effects);
         self.decide_on_writes(engine);
     }

@@ -159,7 +159,6 @@ impl Replication {
         if !args.at(1).eq_ignore_ascii_case(self.primary.history().id.as_str().as_bytes()) {
             return Err(CommandError::line("ERR PSYNC FAILOVER replid must match my replid."));
         }
-        self.end_doubt(effects);
         self.promote(engine, effects, Order::Operator);
         effects.notice(format!("MASTER MODE enabled (failover request from {})", session.peer_address));
         Ok(())

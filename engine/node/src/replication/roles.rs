@@ -79,6 +79,7 @@ impl Replication {
                 self.decisions.keep_loaded_data();
             }
         }
+        // This also covers REPLICAOF NO ONE at a primary, which confirms its role without changing it.
         if self.role_change.is_some() {
             self.end_doubt(effects);
         }
@@ -146,12 +147,10 @@ impl Replication {
             }
             Some(RoleChange::Yield(primary)) => {
                 effects.probe(Probe::Demoted);
-                self.end_doubt(effects);
                 self.follow(engine, effects, primary, FollowReason::Configured);
             }
             // This is no promotion. A replica with later writes must be able to tell that this data is older.
             Some(RoleChange::Reclaim) => {
-                self.end_doubt(effects);
                 let own = self.generation().after_restart(true).new_id(engine);
                 self.promote_as(engine, effects, own);
             }
@@ -323,6 +322,7 @@ impl Replication {
         engine.node_status.primary_link_down = is_replica;
         engine.node_status.is_outdated &= is_replica;
         self.conflicts.forget();
+        self.end_doubt(effects);
         engine.data.propagation.feeds_replicas = !is_replica && self.primary.has_backlog();
         effects.role = if is_replica { 'S' } else { 'M' };
         self.record_role(engine, effects);

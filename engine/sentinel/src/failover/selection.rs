@@ -1,5 +1,5 @@
-//! Which replica becomes the primary: the one that the primary itself follows, or else the one with the lowest priority number, then the one that has received most,
-//! then the one with the smallest run id.
+//! Which replica becomes the primary: the one that the primary itself follows, or else the one with the lowest priority
+//! number, then the one that has received most, then the one with the smallest run id.
 //!
 //! A replica is no candidate if its data may be much older than the primary's: if it was already without its primary's
 //! stream for longer than `down-after-milliseconds`, plus one period of INFO, when the primary was heard last. Only an
