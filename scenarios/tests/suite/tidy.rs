@@ -13,6 +13,7 @@ const TOP: &[&str] = &[
     ".github",
     ".gitignore",
     ".gitattributes",
+    "CHANGELOG.md",
     "CONTRIBUTING.md",
     "Cargo.lock",
     "Cargo.toml",
