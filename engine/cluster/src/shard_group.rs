@@ -118,10 +118,14 @@ impl Cluster {
     /// Forgets the former id of a member that has lost its directory and returned under a new one. The leader
     /// does that at once. But the leader may be the returned node itself, which does not know its former id.
     /// So the others forget that id too, once it has failed.
+    ///
+    /// This node's own primary stays in the table until this node leads or follows another. A replica of an
+    /// unknown node could neither take that node's place, nor start from its nodes.conf.
     fn forget_replaced(&mut self, ShardGroup { shard, leads, .. }: ShardGroup) {
         let is_of_shard = |id: NodeId| self.members.joined(id).is_some_and(|node| node.shard == Some(shard));
+        let is_needed = |node: &Member| !node.slots.is_empty() || self.members.me().primary == Some(node.id);
         let is_replaced = |node: &&Member| {
-            let is_gone = node.host.is_empty() && node.slots.is_empty() && (leads || node.is_failed());
+            let is_gone = node.host.is_empty() && !is_needed(node) && (leads || node.is_failed());
             is_gone && is_of_shard(node.id) && node.replaced_by.is_some_and(is_of_shard)
         };
         let replaced: Vec<NodeId> =
