@@ -68,13 +68,13 @@ struct Replay {
     moved_slots: u64,
     /// The number of slots that had to move: an equal share for each shard that came or went.
     least_slots: u64,
-    /// The part of `moved_slots` that went there and back again, because a drain was cancelled.
+    /// The part of `moved_slots` that a shard gave away and then got back, because a drain was cancelled.
     cancelled_slots: u64,
     /// The slots that moved before the cluster first settled. They are no part of `moved_slots`.
     founding_slots: u64,
     /// When the operator has cancelled drains.
     cancellations: Vec<Mono>,
-    /// The moves since the set of serving shards last changed, as far as no later move has undone them.
+    /// The moves between shards that have served before them and ever since, as far as no later move has undone them.
     recent_moves: Vec<Move>,
 }
 
@@ -250,14 +250,17 @@ impl Replay {
 
     /// Adds both ways to `cancelled_slots` if this move undoes one from before a drain was cancelled. The operator has
     /// asked for both, but `least_slots` counts neither, because the shard has never left.
+    ///
+    /// Any shard may give the slots back. If another drain has changed the shares meanwhile, the cluster would move more
+    /// slots by returning them from their taker than by taking them from the fullest shards.
     fn note_move(&mut self, mut latest: Move) {
         // A giver that falls well below an equal share is being dissolved in place of the other, which is waste.
         let kept_slots = self.owners.iter().filter(|owner| **owner == Some(latest.from)).count();
         let keeps_its_share = kept_slots * self.serving.len() >= self.owners.len() * 9 / 10;
         for earlier in &mut self.recent_moves {
-            let is_reverse = (earlier.from, earlier.to) == (latest.to, latest.from);
+            let is_return = earlier.from == latest.to;
             let is_cancelled = self.cancellations.iter().any(|at| (earlier.at..=latest.at).contains(at));
-            if keeps_its_share && is_reverse && is_cancelled {
+            if keeps_its_share && is_return && is_cancelled {
                 let returned = earlier.slots.min(latest.slots);
                 earlier.slots -= returned;
                 latest.slots -= returned;
@@ -304,9 +307,9 @@ impl Replay {
             self.least_slots +=
                 u64::from(SLOT_COUNT) * changed as u64 / serving.len().max(self.serving.len()) as u64;
         }
-        if serving != self.serving {
-            self.recent_moves.clear();
-        }
+        // `least_slots` has the moves of a shard that comes or goes.
+        let stays = |shard: &ShardId| serving.contains(shard) && self.serving.contains(shard);
+        self.recent_moves.retain(|earlier| stays(&earlier.from) && stays(&earlier.to));
         if is_whole || !self.serving.is_empty() {
             self.serving = serving;
         }
