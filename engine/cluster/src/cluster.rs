@@ -97,7 +97,7 @@ pub struct Cluster {
     /// This replica has changed its shard, but the server has not been told to follow the new primary yet.
     /// Its dataset is still that of the former shard.
     pub has_foreign_data: bool,
-    events: VecDeque<Event>,
+    pub(crate) events: VecDeque<Event>,
 }
 
 impl Cluster {
@@ -150,6 +150,7 @@ impl Cluster {
         cluster.durability = Durability::new(cluster.state_to_save());
         cluster.is_restarted_primary = cluster.members.me().is_voter();
         cluster.replication.is_loading = true;
+        cluster.restore_offset_limit();
         cluster.notice(format!("Node configuration loaded, I'm {}", cluster.my_id()));
         let primary = cluster.members.me().primary;
         if let Some(primary) = primary {
@@ -299,7 +300,7 @@ impl Cluster {
         if info.link_up {
             self.stream_received(self.now.mono);
         }
-        let info = ReplicationInfo { offset: self.announced_offset(info.offset), ..info };
+        let info = ReplicationInfo { offset: self.offset_to_announce(info), ..info };
         let me = self.members.me_mut();
         self.has_foreign_data &= !me.is_primary();
         // The dataset of a former shard must not qualify this node for an election in its new one.
@@ -491,11 +492,12 @@ impl Cluster {
             self.outdate_copy();
         }
         let me = self.members.me_mut();
-        me.primary = Some(primary);
+        let former = me.primary.replace(primary);
         me.migrate_to = false;
         if shard.is_some() {
             me.shard = shard;
         }
+        self.limit_offset(former);
         self.durability.save_now();
         self.push_follow(primary, same_shard);
     }

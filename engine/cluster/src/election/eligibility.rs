@@ -14,9 +14,10 @@
 
 use squall_clock::{Mono, Nanos};
 
-use crate::NodeId;
 use crate::cluster::Cluster;
+use crate::event::{Event, ReplicationInfo};
 use crate::member::Member;
+use crate::{Epoch, NodeId};
 
 /// How long an outdated copy waits for a primary that has returned empty, in node timeouts. Better copies
 /// take over meanwhile.
@@ -32,7 +33,9 @@ pub(crate) struct Recency {
     streamed_until: Option<Mono>,
     /// When a stream last made an outdated copy recent.
     caught_up_from: Option<Mono>,
-    /// Whether this node has been replaced as a primary, and has not synced since.
+    /// The highest offset that this replica may announce until it has synced with its new primary.
+    offset_max: Option<u64>,
+    /// Whether the dataset may go beyond `offset_max`, with writes that a failover has given up.
     is_superseded: bool,
     /// Whether the log says that this replica waits for its failed primary.
     is_wait_logged: bool,
@@ -46,32 +49,76 @@ impl Cluster {
     /// Reports that this replica has received its primary's stream up to the time `until`. The server calls
     /// it before `set_replication`, for a stream that may have begun and ended since the last report.
     pub fn stream_received(&mut self, until: Mono) {
+        // The server has yet to hear of the new primary, so it speaks of the former one's stream.
+        if self.events.iter().any(|event| matches!(event, Event::Follow { .. })) {
+            return;
+        }
         if !self.is_copy_recent() {
             self.recency.caught_up_from = Some(until);
         }
         self.recency.streamed_until = self.recency.streamed_until.max(Some(until));
-        self.recency.is_superseded = false;
+        self.recency.offset_max = None;
+        if std::mem::take(&mut self.recency.is_superseded) {
+            self.durability.save_now();
+        }
     }
 
     /// Notes that this node ceases to be a primary, or leaves its shard. No earlier stream counts then.
     pub(crate) fn outdate_copy(&mut self) {
-        // A group compares the logs of its members by itself.
-        let is_superseded = self.members.me().is_primary() && self.group.is_none();
-        self.recency = Recency { is_superseded, ..Recency::default() };
-        // The next header may leave before the server has reported its offset again.
-        if is_superseded {
-            self.replication.offset = self.replication.offset.min(FORMER_PRIMARY_OFFSET);
-        }
+        self.recency = Recency::default();
     }
 
-    /// The offset by which other nodes may rank a dataset at `offset`. That of a former primary counts writes
-    /// that its successor never got, and must not be compared:
+    /// Limits the offset that this replica announces, now that it follows another node than `former`. That is
+    /// `None` if it was a primary. An offset may count writes that the new primary never got, and such an offset
+    /// must not be compared:
     ///
-    /// 1. A is cut off, and reaches offset 500. A1 replaces it at 300, and takes writes up to 400.
-    /// 2. A1 restarts, finds that A is ahead, and lets it take over. The writes of A1 are lost.
-    pub(crate) fn announced_offset(&self, offset: u64) -> u64 {
-        let is_comparable = !self.recency.is_superseded || self.members.me().is_primary();
-        if is_comparable { offset } else { offset.min(FORMER_PRIMARY_OFFSET) }
+    /// 1. A and A2 are cut off, and reach offset 500. A1 replaces A at 300, and takes writes up to 400.
+    /// 2. A1 restarts, finds that A or A2 is ahead, and lets it take over. The writes of A1 are lost.
+    ///
+    /// A former replica keeps its offset as far as the new primary is known to have come. So it can still save
+    /// writes if that primary restarts from older files.
+    pub(crate) fn limit_offset(&mut self, former: Option<NodeId>) {
+        // A group compares the logs of its members by itself.
+        if self.group.is_some() || self.members.me().primary == former {
+            return;
+        }
+        let offset_max = match self.members.my_primary() {
+            Some(primary) if former.is_some() => primary.repl_offset.max(FORMER_PRIMARY_OFFSET + 1),
+            _ => FORMER_PRIMARY_OFFSET,
+        };
+        self.recency.offset_max = Some(offset_max.min(self.recency.offset_max.unwrap_or(u64::MAX)));
+        // The next header may leave before the server has reported its offset again.
+        self.replication.offset = self.offset_to_announce(self.replication);
+    }
+
+    /// Returns the offset by which other nodes may rank the dataset. If that is not the true one, nodes.conf has to
+    /// say so, or a restart would lift the limit.
+    pub(crate) fn offset_to_announce(&mut self, dataset: ReplicationInfo) -> u64 {
+        let limit = self.recency.offset_max.filter(|_| !self.members.me().is_primary());
+        let Some(offset_max) = limit else { return dataset.offset };
+        // A dataset that is still being loaded may turn out to have any offset.
+        let may_exceed = dataset.offset > offset_max || dataset.is_loading;
+        if may_exceed && !self.recency.is_superseded {
+            self.recency.is_superseded = true;
+            self.durability.save_now();
+        }
+        dataset.offset.min(offset_max)
+    }
+
+    /// Whether this replica may have writes that a failover has given up.
+    pub(crate) fn has_superseded_copy(&self) -> bool {
+        self.recency.is_superseded && !self.members.me().is_primary()
+    }
+
+    /// Limits the offset again if nodes.conf marks this replica's copy as superseded. The file does not have the
+    /// former limit, so the lowest one applies.
+    pub(crate) fn restore_offset_limit(&mut self) {
+        let has_epoch = |node: &Member| node.config_epoch != Epoch::ZERO;
+        let primary = self.members.my_primary().filter(|node| node.is_primary());
+        if primary.is_some_and(has_epoch) && !has_epoch(self.members.me()) {
+            self.recency.offset_max = Some(FORMER_PRIMARY_OFFSET);
+            self.recency.is_superseded = true;
+        }
     }
 
     /// Whether this replica may stand for election by itself. One without any copy never does:

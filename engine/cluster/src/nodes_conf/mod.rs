@@ -9,6 +9,9 @@
 //! Times are Unix milliseconds. This node's own line also has `[slot->-id]` for migrating and `[slot-<-id]`
 //! for importing slots. A file without the `vars` line is incomplete.
 //!
+//! A replica's line has the epoch of its primary. This node's own line has zero instead while its dataset may have
+//! writes that a failover has given up. Redis and earlier releases read such a line like any other.
+//!
 //! CLUSTER NODES answers with the same lines, without the fields that only the file needs.
 
 mod parse;

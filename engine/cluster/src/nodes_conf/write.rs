@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use crate::Epoch;
 use crate::cluster::Cluster;
 use crate::gossip::unix_ms_of;
 use crate::identity::ID_TEXT_BYTES;
@@ -66,7 +67,9 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
     }
     let ping_ms = if is_me { 0 } else { unix_ms_of(cluster.now, node.ping_sent) };
     let pong_ms = if is_me { 0 } else { unix_ms_of(cluster.now, node.pong_received) };
-    let epoch = if for_file {
+    let epoch = if for_file && is_me && cluster.has_superseded_copy() {
+        Epoch::ZERO
+    } else if for_file {
         cluster.members.primary_or_self(node).config_epoch
     } else {
         cluster.visible_epoch(node)

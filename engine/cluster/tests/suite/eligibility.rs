@@ -102,3 +102,39 @@ fn a_former_primary_does_not_pass_for_being_ahead_of_its_restarted_successor() {
     let announced = world.cluster(1).member(former).map(|node| node.repl_offset);
     assert!(announced.is_some_and(|offset| offset < world.machines[REPLICA].replication.offset));
 }
+
+/// The offset by which the second primary ranks this machine.
+fn announced_offset(world: &World, machine: usize) -> u64 {
+    world.cluster(1).member(world.node_id(machine)).expect("it is a member").repl_offset
+}
+
+#[test]
+fn nodes_that_were_cut_off_do_not_pass_for_being_ahead_until_they_have_synced() {
+    const SIBLING: usize = 6;
+    let mut world = World::with_formed_cluster(7, 3, 2);
+    world.run_ms(3_000);
+    world.partition(&[PRIMARY, SIBLING], &[1, 2, REPLICA, 4, 5, 7, 8]);
+    world.machines[PRIMARY].replication.offset = 1_000_000;
+    world.run_until("the replica takes over", WAIT_MS, |world| leads(world, REPLICA));
+    world.heal();
+    // They learn of the successor from the others, and cannot sync with it.
+    world.partition(&[PRIMARY, SIBLING], &[REPLICA]);
+    world.run_ms(WAIT_MS);
+    let successor_offset = world.machines[REPLICA].replication.offset;
+    for machine in [PRIMARY, SIBLING] {
+        assert_eq!(world.cluster(machine).myself().primary, Some(world.node_id(REPLICA)));
+        assert!(announced_offset(&world, machine) <= successor_offset);
+        world.kill(machine);
+        world.start(machine);
+        world.partition(&[machine], &[REPLICA]);
+        world.run_ms(3_000);
+        assert!(announced_offset(&world, machine) <= successor_offset, "the limit outlasts a restart");
+    }
+    world.heal();
+    world.run_ms(3_000);
+    world.kill(SIBLING);
+    world.kill(REPLICA);
+    world.start(SIBLING);
+    world.run_ms(1_000);
+    assert!(announced_offset(&world, SIBLING) > successor_offset, "a sync lifts the limit for good");
+}

@@ -72,7 +72,9 @@ impl Subsystems {
     fn report_replication(&mut self, engine: &Engine) {
         let Some(state) = self.cluster_state.running_mut() else { return };
         let ClusterState { cluster, has_synced, assigned_role, .. } = state;
-        let (link_up, down_since) = self.replication.stream_state(engine.data.now.mono);
+        let (is_streaming, down_since) = self.replication.stream_state(engine.data.now.mono);
+        // Until this node has taken its assigned role, any stream is that of its former primary.
+        let link_up = is_streaming && assigned_role.is_none();
         // The stream may have begun and ended since the last call.
         let has_streamed = assigned_role.is_none() && self.replication.has_streamed();
         *has_synced |= (link_up || has_streamed) && !engine.data.loading;
