@@ -39,7 +39,11 @@ fn played(settings: &str, orders: &[&str]) -> Report {
         operator = [{}]",
         orders.join(", ")
     );
-    let scenario = Scenario::read("test.toml", &text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
+    play_text(&text)
+}
+
+fn play_text(text: &str) -> Report {
+    let scenario = Scenario::read("test.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
     play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
 }
 
@@ -66,6 +70,27 @@ fn a_loss_fails_only_if_redis_does_not_have_it() {
     let shared = played(WITH_REDIS, &[FLUSH]);
     assert!(shared.passed(), "{shared}");
     assert_eq!(shared.to_json(None)["comparison"]["outcome"], "no-worse");
+}
+
+#[test]
+fn redis_also_plays_the_nodes_of_a_cluster() {
+    squall_testkit::slow_test!();
+    if !has_redis() {
+        return;
+    }
+    for (flush, expected) in [(FLUSH, "no-worse"), (FLUSH_ONLY_SQUALL, "worse")] {
+        let order = flush.replace("node = 'a'", "node = 'a1'");
+        let text = format!(
+            "{WITH_REDIS}
+            cluster = {{ primaries = 3, replicas = 1 }}
+            server = {{ repl-diskless-sync-delay = 0 }}
+            clients = [{{ count = 6, work = {{ kind = 'appends', rate = 5 }} }}]
+            faults.duration = '6s'
+            operator = [{{ at = '5s', do = {order} }}]"
+        );
+        let report = play_text(&text);
+        assert_eq!(outcome(&report), Some(expected), "{report}");
+    }
 }
 
 #[test]
