@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use proptest::prelude::*;
 use squall_clock::{Mono, Now};
 use squall_cluster::wire::{Body, GossipKind, Header, MessageFlags, encode};
-use squall_cluster::{Cluster, NodesConfError, Options, Slot};
+use squall_cluster::{Cluster, NodesConfError, Options, ShardGroup, Slot};
 
 const NOW: Now = Now { mono: Mono(1_000_000_000), unix_us: 1_700_000_000_000_000 };
 
@@ -125,4 +125,23 @@ fn a_node_learns_its_new_address() {
     assert_eq!(connect_to("127.0.0.1"), "10.0.0.1", "a loopback address says nothing");
     assert_eq!(connect_to("10.1.0.1"), "10.1.0.1");
     assert_eq!(connect_to("10.2.0.1"), "10.1.0.1", "the address is confirmed");
+}
+
+/// The group has no slots, and its primary has returned with an empty disk under another id.
+#[test]
+fn a_member_of_a_group_keeps_its_vanished_primary_until_it_leads() {
+    let [me, former, returned, shard] = ["a", "b", "c", "d"].map(|digit| digit.repeat(40));
+    let text = format!(
+        "{me} 127.0.0.1:1@2,,shard-id={shard} myself,slave {former} 0 0 1 connected\n\
+         {former} :3@4,,shard-id={shard},replaced-by={returned} master,fail,noaddr - 0 0 1 disconnected\n\
+         {returned} 127.0.0.1:3@4,,shard-id={shard} master - 0 0 0 connected\n\
+         vars currentEpoch 1 lastVoteEpoch 0\n"
+    );
+    let mut cluster = read(&text).expect("a valid file");
+    let shard = cluster.myself().shard.expect("the file names it");
+    cluster.set_group(ShardGroup { shard, leads: false, seat: (0, 2) }, NOW);
+    read(&cluster.nodes_conf_text()).expect("the member could restart");
+    cluster.set_group(ShardGroup { shard, leads: true, seat: (0, 2) }, NOW);
+    assert!(cluster.myself().is_primary());
+    assert!(!cluster.nodes_conf_text().contains(&former));
 }
