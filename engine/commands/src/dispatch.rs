@@ -263,6 +263,9 @@ impl Engine {
     ) {
         work::count(Work::Command, 1);
         work::count(Work::Argument, args.len());
+        if self.data.observer.unwritten.has_any() {
+            self.note_shown_keys(&Call::new(row, args), session);
+        }
         let read = self.process_info.stopwatch;
         let running = RunningCommand {
             row,

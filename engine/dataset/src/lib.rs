@@ -44,6 +44,7 @@ pub mod propagation;
 pub mod removal;
 pub mod table;
 pub mod tracking;
+mod unwritten_keys;
 pub mod watches;
 mod writes;
 
@@ -75,6 +76,7 @@ pub use holds::{Hold, Pause, WriteHolds, Writer};
 pub use journal::{Change, Journal, JournalPosition};
 pub use lookup::{Caller, string_of};
 pub use observer::{ElementChange, KeyChange, Observer};
+pub use unwritten_keys::UnwrittenKeys;
 
 /// Whether this server takes writes from clients or from its primary.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

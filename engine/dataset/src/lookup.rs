@@ -108,6 +108,7 @@ impl Dataset {
     pub fn record_silent_change(&mut self, db: usize, key: &[u8]) {
         self.dirty += 1;
         self.observer.journal.record_key(db, key);
+        self.observer.unwritten.note_key(key);
     }
 
     /// Notifies clients that watch the key, are blocked on it, or track it.

@@ -11,11 +11,12 @@ use squall_store::stream::StreamId;
 use squall_store::{End, Slot};
 
 use crate::edits::{EditEncoder, Edits};
-use crate::{Dataset, Journal};
+use crate::{Dataset, Journal, UnwrittenKeys};
 
 #[derive(Default)]
 pub struct Observer {
     pub journal: Journal,
+    pub unwritten: UnwrittenKeys,
     pub keeps_changes: bool,
     /// What the consumer has yet to take.
     pub changes: Vec<KeyChange>,
@@ -58,6 +59,7 @@ impl Observer {
     #[inline(always)]
     pub(crate) fn record_key(&mut self, db: usize, key: &[u8]) {
         self.journal.record_key(db, key);
+        self.unwritten.note_key(key);
         if self.keeps_changes {
             self.keep(db, key);
         }

@@ -123,6 +123,7 @@ impl Dataset {
             });
         }
         self.observer.journal.record_beyond_keys();
+        self.observer.unwritten.note_database();
         self.keyspace.swap(one, other);
         self.local_volatile_keys.swap_databases(one, other);
         if one == 0 || other == 0 {
@@ -134,6 +135,7 @@ impl Dataset {
     /// Empties a database. [`Dataset::free_step`] frees its entries later.
     pub fn flush_database(&mut self, db: usize) {
         self.observer.journal.record_beyond_keys();
+        self.observer.unwritten.note_database();
         self.cas_numbers.end_loans();
         self.lazy_free_queue.append(self.keyspace.flush(db));
     }

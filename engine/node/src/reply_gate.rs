@@ -160,6 +160,11 @@ impl Progress {
         position > self.reached
     }
 
+    /// The position that has been reached, if it is before `end`.
+    pub fn short_of(&self, end: u64) -> Option<u64> {
+        self.is_before(end).then_some(self.reached)
+    }
+
     fn is_far_before(&self, position: u64) -> bool {
         position.saturating_sub(self.reached) > UNSAFE_BYTES_MAX
     }

@@ -121,6 +121,8 @@ pub struct Session {
     pub last_write_aof_offset: u64,
     /// What the replies to this session's last requests wait for.
     pub reply_wait: ReplyWait,
+    /// Whether a reply that has yet to reach the reply gate may show a change that the append-only file lacks.
+    pub may_show_unwritten: bool,
     pub created: Now,
     pub last_interaction: Mono,
     /// When the search for idle clients last found this one waiting for the server.
@@ -242,6 +244,7 @@ impl Session {
             last_write_replication_offset: 0,
             last_write_aof_offset: 0,
             reply_wait: ReplyWait::default(),
+            may_show_unwritten: false,
             created: now,
             last_interaction: now.mono,
             last_seen_waiting: now.mono,

@@ -223,6 +223,11 @@ impl Subsystems {
             self.replication.note_write();
         }
         self.persistence.record(engine, &mut self.effects, &recorded);
+        // The writes of a suspended script are recorded only when it ends.
+        if !engine.scripts.is_suspended() {
+            engine.data.observer.unwritten.recorded_until(self.persistence.log.position().0);
+        }
+        self.persistence.report_written(engine, &self.effects);
         if follows {
             // The primary's commands go to the same file and may select another database there, so the next
             // local write needs its own SELECT.
@@ -232,15 +237,18 @@ impl Subsystems {
 
     /// Tells the reply gate what the new output of `session` and of all other clients has to wait for.
     ///
-    /// Output waits for the append-only file after a write. With `appendfsync always` it does so after any
-    /// request, because a reply may show another client's write. In a group it also waits for the commit.
+    /// Output waits for the append-only file after a write, and after a read of a key whose change the file lacks.
+    /// With `appendfsync always` it does so after any request. In a group it also waits for the commit.
     pub(super) fn release_output(
         &mut self,
         engine: &mut Engine,
-        session: Option<&mut Session>,
+        mut session: Option<&mut Session>,
         has_written: bool,
     ) {
-        let shown = self.persistence.shown_position(engine, has_written).map(|position| position.0);
+        let has_read_write =
+            session.as_mut().is_some_and(|session| std::mem::take(&mut session.may_show_unwritten));
+        let shows_write = has_written || has_read_write;
+        let shown = self.persistence.shown_position(engine, shows_write).map(|position| position.0);
         // A member with a stalled log has to answer READY and INFO, which would wait with `appendfsync always`. Its
         // reads lose nothing by that: they still wait for the commit, and so for the disks of a majority.
         let needs_log = || has_written || !self.group_state.has_stalled_log();

@@ -43,8 +43,8 @@ mod snapshot_reader;
 pub(crate) mod test_delays;
 
 use squall_clock::{Mono, UnixMs, soonest};
-use squall_commands::Engine;
 use squall_commands::config::AppendFsync;
+use squall_commands::{Engine, Role};
 use squall_replication::Position;
 use squall_store::rdb::{Aux, Loaded, NO_DATASET_ID};
 
@@ -483,14 +483,25 @@ impl Persistence {
     /// The position that the log has to reach before the output of this turn may be sent. `None` if the
     /// output need not wait.
     ///
-    /// With `appendfsync always`, reads wait too. Otherwise a client could see data that is then lost:
+    /// That is so if the output `shows_write`: it answers a write, or a read of a key that the log has yet to get. With
+    /// `appendfsync always`, all output waits. Otherwise a client could see data that is then lost:
     ///
     /// 1. One client writes a key, and its reply waits for the sync.
     /// 2. Another client reads the new value.
     /// 3. The power fails before the sync has finished.
-    pub fn shown_position(&self, engine: &Engine, has_written: bool) -> Option<LogPosition> {
-        let shows_log = has_written || engine.config.appendfsync == AppendFsync::Always;
+    pub fn shown_position(&self, engine: &Engine, shows_write: bool) -> Option<LogPosition> {
+        let shows_log = shows_write || engine.config.appendfsync == AppendFsync::Always;
         (self.log.is_recording() && shows_log).then(|| self.log.position())
+    }
+
+    /// Tells the engine how far the log is written, so that it knows which reads have to wait for the rest.
+    pub fn report_written(&self, engine: &mut Engine, effects: &Effects) {
+        // A replica gets its data again after a crash, and a group shows only what a majority has logged.
+        let is_only_copy = engine.data.role == Role::Primary && engine.node_status.group.is_none();
+        // While appends fail, admission refuses such reads, and the others must not wait for a full disk.
+        let reads_wait = is_only_copy && self.log.stuck_at().is_none();
+        let written = effects.gate.log.short_of(self.log.position().0);
+        engine.data.observer.unwritten.written_until(written.filter(|_| reads_wait));
     }
 
     /// Starts or schedules a rewrite for BGREWRITEAOF, and returns the command's reply.
@@ -568,6 +579,8 @@ impl Persistence {
         self.log.flush(&engine.config, saving, effects, engine.data.now.mono);
         self.log.publish_saved_base(effects);
         self.log.report_unlogged(engine);
+        engine.data.observer.unwritten.set_enabled(self.log.is_recording());
+        self.report_written(engine, effects);
         if self.log.write_error() != engine.node_status.aof_write_error.as_deref() {
             engine.node_status.aof_write_error = self.log.write_error().map(str::to_owned);
         }

@@ -87,6 +87,47 @@ fn replies_wait_for_the_disk() {
 }
 
 #[test]
+fn a_read_waits_for_the_append_of_its_key_and_for_no_other() {
+    let mut world = World::new(&["--save", "", "--appendonly", "yes", "--appendfsync", "everysec"]);
+    let writer = world.connect();
+    let bystander = world.connect();
+    world.call(writer, &["SET", "other", "0"]);
+    world.hold_disk = true;
+    assert_eq!(world.try_call(writer, &["SET", "k", "1"]), None);
+    let reads: [(&[&str], Value); 3] = [
+        (&["GET", "k"], bulk("1")),
+        (&["SETNX", "k", "2"], Value::Integer(0)),
+        (&["EVAL", "return redis.call('GET', 'k')", "0"], bulk("1")),
+    ];
+    let readers = reads.map(|(words, expected)| {
+        let reader = world.connect();
+        assert_eq!(world.try_call(reader, words), None, "{words:?} shows what a crash would take back");
+        (reader, expected)
+    });
+    assert_eq!(world.try_call(bystander, &["GET", "other"]), Some(bulk("0")));
+    assert_eq!(world.try_call(bystander, &["READY"]), Some(ok()));
+    world.hold_disk = false;
+    world.settle();
+    for (reader, expected) in readers {
+        assert_eq!(world.reply(reader), Some(expected));
+    }
+}
+
+#[test]
+fn a_read_waits_for_the_append_of_a_flush() {
+    let mut world = World::new(&["--save", "", "--appendonly", "yes", "--appendfsync", "everysec"]);
+    let writer = world.connect();
+    let reader = world.connect();
+    world.call(writer, &["SET", "k", "1"]);
+    world.hold_disk = true;
+    assert_eq!(world.try_call(writer, &["FLUSHDB"]), None);
+    assert_eq!(world.try_call(reader, &["EXISTS", "k"]), None);
+    world.hold_disk = false;
+    world.settle();
+    assert_eq!(world.reply(reader), Some(Value::Integer(0)));
+}
+
+#[test]
 fn the_last_second_is_synced_without_traffic() {
     let settings = ["--save", "", "--appendonly", "yes"];
     let mut world = World::new(&settings);

@@ -220,12 +220,13 @@ fn a_pipeline_runs_to_its_end_and_its_replies_wait_for_the_log() {
     let (world, [a, b, reader]) = &mut server("--appendonly yes");
     world.held = vec![DiskQueue::Log];
     together(world, &[(*a, "INCR a; PING; INCR a; GET a"), (*b, "INCR b")]);
-    assert_eq!(say(world, *reader, "GET a"), "$1 2");
-    assert_eq!([received(world, *a), received(world, *b)], ["", ""]);
+    assert_eq!(world.info(*reader, "round_requests"), "4");
+    together(world, &[(*reader, "GET a")]);
+    assert_eq!([*a, *b, *reader].map(|client| received(world, client)), ["", "", ""]);
     world.held.clear();
     world.settle();
-    assert_eq!([received(world, *a), received(world, *b)], [":1 +PONG :2 $1 2", ":1"]);
-    assert_eq!(world.info(*reader, "round_requests"), "4");
+    assert_eq!([*a, *b, *reader].map(|client| received(world, client)), [":1 +PONG :2 $1 2", ":1", "$1 2"]);
+    assert_eq!(world.info(*reader, "round_requests"), "5");
 }
 
 #[test]
