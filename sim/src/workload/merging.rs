@@ -110,20 +110,45 @@ const CHANGES: [&str; 5] = [
 ];
 
 /// Checks the hashes of all clients, and adds a field to this client's own. A whole hash has a time to live, the
-/// fields `count` and `body`, and `count` further fields. Each hash has only one writer, so a merge cannot explain
-/// a partial one. The arguments are the operation's number, the client, the size of the body and the time to live.
+/// fields `count`, `body` and `first`, and `count` further fields. `first` names the one with which it has begun.
+///
+/// Each hash has only one client, so a merge cannot explain a partial one. It explains only this kind of surplus field:
+///
+/// 1. fra adds a field. That write reaches nyc, but fra loses it in a crash.
+/// 2. fra restarts, evicts the hash, and begins it anew, which deletes what fra has seen of it.
+/// 3. The lost write comes back from nyc. Its field outlasts the delete, and its increment goes with the old `count`.
+///
+/// So each later field is also noted, with its `first`, in a key that has no time to live and is never evicted. Beginning the hash
+/// anew deletes that key too. A note whose `first` is gone has therefore outlasted a delete, and its field has to do the same.
+///
+/// The arguments are the operation's number, the client, the size of the body and the time to live.
 const CACHE: &str = "local call, own = redis.call, KEYS[1] .. ':' .. ARGV[2]
 local is_new = call('EXISTS', own) == 0
 if call('INFO', 'sites'):find('site_writes_id:0+\\r') then return 'BROKEN: a site without data answers a read' end
+local function outlasting_fields(key)
+  local count = 0
+  for _, field in ipairs(call('HKEYS', 'notes:' .. key)) do
+    local first = call('HGET', 'notes:' .. key, field)
+    if call('HEXISTS', key, field) == 1 and call('HEXISTS', key, first) == 0 then count = count + 1 end
+  end
+  return count
+end
 for _, key in ipairs(call('KEYS', KEYS[1] .. ':*')) do
-  if call('PTTL', key) == -1 or call('HLEN', key) ~= tonumber(call('HGET', key, 'count') or 0) + 2 then
+  local surplus = call('HLEN', key) - tonumber(call('HGET', key, 'count') or 0) - 3
+  if call('PTTL', key) == -1 or surplus ~= 0 and surplus ~= outlasting_fields(key) then
     return 'BROKEN: a part of a key is shown'
   end
 end
 local added = redis.pcall('HSET', own, ARGV[1], 1)
 if type(added) == 'table' then return added.err:find('OOM') and 'BROKEN: no room is made' or added end
 call('HINCRBY', own, 'count', 1)
-if is_new then call('HSET', own, 'body', ('x'):rep(ARGV[3])) call('PEXPIRE', own, ARGV[4]) end";
+if is_new then
+  call('HSET', own, 'body', ('x'):rep(ARGV[3]), 'first', ARGV[1])
+  call('PEXPIRE', own, ARGV[4])
+  call('DEL', 'notes:' .. own)
+else
+  call('HSET', 'notes:' .. own, ARGV[1], call('HGET', own, 'first'))
+end";
 
 /// Visits the sessions of all sites, also expired ones, or opens one. The first letter of a name is the type, and a counter
 /// that never expires has the number of visits. A session that was made persistent has to have them all.
