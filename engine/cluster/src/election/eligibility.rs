@@ -41,7 +41,7 @@ pub(crate) struct Recency {
 impl Cluster {
     /// What a replica tells the operator while [`Cluster::awaits_failed_primary`] holds.
     pub const AWAITS_FAILED_PRIMARY: &str = "this replica may lack writes of its failed primary, and waits for \
-        it to return: to take over without them, send it CLUSTER FAILOVER FORCE";
+        it to return: CLUSTER FAILOVER FORCE makes it take over without them, which can lose acknowledged writes";
 
     /// Reports that this replica has received its primary's stream up to the time `until`. The server calls
     /// it before `set_replication`, for a stream that may have begun and ended since the last report.

@@ -27,7 +27,7 @@ const TICKS_PER_ROLL_CALL: u64 = 10;
 /// What CLUSTER PLAN says while no replica can be elected.
 pub(super) const ADVICE: &str = "most primaries do not answer, so no replica can be elected. Replicas take over from \
     primaries that have returned empty. For one that will not return, send CLUSTER FAILOVER TAKEOVER to its replica, \
-    which gives up the writes that the replica lacks";
+    which loses the acknowledged writes that the replica lacks";
 
 impl Management {
     /// Takes over from a vanished primary, once an election has been impossible for long enough.

@@ -21,7 +21,7 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
   --check-rdb FILE     whether an RDB file is whole, then exit
   --check-aof [--fix] FILE|MANIFEST
                        the same for an append-only file, by its manifest or one by one; --fix cuts off
-                       what can't be loaded at its end, and keeps that beside it
+                       what can't be loaded at its end, which may be acknowledged writes, and keeps that beside it
 
   --backup TARGET      copies the data of a server, while it runs, to a folder or to s3://, gs:// or az://; FILE or
                        --dir DIR tells which server; --keep 7 or 30d removes older backups; --limit 50mb a second;

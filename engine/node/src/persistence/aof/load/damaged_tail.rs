@@ -193,4 +193,5 @@ impl LogLoad {
 }
 
 const ADVICE: &str = "'squall-server --check-aof' shows more. With '--fix' it discards all writes from the damage on, \
-    so first look for a replica or a backup that has them. A member of a group gets them back from the others";
+    including acknowledged ones, so first look for a replica or a backup that has them. A member of a group gets them \
+    back from the others";
