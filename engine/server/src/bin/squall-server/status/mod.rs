@@ -29,6 +29,8 @@ const LAG_SECONDS_MAX: u64 = 10;
 const HEARTBEAT_SECONDS: u64 = 10;
 /// Part of `maxmemory` and of `maxclients`, in percent, from which on little is left.
 const FULL_PERCENT: u64 = 90;
+/// The `squall_health_cause` of a node that has left its cluster on an order.
+const DRAINED: &str = "this node is drained";
 
 /// What the server has replied.
 #[derive(Default)]
@@ -204,7 +206,12 @@ impl Page {
         }
         page.replication(info, replies.heartbeat_seconds.unwrap_or(HEARTBEAT_SECONDS));
         page.sites(info);
-        page.cluster(Info(&replies.cluster));
+        // A drained node knows no slots, which says nothing about the cluster that it has left.
+        if info.get("squall_health_cause") == DRAINED {
+            page.line("cluster", "none, until CLUSTER DRAIN CANCEL lets this node join again");
+        } else {
+            page.cluster(Info(&replies.cluster));
+        }
         page.faults.extend(cluster_nodes::faults(&replies.nodes));
         page.group(&replies.members, info);
         page.memory(info);
@@ -579,6 +586,18 @@ last backup    2026-12-20 12:00:00, 63 min ago
         let members = vec![member("a:1", "replica", "unknown")];
         let faults = Page::of("a:1", &Replies { members, ..Replies::default() }, 0, &TimeZone::UTC).faults;
         assert!(faults.len() == 1 && faults[0].contains("no primary"), "{faults:?}");
+    }
+
+    #[test]
+    fn a_drained_node_does_not_blame_the_cluster() {
+        let replies = Replies {
+            info: format!("{WELL}squall_health:unsettled\r\nsquall_health_cause:{DRAINED}\r\n"),
+            cluster: "cluster_state:fail\r\ncluster_slots_assigned:0\r\n".to_owned(),
+            not_ready: Some(DRAINED.to_owned()),
+            ..Replies::default()
+        };
+        let faults = Page::of("a:1", &replies, 0, &TimeZone::UTC).faults;
+        assert_eq!(faults, ["the server is not ready: this node is drained"]);
     }
 
     #[test]
