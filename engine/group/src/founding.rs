@@ -286,6 +286,7 @@ impl Group {
             held: None,
             founders: Vec::new(),
             recovers_in: None,
+            joining: Vec::new(),
             records: vec![(record, 0, 0)],
         });
         self.storage.mark_dirty();

@@ -257,7 +257,9 @@ impl Group {
         stored.held = None;
         stored.kept = self.kept.clone();
         self.storage.mark_dirty();
+        self.joining.clone_from(&stored.joining);
         self.stored = Some(stored);
+        self.forget_joined();
         self.role = Role::Replica(Replica::of(None));
         self.events.push_back(GroupEvent::Detach);
     }

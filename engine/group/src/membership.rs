@@ -173,6 +173,7 @@ impl Group {
         let list = self.list().cloned().ok_or("this server belongs to no group")?;
         if self.is_primary() && list.at(address).is_none() && self.joining.contains(address) {
             self.joining.retain(|joining| joining != address);
+            self.store_joining();
             self.notice(format!("The group does not wait for {address} any more"));
             return Ok(());
         }
@@ -200,6 +201,17 @@ impl Group {
     pub(crate) fn forget_joined(&mut self) {
         let Some(list) = self.newest_list().cloned() else { return };
         self.joining.retain(|address| list.at(address).is_none());
+        self.store_joining();
+    }
+
+    /// Writes a change of the awaited servers to `group.conf`. Otherwise a restart of all members would undo `GROUP ADD`.
+    fn store_joining(&mut self) {
+        let Some(stored) = self.stored.as_mut().filter(|stored| stored.joining != self.joining) else {
+            return;
+        };
+        stored.joining.clone_from(&self.joining);
+        self.storage.mark_dirty();
+        self.start_store();
     }
 }
 

@@ -50,6 +50,8 @@ pub struct Stored {
     pub founders: Vec<(MemberId, u64)>,
     /// The term of the recovery in which this member has voted, until it is whole again.
     pub recovers_in: Option<Term>,
+    /// The servers that `GROUP ADD` has named, and that are not in the list yet.
+    pub joining: Vec<Address>,
     /// The latest records in the order of the stream, each with the offsets at which it begins and ends.
     pub records: Vec<(Record, u64, u64)>,
 }
@@ -140,9 +142,12 @@ impl Stored {
         if let Some(end) = self.ended_at {
             writeln!(text, "stopped {} {}", end.term.0, end.offset).expect("writing to a string");
         }
-        // Releases up to 0.4 refuse unknown lines, but take this one for a comment.
+        // Releases up to 0.4 refuse unknown lines, but take those of the next two kinds for comments.
         if let Some(end) = self.held {
             writeln!(text, "#held {} {}", end.term.0, end.offset).expect("writing to a string");
+        }
+        for address in &self.joining {
+            writeln!(text, "#joining {address}").expect("writing to a string");
         }
         for (id, process) in &self.founders {
             writeln!(text, "founder {} {process}", id.0).expect("writing to a string");
@@ -175,10 +180,13 @@ impl FromStr for Stored {
             held: None,
             founders: Vec::new(),
             recovers_in: None,
+            joining: Vec::new(),
             records: Vec::new(),
         };
         let mut has_ended = false;
-        let is_comment = |line: &str| line.starts_with('#') && !line.starts_with("#held ");
+        let is_comment = |line: &str| {
+            line.starts_with('#') && !line.starts_with("#held ") && !line.starts_with("#joining ")
+        };
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !is_comment(line)) {
             if line == "end" {
                 has_ended = true;
@@ -215,6 +223,7 @@ impl Stored {
             }
             "stopped" => self.ended_at = Some(LogEnd { term: Term(number()?), offset: number()? }),
             "#held" => self.held = Some(LogEnd { term: Term(number()?), offset: number()? }),
+            "#joining" => self.joining.push(value.parse().ok()?),
             "founder" => self.founders.push((MemberId(u32::try_from(number()?).ok()?), number()?)),
             "recovers" => self.recovers_in = Some(Term(number()?)),
             "record" => {

@@ -332,6 +332,28 @@ fn a_server_is_taken_in_when_it_comes_also_by_the_next_primary() {
 }
 
 #[test]
+fn a_restart_of_all_members_keeps_the_awaited_servers() {
+    let mut mesh = Mesh::of(5, &["--appendonly", "yes", "--appendfsync", "always"]);
+    for at in [A, B, C] {
+        mesh.restart(at, &["--group-members", MEMBERS]);
+    }
+    mesh.servers[3].deaf = true;
+    mesh.servers[4].deaf = true;
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(A, &["GROUP", "ADD", "h:7003"]), "OK");
+    assert_eq!(mesh.text(A, &["GROUP", "ADD", "h:7004"]), "OK");
+    mesh.run(millis(500));
+    assert_eq!(mesh.text(A, &["GROUP", "REMOVE", "h:7004"]), "OK");
+    mesh.run(millis(500));
+    for at in [A, B, C] {
+        mesh.restart(at, &["--group-members", MEMBERS]);
+    }
+    mesh.run(seconds(3));
+    let next = primary(&mut mesh);
+    assert_eq!(members(&mut mesh, next)[3..], ["0 h:7003 joining 0 awaited -1"]);
+}
+
+#[test]
 fn a_removed_server_says_so_and_serves_nobody() {
     let mut mesh = group(&[]);
     assert_eq!(mesh.text(A, &["GROUP", "REMOVE", "h:7002"]), "OK");
