@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use bytes::BytesMut;
 use squall_base::Address;
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::MigrateRequest;
 use squall_commands::{Engine, ReplyTicket, Role, Session};
 use squall_resp::Value;
 
 use crate::effect::{Effects, LinkId};
 use crate::peers::{PeerLink, Purpose};
+
+/// A MIGRATE that has run for this long counts as hanging, whatever its timeout is.
+const HANG_TIME: Nanos = Nanos::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct MigrateJobs {
@@ -21,6 +24,7 @@ struct MigrateJob {
     requester: ReplyTicket,
     request: MigrateRequest,
     peer: PeerLink,
+    began: Mono,
     /// For each reply so far, whether it was a confirmation.
     confirmed: Vec<bool>,
     /// The first error with which the target has replied.
@@ -36,6 +40,11 @@ impl MigrateJobs {
         self.running.values().filter_map(MigrateJob::deadline).min()
     }
 
+    /// Whether a MIGRATE has held its keys for so long that operators should know.
+    pub fn has_hanging(&self, now: Mono) -> bool {
+        self.running.values().any(|job| now.since(job.began) >= HANG_TIME)
+    }
+
     pub fn start(
         &mut self,
         engine: &Engine,
@@ -48,8 +57,9 @@ impl MigrateJobs {
         peer.send(effects, std::mem::take(&mut request.setup).freeze());
         peer.expect_replies(request.setup_commands, engine.data.now.mono);
         session.reply_later();
-        let mut job =
-            MigrateJob { requester: session.ticket(), request, peer, confirmed: Vec::new(), refusal: None };
+        let requester = session.ticket();
+        let began = engine.data.now.mono;
+        let mut job = MigrateJob { requester, request, peer, began, confirmed: Vec::new(), refusal: None };
         job.send_keys_after_setup(effects, engine.data.now.mono);
         self.running.insert(job.peer.id, job);
     }
@@ -109,7 +119,7 @@ impl MigrateJobs {
         let Some(job) = self.running.remove(&id) else { return };
         effects.close_link(id);
         let is_complete = job.is_complete();
-        let MigrateJob { requester, request, peer, confirmed, refusal } = job;
+        let MigrateJob { requester, request, peer, confirmed, refusal, .. } = job;
         // The flags follow all keys. If the replies break off, a confirmed key may still lack its flags.
         let may_delete = engine.data.role != Role::Replica && (is_complete || request.flag_commands == 0);
         let has_arrived = |key| may_delete && confirmed.get(request.setup_commands + key) == Some(&true);

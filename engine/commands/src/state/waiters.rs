@@ -19,6 +19,11 @@ impl Waiters {
         !self.is_empty() && self.0.values().any(|clients| clients.contains(&client))
     }
 
+    /// Whether any client waits for this reason.
+    pub fn has_any_for(&self, hold: Hold) -> bool {
+        self.0.contains_key(&hold)
+    }
+
     /// The reason for which the client waits, if it does.
     pub fn hold_of(&self, client: ClientId) -> Option<Hold> {
         self.0.iter().find(|(_, clients)| clients.contains(&client)).map(|(hold, _)| *hold)

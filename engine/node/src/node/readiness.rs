@@ -9,7 +9,7 @@ use squall_clock::Mono;
 use squall_cluster::Cluster;
 use squall_commands::group::MemberState;
 use squall_commands::node_status::GroupService;
-use squall_commands::{Engine, Trouble};
+use squall_commands::{Engine, Hold, Trouble};
 
 use super::subsystems::Subsystems;
 use crate::cluster::ClusterPart;
@@ -105,6 +105,10 @@ impl Subsystems {
         let is_catching_up = self.replication.incoming().is_some();
         if self.proxy.keeps_requests_waiting(engine.data.now.mono) {
             Some("requests at proxy-port find no primary that serves them")
+        } else if self.waiters.has_any_for(Hold::KeysInTransit)
+            && self.migrate_jobs.has_hanging(engine.data.now.mono)
+        {
+            Some("writes to some keys wait for a MIGRATE that its target has not confirmed")
         } else if crate::admission::is_full(engine) {
             Some("new clients are refused, because maxclients is reached")
         } else if self.cluster_state.protocol().is_some_and(Cluster::awaits_failed_primary) {

@@ -50,6 +50,20 @@ fn a_script_writes_after_its_key_has_left() {
 }
 
 #[test]
+fn a_write_that_waits_for_a_hanging_migrate_shows_in_the_health() {
+    let mut world = migrating();
+    let writer = world.connect();
+    let monitor = world.connect();
+    world.advance(Nanos::from_secs(4));
+    assert_eq!(world.info(monitor, "squall_health"), "ok", "nobody waits");
+    assert_eq!(say(&mut world, writer, "SET key new"), None);
+    assert_eq!(world.info(monitor, "squall_health"), "limited");
+    assert!(world.info(monitor, "squall_health_cause").contains("MIGRATE"));
+    confirm(&mut world);
+    assert_eq!(world.info(monitor, "squall_health"), "ok");
+}
+
+#[test]
 fn databases_are_swapped_after_the_key_has_left() {
     let mut world = migrating();
     let client = world.connect();
