@@ -57,8 +57,8 @@ enum Answerable<'a> {
 /// A failed attempt of a client that was not served for [`GRACE`].
 struct Failure<'a> {
     attempt: &'a FailedAttempt,
-    /// Whether the attempt proves that the server did not serve.
-    is_conclusive: bool,
+    /// The time in which the attempt proves that the server did not serve, if it proves that at all.
+    proof: Option<Range<Mono>>,
 }
 
 pub(super) fn judge(scenario: &Scenario, record: &RunRecord, disturbances: Option<&Disturbances>) -> Signals {
@@ -67,10 +67,12 @@ pub(super) fn judge(scenario: &Scenario, record: &RunRecord, disturbances: Optio
     for (answerable, failures) in failures_in_outages(scenario, record) {
         let healthy = healthy_times(scenario, record, answerable);
         let is_hidden = |outage: &Range<Mono>| healthy.longest_within(outage.clone()) >= GRACE;
-        let conclusive = || failures.iter().filter(|it| it.is_conclusive).map(|it| it.attempt);
-        let proven = Vec::from_iter(series(conclusive()).into_iter().filter(is_hidden));
+        let proofs = failures.iter().filter_map(|it| it.proof.clone());
+        let proven = Vec::from_iter(without_short_gaps(proofs).into_iter().filter(is_hidden));
         for outage in &proven {
-            let first = conclusive().find(|attempt| attempt.during.start == outage.start);
+            let begins_it =
+                |it: &&Failure<'_>| it.proof.as_ref().is_some_and(|proof| proof.start == outage.start);
+            let first = failures.iter().find(begins_it).map(|it| it.attempt);
             let Some(FailedAttempt { operation, node, reason, .. }) = first else { continue };
             found.hidden_outages.push(*operation);
             let who = if answerable == Answerable::AnyServer { "every server" } else { node };
@@ -135,7 +137,11 @@ fn failures_in_outages<'a>(
                 Some(code) => !CLIENT_ERRORS.contains(&code),
                 None => !may_wait && !unreachable.touches(during()) && !slowness.touches(during()),
             };
-            failures.entry(answerable).or_default().push(Failure { attempt, is_conclusive });
+            // A cluster's client may have tried nodes beyond a partition for seconds before it asked this one. The
+            // error then tells only of the moment at which it came.
+            let began = if unreachable.touches(during()) { attempt.during.end } else { attempt.during.start };
+            let proof = is_conclusive.then_some(began..attempt.during.end);
+            failures.entry(answerable).or_default().push(Failure { attempt, proof });
         }
     }
     failures
