@@ -47,8 +47,8 @@ pub(super) struct PrimaryLink {
     pub(super) question: Option<Report>,
     /// On this connection: the primary's lineage, from this server's consent until it is in sync.
     pub(super) accepted_lineage: Option<Lineage>,
-    /// The servers that the primary has last said it waits for, beginning with itself.
-    pub(super) awaited_servers: Vec<String>,
+    /// The chain in the primary's last answer, which begins with the primary itself.
+    pub(super) primary_chain: Vec<String>,
     /// The address under which the primary knows this server.
     pub(super) own_address: Option<Address>,
     /// The primary has named its history on this connection, and it may replace this server's.
@@ -176,7 +176,7 @@ impl PrimaryLink {
             refused_history: None,
             question: None,
             accepted_lineage: None,
-            awaited_servers: Vec::new(),
+            primary_chain: Vec::new(),
             own_address: None,
             has_judged_history: false,
             has_own_writes: false,
@@ -293,7 +293,8 @@ impl PrimaryLink {
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
         self.refused_history = None;
-        self.awaited_servers.clear();
+        // This link will not hear of it if the primary turns to another server.
+        self.primary_chain.truncate(1);
         self.rewind_attempts = 0;
     }
 
@@ -333,7 +334,7 @@ impl PrimaryLink {
         let now = engine.data.now.mono;
         match self.replica.link_state() {
             LinkState::Connecting => {
-                self.awaited_servers.clear();
+                self.primary_chain.clear();
                 self.replica.connect_failed(reason, now);
             }
             _ => {

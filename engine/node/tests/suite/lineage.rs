@@ -267,3 +267,16 @@ fn a_sync_is_complete_only_when_it_is_saved() {
     assert_eq!(mesh.text(B, &["READY"]), "OK");
     assert_eq!(mesh.info(B, "slave_priority"), "100");
 }
+
+#[test]
+fn two_replicas_of_each_other_do_not_seem_healthy() {
+    let mut mesh = pair(&[]);
+    mesh.replica_of_again(A, B);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.info(A, "master_link_status"), "down");
+    assert_eq!(mesh.info(A, "master_in_circle"), "1");
+    assert_ne!(mesh.info(A, "squall_health"), "ok");
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(2));
+    assert_in_step(&mut mesh, &[A, B]);
+}

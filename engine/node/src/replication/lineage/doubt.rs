@@ -203,6 +203,6 @@ impl Replication {
     pub(in crate::replication) fn is_in_circle(&self, engine: &Engine) -> bool {
         self.upstream
             .link()
-            .is_some_and(|link| link.awaited_servers.iter().skip(1).any(|id| *id == engine.run_id))
+            .is_some_and(|link| link.primary_chain.iter().skip(1).any(|id| *id == engine.run_id))
     }
 }

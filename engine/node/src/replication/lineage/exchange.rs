@@ -8,7 +8,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_replication::{LINEAGE, ReplId, ReplicaKey};
 use squall_resp::Reply;
 
-use super::report::{Report, Standing, WAITING_SERVERS_MAX};
+use super::report::{CHAIN_SERVERS_MAX, Report, Standing};
 use super::rules::{Order, is_candidate, loses_writes_by_default, may_follow};
 use crate::effect::Effects;
 use crate::participation::is_plain;
@@ -99,13 +99,12 @@ impl Replication {
         let (Some(question), Some(answer)) = (link.question.take(), Report::parse(text)) else {
             return link.replica.decline("its lineage cannot be read", now);
         };
-        link.awaited_servers.clone_from(&answer.waits_for);
-        let is_itself = answer.waits_for.first() == Some(&engine.run_id);
+        link.primary_chain.clone_from(&answer.chain);
+        let is_itself = answer.chain.first() == Some(&engine.run_id);
+        // Two replicas of each other would both show a working link, and seem healthy while nobody takes writes.
+        let is_without_source = answer.standing == Standing::Waits || answer.chain.contains(&engine.run_id);
         // The successor of FAILOVER decides only when PSYNC arrives. A server that follows itself is told so then.
-        if is_handing_over
-            || is_itself
-            || answer.standing != Standing::Waits && may_follow(&question, &answer)
-        {
+        if is_handing_over || is_itself || !is_without_source && may_follow(&question, &answer) {
             if loses_writes_by_default(&question, &answer) {
                 effects.warning(
                     "The primary has restarted from older files, and this replica gives up the writes that it has got \
@@ -113,10 +112,10 @@ impl Replication {
                 );
             }
             link.accept(answer);
-        } else if answer.standing == Standing::Waits {
+        } else if is_without_source {
             // The server may get its stream before a PSYNC arrives, and would then send data that nobody has judged.
-            let reason = "it is not connected with its own primary. If it follows this server in turn, one of the two \
-                          has to be promoted";
+            let reason = "it is a replica, and gets no writes from a primary. If it follows this server in turn, one of \
+                          the two has to be promoted";
             link.replica.decline(reason, now);
             self.leave_circle(engine, effects);
         } else {
@@ -144,10 +143,9 @@ impl Replication {
         answer.given_up.clone_from(&self.tracker.given_up);
         answer.log = self.tracker.log;
         answer.uptime_ms = engine.data.now.mono.since(self.started).as_millis();
-        if let Some(link) = self.upstream.link().filter(|link| !link.is_streaming()) {
-            let servers = std::iter::once(&engine.run_id).chain(&link.awaited_servers);
-            answer.waits_for = servers.take(WAITING_SERVERS_MAX).cloned().collect();
-        }
+        let primaries = self.upstream.link().into_iter().flat_map(|link| &link.primary_chain);
+        let servers = std::iter::once(&engine.run_id).chain(primaries);
+        answer.chain = servers.take(CHAIN_SERVERS_MAX).cloned().collect();
         let key = ReplicaKey(session.id.0);
         self.replicas_with_lineage.insert(key);
         if let Some(sender) = sender.filter(|_| answer.standing != Standing::Waits) {

@@ -11,8 +11,8 @@ use squall_replication::{Position, ReplId, ReplOffset};
 use super::list::Lineage;
 use super::rules::Order;
 
-/// The most servers in `waits_for`. A longer circle of replicas is not recognised.
-pub(super) const WAITING_SERVERS_MAX: usize = 8;
+/// The most servers in `chain`. A longer circle of replicas is not recognised.
+pub(super) const CHAIN_SERVERS_MAX: usize = 8;
 
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(in crate::replication) struct Report {
@@ -46,8 +46,8 @@ pub(in crate::replication) struct Report {
     pub(super) uptime_ms: u64,
     /// What the log promises from which the sender has started as a primary, if it has.
     pub(super) log: Option<LogPromise>,
-    /// The run ids of the sender and of the servers that it waits for in turn, while it has no stream.
-    pub(super) waits_for: Vec<String>,
+    /// The run ids of the sender, of its primary, and of that one's primaries, as far as they are known.
+    pub(super) chain: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -103,9 +103,8 @@ impl Report {
                 "awaited" => report.awaited_write = Some(parse_position(value)?),
                 "given-up" => report.given_up = Some(Lineage::parse(value)?),
                 "log" => report.log = Some(named(&LOG_PROMISES, value)?),
-                "waits-for" => {
-                    report.waits_for =
-                        value.split(',').take(WAITING_SERVERS_MAX).map(str::to_owned).collect();
+                "chain" => {
+                    report.chain = value.split(',').take(CHAIN_SERVERS_MAX).map(str::to_owned).collect();
                 }
                 _ => {}
             }
@@ -133,7 +132,7 @@ impl fmt::Display for Report {
         put(f, "awaited", self.awaited_write)?;
         put(f, "given-up", self.given_up.as_ref())?;
         put(f, "log", self.log.map(|log| name_of(&LOG_PROMISES, log)))?;
-        put(f, "waits-for", (!self.waits_for.is_empty()).then(|| self.waits_for.join(",")))
+        put(f, "chain", (!self.chain.is_empty()).then(|| self.chain.join(",")))
     }
 }
 
@@ -184,7 +183,7 @@ mod tests {
             awaited_write: position,
             given_up: lineage,
             log: Some(LogPromise::Synced),
-            waits_for: vec!["one".to_owned(), "two".to_owned()],
+            chain: vec!["one".to_owned(), "two".to_owned()],
         };
         for report in [Report::default(), full] {
             assert_eq!(Report::parse(&format!("{report} later=field")), Some(report));
