@@ -47,8 +47,15 @@ fn with_file(mut disk: MemoryDisk, name: &str, text: &str) -> MemoryDisk {
 
 #[test]
 fn a_handover_survives_the_restart_of_both_servers() {
-    for persistence in [LOG, &[]] {
-        let mut mesh = configured_pair(persistence);
+    let cache: &[&str] = &["--replica-keep-dataset", "no"];
+    // A successor that returns empty leaves the lead to the last copy of the data, unless that is only a cache.
+    let cases = [
+        (LOG, ["slave", "master"], true),
+        (&[], ["master", "slave"], true),
+        (cache, ["slave", "master"], false),
+    ];
+    for (settings, final_roles, keeps_data) in cases {
+        let mut mesh = configured_pair(settings);
         assert!(mesh.servers[A].disk.files.keys().all(|name| !name.contains("decisions")));
         mesh.call(A, &["FAILOVER"]);
         mesh.run(seconds(2));
@@ -58,8 +65,8 @@ fn a_handover_survives_the_restart_of_both_servers() {
         mesh.run(seconds(2));
         mesh.restart(B, OF_A);
         mesh.run(seconds(2));
-        assert_eq!(roles(&mut mesh), ["slave", "master"]);
-        assert_eq!(mesh.text(A, &["GET", "order"]), "paid");
+        assert_eq!(roles(&mut mesh), final_roles);
+        assert_eq!(mesh.text(A, &["EXISTS", "order"]) == "1", keeps_data);
     }
 }
 

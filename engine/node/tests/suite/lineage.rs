@@ -271,7 +271,7 @@ fn a_sync_is_complete_only_when_it_is_saved() {
 #[test]
 fn two_replicas_of_each_other_do_not_seem_healthy() {
     let mut mesh = pair(&[]);
-    mesh.replica_of_again(A, B);
+    mesh.replica_of(A, B);
     mesh.run(seconds(3));
     assert_eq!(mesh.info(A, "master_link_status"), "down");
     assert_eq!(mesh.info(A, "master_in_circle"), "1");
@@ -279,4 +279,20 @@ fn two_replicas_of_each_other_do_not_seem_healthy() {
     mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
     mesh.run(seconds(2));
     assert_in_step(&mut mesh, &[A, B]);
+}
+
+#[test]
+fn a_recorded_primary_that_returns_empty_leaves_the_lead_to_the_configured_one() {
+    let mut mesh = configured_pair(2, SNAPSHOTS);
+    mesh.call(A, &["FAILOVER"]);
+    mesh.run(seconds(2));
+    mesh.call(A, &["SAVE"]);
+    mesh.isolate(B);
+    mesh.restart(A, &[]);
+    mesh.servers[B].disk.files.retain(|name, _| name.contains("decisions"));
+    mesh.restart(B, OF_A);
+    mesh.run(seconds(4));
+    assert!(mesh.has_logged(B, "has returned without data"));
+    assert_eq!(mesh.info(A, "role"), "master");
+    assert_eq!(mesh.text(B, &["GET", "first"]), "1");
 }

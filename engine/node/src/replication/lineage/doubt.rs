@@ -17,7 +17,7 @@ use squall_resp::Value;
 
 use super::conflicts::{Conflict, Kind, Yielding, follow, judge_rivals};
 use super::report::{Report, Standing};
-use super::rules::may_lead;
+use super::rules::{has_lost_dataset, may_lead};
 use crate::effect::{Effects, LinkId};
 use crate::peers::{PeerLink, Purpose};
 use crate::replication::{Replication, RoleChange};
@@ -144,7 +144,7 @@ impl Replication {
         if answer.as_ref().is_none_or(|answer| answer.lineage.is_some()) {
             inquiry.holds_writes_until = None;
         }
-        if let Some(answer) = answer.filter(|answer| answer.standing != Standing::Waits) {
+        if let Some(answer) = answer {
             self.judge_configured_primary(engine, effects, configured, &answer);
         }
         self.decide_on_writes(engine);
@@ -160,6 +160,16 @@ impl Replication {
     ) {
         let question = self.question(engine, configured.clone());
         let (Some(own), Some(theirs)) = (&question.lineage, &answer.lineage) else { return };
+        if answer.may_reclaim && has_lost_dataset(own, theirs) {
+            effects.warning(format!(
+                "This server has returned without data, so it leaves the lead to its configured primary {configured}"
+            ));
+            self.role_change = Some(RoleChange::Yield(configured));
+            return;
+        }
+        if answer.standing == Standing::Waits {
+            return;
+        }
         // The configured primary has followed this process, so the recorded promotion has held. If it has been
         // promoted since, that may be a mistake, and no primary that keeps running yields to such a promotion.
         if theirs.find(own.current().id).is_some() {
@@ -188,16 +198,17 @@ impl Replication {
     /// 1. P hands its role to R, which then loses its disk, and with it the record of its promotion.
     /// 2. R follows P as it is configured, and P follows R as it has recorded. Nobody leads, even after restarts.
     pub(super) fn leave_circle(&mut self, engine: &Engine, effects: &mut Effects) {
-        let is_configured_to_lead = matches!(self.doubt, Some(Doubt::Follows));
-        if is_configured_to_lead
-            && self.is_in_circle(engine)
-            && self.decisions.objection_to_leading().is_none()
-        {
+        if self.may_reclaim() && self.is_in_circle(engine) {
             effects.warning(
                 "This server's primary waits for this server in turn, so it leads as it is configured",
             );
             self.role_change = Some(RoleChange::Reclaim);
         }
+    }
+
+    /// Whether this server follows only because its record says so, and has files with which it may lead.
+    pub(super) fn may_reclaim(&self) -> bool {
+        matches!(self.doubt, Some(Doubt::Follows)) && self.decisions.objection_to_leading().is_none()
     }
 
     pub(in crate::replication) fn is_in_circle(&self, engine: &Engine) -> bool {

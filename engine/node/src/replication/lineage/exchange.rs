@@ -142,6 +142,8 @@ impl Replication {
         let mut answer = self.report(engine, sender.clone());
         answer.given_up.clone_from(&self.tracker.given_up);
         answer.log = self.tracker.log;
+        // A cache that keeps no dataset simply follows its empty primary, which the clients go on using.
+        answer.may_reclaim = self.may_reclaim() && engine.config.replica_keep_dataset;
         answer.uptime_ms = engine.data.now.mono.since(self.started).as_millis();
         let primaries = self.upstream.link().into_iter().flat_map(|link| &link.primary_chain);
         let servers = std::iter::once(&engine.run_id).chain(primaries);

@@ -46,6 +46,8 @@ pub(in crate::replication) struct Report {
     pub(super) uptime_ms: u64,
     /// What the log promises from which the sender has started as a primary, if it has.
     pub(super) log: Option<LogPromise>,
+    /// Whether the sender would lead, as it is configured, if its primary followed it.
+    pub(super) may_reclaim: bool,
     /// The run ids of the sender, of its primary, and of that one's primaries, as far as they are known.
     pub(super) chain: Vec<String>,
 }
@@ -103,6 +105,7 @@ impl Report {
                 "awaited" => report.awaited_write = Some(parse_position(value)?),
                 "given-up" => report.given_up = Some(Lineage::parse(value)?),
                 "log" => report.log = Some(named(&LOG_PROMISES, value)?),
+                "reclaims" => report.may_reclaim = value == "yes",
                 "chain" => {
                     report.chain = value.split(',').take(CHAIN_SERVERS_MAX).map(str::to_owned).collect();
                 }
@@ -132,6 +135,7 @@ impl fmt::Display for Report {
         put(f, "awaited", self.awaited_write)?;
         put(f, "given-up", self.given_up.as_ref())?;
         put(f, "log", self.log.map(|log| name_of(&LOG_PROMISES, log)))?;
+        put(f, "reclaims", self.may_reclaim.then_some("yes"))?;
         put(f, "chain", (!self.chain.is_empty()).then(|| self.chain.join(",")))
     }
 }
@@ -183,6 +187,7 @@ mod tests {
             awaited_write: position,
             given_up: lineage,
             log: Some(LogPromise::Synced),
+            may_reclaim: true,
             chain: vec!["one".to_owned(), "two".to_owned()],
         };
         for report in [Report::default(), full] {

@@ -105,6 +105,16 @@ pub(super) fn may_lead(own: &Lineage, theirs: &Lineage) -> bool {
     theirs.compare_decisions(own) != Ordering::Greater || !theirs.knows_decision_of(own)
 }
 
+/// Whether a server that has recorded its promotion has returned empty, while its configured primary still has
+/// the data. It gives up nothing by following that server. Otherwise:
+///
+/// 1. P hands its role to R. Both restart, and R has lost its data but not its record.
+/// 2. P follows R as it has recorded, and refuses R's empty dataset.
+/// 3. R takes writes that no replica gets, although the configuration alone would have lost nothing.
+pub(super) fn has_lost_dataset(own: &Lineage, theirs: &Lineage) -> bool {
+    own.last_write().is_none() && theirs.last_write().is_some() && !own.is_related_to(theirs)
+}
+
 #[cfg(test)]
 mod tests {
     use squall_replication::ReplId;
