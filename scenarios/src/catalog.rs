@@ -292,6 +292,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "site-log-fills-the-disk",
     "site-out-of-memory",
     "site-cache-evicts-alone",
+    "site-regains-lost-fields",
     "site-clock-an-hour-ahead",
     "site-increment-of-a-deleted-value",
 ];

@@ -135,7 +135,7 @@ local function outlasting_fields(key)
 end
 for _, key in ipairs(call('KEYS', KEYS[1] .. ':*')) do
   local surplus = call('HLEN', key) - tonumber(call('HGET', key, 'count') or 0) - 3
-  if call('PTTL', key) == -1 or surplus ~= 0 and surplus ~= outlasting_fields(key) then
+  if call('PTTL', key) == -1 or surplus ~= outlasting_fields(key) then
     return 'BROKEN: a part of a key is shown'
   end
 end
