@@ -196,11 +196,27 @@ impl ShardLink {
             _ if is_former => Some(SUCCESSION_GRACE),
             _ if self.peer.holds_requests() => Some(LOGIN_TIMEOUT),
             Awaited::Part { may_block: true, .. } => None,
+            Awaited::Heartbeat if self.is_listening => Some(listener_timeout(engine)),
             Awaited::Part { .. } | Awaited::Heartbeat | Awaited::Handover(_) | Awaited::Release(_) => {
                 Some(Nanos::from_millis(engine.config.proxy_timeout_ms))
             }
         }
     }
+}
+
+/// How long a server may leave the heartbeat of a listener's link unanswered. This node gives up its other links to a primary after
+/// that time, too. With `proxy-timeout` alone:
+///
+/// 1. A firewall drops the packets of the existing connections to a primary, and lets new ones pass.
+/// 2. The other links are replaced, and all requests are served again.
+/// 3. A subscriber misses that primary's messages for half a minute, and nothing tells it.
+fn listener_timeout(engine: &Engine) -> Nanos {
+    let config = &engine.config;
+    let silence = match config.has_cluster_bus() {
+        true => Nanos::from_millis(config.cluster_node_timeout_ms),
+        false => Nanos::from_secs(config.repl_timeout_seconds),
+    };
+    silence.min(Nanos::from_millis(config.proxy_timeout_ms))
 }
 
 impl ProxyClient {
