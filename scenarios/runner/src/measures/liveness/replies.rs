@@ -63,7 +63,7 @@ pub(super) fn judge(
             .push(format!("late replies to the clients `{name}`, because their preceded_by may block"));
     }
     let busy = Periods::union(record.computing_periods().cloned());
-    let busy_or_holding = busy_or_holding_writes(scenario, record);
+    let write_waits = WriteWaits::of(scenario, record, &busy);
     let links = SlowestLink::of(scenario);
     let traffic = Traffic::of(record, &workloads);
     let mut session_free_at = BTreeMap::new();
@@ -95,15 +95,14 @@ pub(super) fn judge(
         // In calm time a server has no reason to close a connection in place of a reply. That reply never comes, so it
         // counts as late however soon the connection ended.
         let is_dropped = operation.was_disconnected() && !is_at_drained_proxy(record, workload, operation);
-        let is_explained_by = |waits: &Periods| {
-            let bound = waits.time_within(start..end) + attempts + queueing + transfer + dispatch.backed_off;
+        let is_explained_by = |waited: Nanos| {
+            let bound = waited + attempts + queueing + transfer + dispatch.backed_off;
             end.since(start) <= bound && !is_dropped
         };
-        if !is_explained_by(&busy) {
+        if !is_explained_by(busy.time_within(start..end)) {
             // Backpressure lets reads go on, unless they are behind a write on their connection.
             let may_be_held = operation.action != Action::Read || workload.is_pipelined();
-            let at_site = scenario.site_of(&operation.node).and_then(|site| busy_or_holding.get(site));
-            if may_be_held && at_site.is_some_and(is_explained_by) {
+            if may_be_held && is_explained_by(write_waits.time_within(operation, start..end)) {
                 found.held_writes += 1;
             } else {
                 found.late_replies.push(operation.id);
@@ -180,6 +179,38 @@ fn is_at_drained_proxy(record: &RunRecord, workload: &WorkSpec, operation: &Oper
         record.samples.iter().rfind(|sample| sample.node == operation.node && sample.at <= operation.invoked);
     let managed = last.and_then(|sample| sample.state.managed.as_ref());
     managed.is_some_and(|managed| managed.is_drained)
+}
+
+/// The times in which a write may wait, which depend on the site that it is sent to.
+struct WriteWaits<'a> {
+    scenario: &'a Scenario,
+    record: &'a RunRecord,
+    busy: &'a Periods,
+    by_site: BTreeMap<&'a str, Periods>,
+}
+
+impl<'a> WriteWaits<'a> {
+    fn of(scenario: &'a Scenario, record: &'a RunRecord, busy: &'a Periods) -> WriteWaits<'a> {
+        WriteWaits { scenario, record, busy, by_site: busy_or_holding_writes(scenario, record) }
+    }
+
+    /// For how long the write may have waited. An operation names only its last node, but a client that times out at one site
+    /// goes on to another. So the time of each failed attempt counts at the site where it was spent.
+    fn time_within(&self, operation: &Operation, during: Range<Mono>) -> Nanos {
+        let last = self.at(&operation.node);
+        let mut total = last.time_within(during);
+        for attempt in self.record.failed_attempts.iter().filter(|attempt| attempt.operation == operation.id)
+        {
+            let counted = last.time_within(attempt.during.clone());
+            let waited = self.at(&attempt.node).time_within(attempt.during.clone());
+            total = Nanos((total + waited).0.saturating_sub(counted.0));
+        }
+        total
+    }
+
+    fn at(&self, node: &str) -> &Periods {
+        self.scenario.site_of(node).and_then(|site| self.by_site.get(site)).unwrap_or(self.busy)
+    }
 }
 
 /// For each site with backpressure, the times in which it held writes back or any node was computing. All nodes of the
