@@ -63,6 +63,21 @@ fn a_new_primary_behind_the_proxy_is_ready_when_no_former_replica_has_come() {
 }
 
 #[test]
+fn a_new_setting_does_not_end_the_wait_of_a_primary_that_has_lost_the_shared_users() {
+    let mut mesh = pair(&["--proxy-port", "6380"]);
+    mesh.proxy_client(A);
+    mesh.send(A, &["ACL", "SETUSER", "app", "on", ">secret", "+@all"]);
+    mesh.run(seconds(2));
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.proxy_client(A);
+    mesh.send(A, &["CONFIG", "SET", "slowlog-max-len", "1000"]);
+    mesh.run(seconds(10));
+    mesh.another_client(A);
+    assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
+}
+
+#[test]
 fn a_primary_that_has_lost_the_shared_users_waits_a_minute_for_a_failover() {
     let mut mesh = pair(&["--proxy-port", "6380"]);
     mesh.proxy_client(A);

@@ -18,6 +18,8 @@ pub(crate) const BYTES_MAX: usize = 16 << 20;
 pub struct SharedSettings {
     pub(crate) settings: Settings,
     pub(crate) digest: u64,
+    /// Whether this process has found any setting in its file.
+    pub(crate) has_loaded_any: bool,
     /// Changes of other servers that have no effect here yet. Libraries wait until this server is a primary.
     pub(crate) unapplied: BTreeMap<Name, Content>,
     /// Another server has settings, or a client has changed one.
@@ -71,6 +73,7 @@ impl SharedSettings {
     pub fn load(&mut self, bytes: &[u8]) -> bool {
         let is_first = self.generation == 0;
         let is_whole = Settings::decode(bytes).map(|settings| self.merge(settings)).is_some();
+        self.has_loaded_any = self.digest != 0;
         if is_first {
             self.saved_generation = self.generation;
         }
