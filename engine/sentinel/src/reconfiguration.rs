@@ -109,12 +109,22 @@ impl Group {
         let server = &self.servers[address];
         let is_overdue = has_kept_role(core, server);
         // No newer configuration names an empty server, and each write that it acknowledges is lost.
-        let is_due = is_overdue || self.has_interim_dataset(server);
+        let is_due = is_overdue || self.has_interim_dataset(server) || self.is_predecessor(server);
         if is_due && self.failover.is_none() && self.primary_is_sane(core) {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));
             self.event_of_server(core, LogLevel::Notice, "+convert-to-slave", address, "");
         }
+    }
+
+    /// Whether the server still leads the history from which the group's primary was promoted. A newer failover to it
+    /// would have given it another replication id, so there is no newer configuration to wait for. Otherwise:
+    ///
+    /// 1. The disk of A hangs, and B is promoted.
+    /// 2. The disk recovers, and A acknowledges writes for eight more seconds. All of them are lost.
+    fn is_predecessor(&self, server: &Server) -> bool {
+        let continued = self.primary().info.former_replication_id.as_ref();
+        continued == Some(&server.info.replication_id) && !self.settings.is_redis_compatible
     }
 
     fn replica_is_replica(&mut self, core: &mut Core, address: &Address) {

@@ -11,6 +11,8 @@ pub(crate) struct ServerInfo {
     pub role: Option<Role>,
     /// The history that the server's data belongs to.
     pub replication_id: String,
+    /// The history that it has continued with its promotion or restart.
+    pub former_replication_id: Option<String>,
     /// Only Squall names its dataset. The id changes when a primary restarts without its files.
     pub dataset: Option<String>,
     /// Names the latest restore in the history of the data: see `restored_primary`.
@@ -53,6 +55,7 @@ impl Default for ServerInfo {
             run_id: String::new(),
             role: None,
             replication_id: String::new(),
+            former_replication_id: None,
             dataset: None,
             restore_stamp: None,
             uptime_seconds: 0,
@@ -93,6 +96,7 @@ impl ServerInfo {
                         _ => None,
                     }
                 }
+                "master_replid2" => info.former_replication_id = Some(value.to_owned()),
                 "master_replid" => info.replication_id = value.to_owned(),
                 "dataset_id" if is_id(value) => info.dataset = Some(value.to_owned()),
                 "restore_stamp" if is_restore_stamp(value) => info.restore_stamp = Some(value.to_owned()),
