@@ -370,7 +370,7 @@ impl Cluster {
         let now = self.now;
         // A new epoch would take this shard's other slots back from a successor. So the copy is kept, and the
         // decision is put off by asking the source's shard again.
-        if self.may_have_been_replaced() {
+        if self.may_have_been_replaced() || self.has_later_owner(name) {
             let import = self.migrations.import_mut(name);
             import.enter(State::Asking { next: now.mono + RETRY_DELAY }, now);
             if let Some(link) = import.link.take() {
@@ -384,6 +384,23 @@ impl Cluster {
         self.members.assign(&slots, Some(myself));
         self.take_next_epoch();
         self.durability.defer(Deferred::SlotsTaken(name));
+    }
+
+    /// Whether a node outside the source's shard has some of the import's slots, under a later epoch than this
+    /// node's. That may be a successor which this node does not know as such yet. Otherwise:
+    ///
+    /// 1. B takes slots from A, and loses the end of that record in a loss of power. B1 replaces B.
+    /// 2. B restarts, hears that B1 has its slots, and goes on with the record. A says that it has granted them.
+    /// 3. B takes them under a new epoch, so B1 follows B and gives up all keys of the shard.
+    fn has_later_owner(&self, name: JobId) -> bool {
+        let import = &self.migrations.imports[&name];
+        let source_shard = self.members.get(import.source).and_then(|source| source.shard);
+        let own_epoch = self.members.me().config_epoch;
+        let mut owners = self.members.owner_ranges(&import.slots).filter_map(|(_, owner)| owner);
+        owners.any(|owner| {
+            let is_of_source = owner.id == import.source || owner.shard == source_shard;
+            !is_of_source && owner.config_epoch > own_epoch
+        })
     }
 
     /// Answers OWNED, now that nodes.conf lists the slots as this node's. The source deletes its keys on that
