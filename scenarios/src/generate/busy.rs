@@ -158,7 +158,10 @@ fn longest_stall_ms(scenario: &Scenario) -> u64 {
         || ["longest-outage", "lost-window", "promotions"]
             .into_iter()
             .any(|measure| scenario.expects(measure));
-    if has_tight_times {
+    // A replica that takes a write of its own differs from its primary on purpose, and has to break with it before the
+    // next comparison of their data.
+    let has_writable_replica = matches!(scenario.server.get("replica-read-only"), Some(Setting::Flag(false)));
+    if has_tight_times || has_writable_replica {
         20
     } else if !scenario.sentinels.is_empty() {
         // A sentinel cannot tell a busy server from a dead one, and the most impatient ones wait for half a second.
