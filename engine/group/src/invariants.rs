@@ -184,10 +184,11 @@ fn check_primary(group: &Group, primary: &PrimaryState, before: &Snapshot, histo
     }
     if group.committed != before.committed {
         let held = |id| if id == me { Some(&group.durable_offset) } else { primary.match_offsets.get(&id) };
-        ensure(
-            is_majority(list, |id| held(id) >= Some(&group.committed)),
-            "a majority holds what is committed",
-        )?;
+        let holds_commit = |list: &MemberList| is_majority(list, |id| held(id) >= Some(&group.committed));
+        // The former list decides only up to the end of the record that has added a member to it.
+        let former =
+            primary.list_before_addition.as_ref().filter(|_| group.committed <= primary.last_record_end);
+        ensure(holds_commit(list) || former.is_some_and(holds_commit), "a majority holds what is committed")?;
         ensure(
             group.committed >= opening.max(before.committed),
             "commits advance, from the term's first record on",

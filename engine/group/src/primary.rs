@@ -32,6 +32,8 @@ pub(crate) struct PrimaryState {
     pub(crate) opening_end: Option<u64>,
     /// The offset after the latest record, which is the opening or a change of the list.
     pub(crate) last_record_end: u64,
+    /// The list before the latest record, if that record adds a member.
+    pub(crate) list_before_addition: Option<MemberList>,
     /// How far each whole member has acknowledged this term's stream (Raft's `matchIndex`).
     pub(crate) match_offsets: BTreeMap<MemberId, u64>,
     /// For how long each of these offsets has stood still.
@@ -236,12 +238,22 @@ impl Group {
         let held = |id: MemberId| {
             if id == me { durable_offset } else { primary.match_offsets.get(&id).copied().unwrap_or(0) }
         };
-        let mut ends: Vec<u64> = list.members.iter().map(|member| held(member.id)).collect();
-        ends.sort_unstable_by(|a, b| b.cmp(a));
+        let ends_of = |list: &MemberList| {
+            let mut ends: Vec<u64> = list.members.iter().map(|member| held(member.id)).collect();
+            ends.sort_unstable_by(|a, b| b.cmp(a));
+            ends
+        };
+        let ends = ends_of(&list);
         // After a recovery, the members may remember different lists and numbers. They all have to get the
         // opening, which settles both, before majorities count again.
         let needed = if primary.is_recovery { ends.len() } else { list.majority() };
-        let reached = ends[needed - 1];
+        // A record that adds a member is also committed by a majority of the former list. That is safe, because a
+        // candidate without the record counts by that list. It is needed because the new member has no vote until then:
+        // 1. C of A, B and C is lost, and the primary A adds D to replace it.
+        // 2. The record needs three of four, and D counts only once it is committed. The group stops for good.
+        let former = primary.list_before_addition.as_ref().filter(|former| **former != list);
+        let by_former = former.map_or(0, |former| ends_of(former)[former.majority() - 1]);
+        let reached = ends[needed - 1].max(by_former.min(primary.last_record_end));
         // What earlier terms wrote is committed only together with this term's opening (figure 8 of the Raft
         // paper). Otherwise:
         // 1. A writes x in term 1. B is elected in term 2 and writes its opening. Neither reaches another
@@ -295,7 +307,10 @@ impl Group {
     pub(crate) fn write_list(&mut self, list: MemberList) {
         assert!(self.may_change_members(), "asked by the caller");
         let group = self.group().expect("a primary has a group");
+        let list_before_addition =
+            self.list().filter(|former| former.members.len() < list.members.len()).cloned();
         if let Role::Primary(primary) = &mut self.role {
+            primary.list_before_addition = list_before_addition;
             // The record's offset is not known until the server has written it. No second change may begin
             // meanwhile.
             primary.last_record_end = u64::MAX;

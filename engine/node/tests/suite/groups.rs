@@ -332,6 +332,23 @@ fn a_server_is_taken_in_when_it_comes_also_by_the_next_primary() {
 }
 
 #[test]
+fn a_server_can_be_added_while_a_member_is_lost() {
+    let mut mesh = Mesh::of(4, &[]);
+    for at in [A, B, C] {
+        mesh.restart(at, &["--group-members", MEMBERS]);
+    }
+    mesh.servers[3].deaf = true;
+    mesh.run(seconds(2));
+    mesh.isolate(C);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(A, &["GROUP", "ADD", "h:7003"]), "OK");
+    mesh.restart(3, &["--group-members", "h:7003 h:7000"]);
+    mesh.run(seconds(5));
+    assert_eq!(members(&mut mesh, A)[3], "4 h:7003 replica 0 online 0", "{}", logs(&mesh));
+    assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
+}
+
+#[test]
 fn a_restart_of_all_members_keeps_the_awaited_servers() {
     let mut mesh = Mesh::of(5, &["--appendonly", "yes", "--appendfsync", "always"]);
     for at in [A, B, C] {
