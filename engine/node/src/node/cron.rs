@@ -60,7 +60,8 @@ impl Subsystems {
         engine.stats.sample_rates(engine.data.now.mono);
         self.replication.timeout(engine, &mut self.persistence, &mut self.effects);
         self.replication.review(engine, &self.persistence, &mut self.effects);
-        self.persistence.log.watch_disk(engine.config.appendfsync, period(engine), &mut self.effects);
+        let saving = self.persistence.is_saving();
+        self.persistence.log.watch_disk(&engine.config, saving, period(engine), &mut self.effects);
         engine.forget_outdated_copies(slice::KEYS);
         self.cron.is_expiry_due = true;
         engine.buffers.review(&mut engine.clients, &engine.data, &engine.stats);

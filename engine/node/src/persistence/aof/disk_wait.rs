@@ -1,9 +1,9 @@
 //! Notices a disk that hangs without reporting an error, so that the log, READY, INFO and a group can say so.
 
 use squall_clock::{Mono, Nanos};
-use squall_commands::config::AppendFsync;
+use squall_commands::config::Config;
 
-use super::AppendLog;
+use super::{AppendLog, policy};
 use crate::effect::Effects;
 
 /// The disk counts as hanging when one operation has taken this long. Writes wait by then under every `appendfsync`.
@@ -22,8 +22,8 @@ impl AppendLog {
     ///
     /// The periods are added up instead of reading the clock. After a long command or a pause of the process, the clock
     /// would blame the disk for an operation whose result has merely not been read yet.
-    pub fn watch_disk(&mut self, fsync: AppendFsync, period: Nanos, effects: &mut Effects) {
-        let began = self.writer.as_ref().and_then(|writer| writer.waits_since(fsync));
+    pub fn watch_disk(&mut self, config: &Config, saving: bool, period: Nanos, effects: &mut Effects) {
+        let began = self.writer.as_ref().and_then(|writer| writer.waits_since(policy(config, saving)));
         let hung = self.hangs();
         let is_same = began.is_some() && began == self.disk_wait.began;
         let duration = if is_same { self.disk_wait.duration + period } else { Nanos::ZERO };

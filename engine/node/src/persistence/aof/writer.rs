@@ -335,10 +335,11 @@ impl Writer {
     }
 
     /// When the oldest disk operation began that later writes would have to wait for.
-    pub fn waits_since(&self, fsync: AppendFsync) -> Option<Mono> {
+    pub fn waits_since(&self, policy: SyncPolicy) -> Option<Mono> {
         let append = if let Appending::Underway { began, .. } = self.appending { Some(began) } else { None };
-        // With `appendfsync no`, appends wait for a sync only on their way to the next file.
-        let needs_sync = fsync != AppendFsync::No || self.has_unfinished_file();
+        // With `appendfsync no`, or while `always` is suspended, appends wait for a sync only on their way to the next file.
+        let needs_sync =
+            policy.holds_replies() || policy.fsync == AppendFsync::Everysec || self.has_unfinished_file();
         soonest([append, self.syncing.as_ref().filter(|_| needs_sync).map(|syncing| syncing.began)])
     }
 
