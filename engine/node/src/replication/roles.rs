@@ -265,7 +265,14 @@ impl Replication {
     /// An operator or the cluster has made this server a primary.
     pub(super) fn obey_promotion(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
         engine.set_replicaof(None);
-        if self.is_following() {
+        // A failover is a decision even if it chooses a server that already leads. Otherwise:
+        // 1. R restarts as a second primary. Then P fails, and the sentinels choose R.
+        // 2. P returns, finds no later decision than its own, and refuses R for good.
+        let is_chosen_second_primary = !self.is_following() && order == Order::Sentinel && is_plain(engine);
+        if is_chosen_second_primary {
+            self.prepare_to_follow(engine, effects);
+        }
+        if self.is_following() || is_chosen_second_primary {
             self.promote(engine, effects, order);
             effects.probe(Probe::Promoted);
             effects.notice(if engine.config.cluster_enabled {

@@ -296,3 +296,19 @@ fn a_recorded_primary_that_returns_empty_leaves_the_lead_to_the_configured_one()
     assert_eq!(mesh.info(A, "role"), "master");
     assert_eq!(mesh.text(B, &["GET", "first"]), "1");
 }
+
+#[test]
+fn a_failover_to_a_server_that_already_leads_is_a_decision() {
+    let mut mesh = pair(&[]);
+    let before = mesh.info(A, "master_replid");
+    mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+    assert_eq!(mesh.info(A, "lineage_epoch"), "0", "an operator's script may repeat the command");
+    mesh.call(A, &["CLIENT", "SETNAME", "sentinel-00000000-cmd"]);
+    mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+    mesh.call(A, &["SET", "later", "1"]);
+    mesh.run(seconds(2));
+    assert_ne!(mesh.info(A, "lineage_epoch"), "0");
+    assert_eq!(mesh.info(A, "master_replid2"), before);
+    assert_in_step(&mut mesh, &[A, B]);
+    assert_eq!(mesh.info(A, "sync_full"), "1");
+}
