@@ -277,12 +277,14 @@ impl Engine {
         self.is_proxy_without_settings() && node.may_have_lost_disk(self)
     }
 
-    /// Whether this server has a `proxy-port`, and has started without any shared setting. Later ones do not count. Otherwise:
+    /// Whether this server has a `proxy-port`, and has started without any shared setting. A later user counts, because that is
+    /// how a new server is set up. Other later settings do not. Otherwise:
     ///
     /// 1. A primary returns with an empty disk, and an operator changes a parameter before the sentinels replace it.
     /// 2. The primary has a setting now, reports that it is ready, and denies the users that it has lost.
     pub fn is_proxy_without_settings(&self) -> bool {
-        has_proxy_port(&self.config) && !self.shared.has_loaded_any
+        let has_user = || self.shared.settings.entries.keys().any(|(kind, _)| *kind == Kind::User);
+        has_proxy_port(&self.config) && !self.shared.has_loaded_any && !has_user()
     }
 
     /// The servers that have the current settings: the primaries, since others may be as new as this one.
