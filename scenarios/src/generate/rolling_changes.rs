@@ -29,7 +29,7 @@ const CHANGES: &[Change] = &[
     ("hash-seed", &["7"], anywhere),
     ("memcached-database", &["1"], may_move_items),
     // This opens the port that the simulator's clients use.
-    ("memcached-port", &["11211"], anywhere),
+    ("memcached-port", &["11211"], has_no_sites),
     ("proxy-port", &["6380"], anywhere),
     ("rdbchecksum", &["no"], anywhere),
     // Otherwise a server would restart in the role that it had before a failover.
@@ -108,6 +108,11 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
 
 fn anywhere(_: &Scenario) -> bool {
     true
+}
+
+/// A site refuses to start with Memcached's port.
+fn has_no_sites(scenario: &Scenario) -> bool {
+    scenario.sites.is_empty()
 }
 
 /// Memcached's clients would lose sight of their items, and a cluster may have only one database.
