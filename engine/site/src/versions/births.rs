@@ -20,6 +20,8 @@
 //! reason an outdated time is kept: a site that deletes the successor too forgets its birth, and could not
 //! tell the time from any other when it arrives. So without a successor, the time counts for the elements that
 //! have outlasted the delete.
+//!
+//! A hash field needs no births. Its time is an edit, which goes with the value that its author had seen.
 
 use squall_base::allocation::allocation_bytes;
 
