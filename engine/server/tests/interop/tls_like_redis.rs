@@ -358,3 +358,28 @@ fn cipher_lists_choose_the_same_ciphers_in_the_same_order() {
         assert_eq!(order(squall, &list), order(redis, &list), "{list}");
     }
 }
+
+/// A request for a certificate names the CAs in at most 65,535 bytes.
+#[test]
+fn clients_are_served_if_the_names_of_the_authorities_do_not_fit_into_a_handshake() {
+    if !has_peers() {
+        return;
+    }
+    let pki = Pki::new();
+    pki.root("ca", P256);
+    for name in ["server", "client"] {
+        pki.issue(name, "ca", P256, LEAF, "");
+    }
+    let units = format!("/OU={}", "u".repeat(60)).repeat(100);
+    let mut files = vec!["ca.crt".to_owned()];
+    for number in 0..10 {
+        pki.openssl(&format!(
+            "req -x509 -key ca.key -subj {units}/CN=other-{number} -out other-{number}.crt"
+        ));
+        files.push(format!("other-{number}.crt"));
+    }
+    pki.join("all.crt", "", &files);
+    for server in start_both(&pki, "all") {
+        assert!(pki.is_served(server.port, "ca", "client"), "{:?}", server.program);
+    }
+}

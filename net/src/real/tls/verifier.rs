@@ -9,15 +9,16 @@ use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifie
 use tokio_rustls::rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
 };
-use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::FromDer;
 
 use super::authorities::Authorities;
 use super::chain::{self, PeerRole};
 use super::signatures::{self, Algorithm, KeyType};
-use super::x509::Certificate;
+use super::x509::{Certificate, GeneralName};
 use crate::CertifiedNames;
+
+/// The most bytes that the names of the CAs may take in a request for a certificate. The message states its length in 16
+/// bits, and needs some room for the signature algorithms. The names are optional, so a longer list is left out.
+const HINTS_BYTES_MAX: usize = 64_000;
 
 fn seconds(time: UnixTime) -> i64 {
     i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
@@ -41,15 +42,13 @@ fn verify_handshake(
 
 /// The names in a certificate.
 pub fn certified_names(certificate: &CertificateDer<'_>) -> Option<CertifiedNames> {
-    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-    let common_name = parsed.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
-    let alternatives = parsed.subject_alternative_name().ok().flatten();
-    let uris =
-        alternatives.iter().flat_map(|names| &names.value.general_names).filter_map(|name| match name {
-            GeneralName::URI(uri) => Some((*uri).to_owned()),
-            _ => None,
-        });
-    Some(CertifiedNames { common_name: common_name.map(str::to_owned), uris: uris.collect() })
+    let certificate = Certificate::parse(certificate)?;
+    let common_name = certificate.subject.common_names().next().flatten().map(str::to_owned);
+    let uris = certificate.extensions.alternative_names.iter().filter_map(|name| match name {
+        GeneralName::Uri(uri) => String::from_utf8(uri.clone()).ok(),
+        _ => None,
+    });
+    Some(CertifiedNames { common_name, uris: uris.collect() })
 }
 
 /// Verifies servers that this host connects to.
@@ -117,7 +116,13 @@ pub(super) struct ClientVerifier {
 impl ClientVerifier {
     pub fn new(authorities: Arc<Authorities>, is_certificate_required: bool) -> ClientVerifier {
         let subjects = authorities.certificates.iter().map(|authority| authority.subject.encoded.clone());
-        let hints = subjects.map(DistinguishedName::from).collect();
+        // Each name follows its length, which has two bytes.
+        let hints_bytes: usize = subjects.clone().map(|subject| 2 + subject.len()).sum();
+        let hints = if hints_bytes <= HINTS_BYTES_MAX {
+            subjects.map(DistinguishedName::from).collect()
+        } else {
+            Vec::new()
+        };
         ClientVerifier { authorities, hints, is_certificate_required }
     }
 }
