@@ -243,6 +243,11 @@ impl Loader {
         for (index, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
             let line = line.trim_ascii();
             is_below_heading |= line == rewrite::HEADING.as_bytes();
+            // In a file whose lines end with carriage returns alone, a comment would hide all that follows, even a password.
+            if line.starts_with(b"#") && line.contains(&b'\r') {
+                let location = LineLocation { file, line_number: index + 1, line: b"# ..." };
+                return Err(location.error("a carriage return ends this comment; save the file with the line ends of Unix or Windows"));
+            }
             if line.is_empty() || line[0] == b'#' {
                 continue;
             }

@@ -585,6 +585,14 @@ fn configuration_files_may_have_any_unicode_encoding() {
 }
 
 #[test]
+fn a_comment_does_not_hide_lines_that_end_in_a_carriage_return() {
+    let error =
+        CONFIG_READER.text("redis.conf", b"# cache\rrequirepass secret\r").expect_err("it has no password");
+    assert!(error.to_string().contains("carriage return"), "{error}");
+    assert!(!error.to_string().contains("secret"), "{error}");
+}
+
+#[test]
 fn conflicting_parameters_are_rejected() {
     let refused = |text: &str| CONFIG_READER.text("redis.conf", text.as_bytes()).expect_err(text).to_string();
     assert!(refused("aclfile users.acl\nuser default off\n").contains("'aclfile' and 'user' lines"));
