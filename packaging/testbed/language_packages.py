@@ -98,8 +98,20 @@ def record_line(member: Member) -> str:
     return f"{member.path},sha256={digest},{len(member.content)}"
 
 
+def python_version(version: str) -> str:
+    """Spells a version as pip needs it: `0.5.0-rc.1` is `0.5.0rc1`."""
+    release, _, preview = version.partition("-")
+    if not preview:
+        return release
+    markers = {"alpha": "a", "beta": "b", "rc": "rc", "dev": ".dev"}
+    match = re.fullmatch(r"([a-z]+)\.?(\d*)", preview)
+    if match is None or match[1] not in markers:
+        raise SystemExit(f"pip has no name for the version {version}: a preview must be alpha, beta, rc or dev")
+    return f"{release}{markers[match[1]]}{match[2] or 0}"
+
+
 def write_wheel(contents: Contents, folder: Path, compression_level: int) -> None:
-    version = workspace_setting("version")
+    version = python_version(workspace_setting("version"))
     stem = f"{NAME.replace('-', '_')}-{version}"
     info = f"{stem}.dist-info"
     metadata = [
