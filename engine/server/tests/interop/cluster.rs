@@ -374,6 +374,13 @@ fn a_command_that_takes_longer_than_the_node_timeout_is_no_death() {
     if !installed("redis-cli") || !installed("redis-server") {
         return;
     }
+    let is_judged = (0..3).any(|_| judge_a_long_command());
+    assert!(is_judged, "in each of three clusters, a transaction took longer than a node is spared for");
+}
+
+/// Makes a primary of a new cluster busy for longer than the node timeout, and asserts that it keeps its role. Returns false if
+/// a busy machine has drawn a transaction out beyond four node timeouts, after which a node is rightly replaced.
+fn judge_a_long_command() -> bool {
     use Program::{Redis, Squall};
     let nodes = Nodes::create([Squall, Redis, Squall, Squall, Squall, Redis]);
     let epoch = |node: usize| {
@@ -394,8 +401,13 @@ fn a_command_that_takes_longer_than_the_node_timeout_is_no_death() {
         client.done(&["MULTI"]);
         (0..times).for_each(|_| drop(client.done(&compare)));
         let begun = Instant::now();
-        client.done(&["EXEC"]);
-        if begun.elapsed() > NODE_TIMEOUT.mul_f64(1.6) {
+        let reply = client.ask(&["EXEC"]);
+        let elapsed = begun.elapsed();
+        if elapsed > NODE_TIMEOUT.mul_f64(4.0) {
+            return false;
+        }
+        assert!(matches!(reply, Value::Array(_)), "{reply:?}");
+        if elapsed > NODE_TIMEOUT.mul_f64(1.6) {
             break;
         }
         times += 1 + times / 2;
@@ -405,4 +417,5 @@ fn a_command_that_takes_longer_than_the_node_timeout_is_no_death() {
         assert!(!told.contains("fail "), "{told}");
         assert_eq!(epoch(node), before, "nobody wanted its place: {told}");
     }
+    true
 }
