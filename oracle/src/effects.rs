@@ -18,6 +18,8 @@ pub struct Tolerance {
     pub bitfield_fails: bool,
     /// Hash fields get expiry times: redis-server also replicates the deletion of missing fields.
     pub fields_expire: bool,
+    /// docs/differences.md: a field that keeps its expiry time is replicated as HSET and HPEXPIREAT.
+    pub fields_keep_expiry: bool,
     /// Redis 7.0 counts reading a consumer's history as a change.
     pub reads_history: bool,
     /// The limits of compact encodings change, or commands leave different encodings.
@@ -32,6 +34,12 @@ pub struct Tolerance {
     pub hashes_are_imported: bool,
     /// docs/differences.md: AGGREGATE COUNT is replicated as its result.
     pub members_count: bool,
+    /// docs/differences.md: XDELEX, XACKDEL and trims that look at groups are replicated as XACK, XDEL and XTRIM.
+    pub entries_are_removed: bool,
+    /// docs/differences.md: the operations of BITOP that came with Redis 8.2 are replicated as their results.
+    pub bits_are_combined: bool,
+    /// docs/differences.md: the first idempotent XADD of a stream is followed by XCFGSET.
+    pub has_producers: bool,
     /// The keys are spread over shards, each with a digest of its own.
     pub is_sharded: bool,
 }
@@ -48,6 +56,7 @@ impl Tolerance {
             keys_expire: is_said(b"DEBUG") || is_said(b"EXAT") || is_said(b"PXAT"),
             bitfield_fails: is_said(b"BITFIELD") && is_said(b"FAIL"),
             fields_expire,
+            fields_keep_expiry: fields_expire && (is_said(b"KEEPTTL") || is_said(b"HINCRBYFLOAT")),
             reads_history: is_said(b"XREADGROUP"),
             encodings_vary: fields_expire
                 || !sequence.settings.is_empty()
@@ -56,6 +65,9 @@ impl Tolerance {
             elements_move: is_said(b"LMOVEM") || is_said(b"BLMOVEM"),
             index_is_created: is_said(b"FT.CREATE"),
             hashes_are_imported: is_said(b"HIMPORT"),
+            entries_are_removed: [&b"XDELEX"[..], b"XACKDEL", b"DELREF", b"ACKED"].into_iter().any(is_said),
+            bits_are_combined: [&b"DIFF"[..], b"DIFF1", b"ANDOR", b"ONE"].into_iter().any(is_said),
+            has_producers: is_said(b"IDMP") || is_said(b"IDMPAUTO"),
             is_sharded: false,
             members_count: is_said(b"AGGREGATE") && is_said(b"COUNT"),
             vectors_change: vectors::changes_elements(sequence.steps.iter().map(|step| step.words.clone())),
@@ -91,11 +103,16 @@ fn normalise(stream: Vec<Request>, tolerance: Tolerance) -> Vec<Request> {
             b"RESTORE" | b"HSET" | b"HSETEX" | b"DEL" | b"UNLINK" if tolerance.hashes_are_imported => {}
             b"LMOVEM" | b"LPOP" | b"RPOP" | b"LPUSH" | b"RPUSH" if tolerance.elements_move => {}
             b"ZUNIONSTORE" | b"ZINTERSTORE" | b"ZADD" | b"DEL" if tolerance.members_count => {}
+            b"XDELEX" | b"XACKDEL" | b"XACK" | b"XDEL" | b"XTRIM" | b"XSETID" | b"XADD"
+                if tolerance.entries_are_removed => {}
+            b"BITOP" | b"SET" | b"DEL" if tolerance.bits_are_combined => {}
+            b"XCFGSET" if tolerance.has_producers => {}
             // docs/differences.md: series and filters are created with all their options. The final states are compared.
             b"TS.CREATE" | b"BF.RESERVE" | b"CF.RESERVE" => {}
             b"BITFIELD" if bits_fail => {}
             b"BITOP" | b"SORT" if time_goes_by => {}
             b"HDEL" if fields_expire => {}
+            b"HPEXPIREAT" if tolerance.fields_keep_expiry => {}
             b"DEL" | b"UNLINK" if time_goes_by => {}
             // docs/differences.md: commands that store an empty result over an expired key.
             name if time_goes_by && (name.ends_with(b"STORE") || name.starts_with(b"GEORADIUS")) => {}
@@ -116,11 +133,14 @@ fn normalise(stream: Vec<Request>, tolerance: Tolerance) -> Vec<Request> {
     effects
 }
 
-/// docs/differences.md: MSETEX travels as one SET for each key, DELEX as DEL, and VADD without CAS.
+/// docs/differences.md: MSETEX travels as one SET for each key, HSETEX as HSET and HPEXPIREAT, DELEX as DEL, VADD without CAS, and
+/// a trim without KEEPREF.
 fn plain_commands(mut command: Request) -> Vec<Request> {
     command[0].make_ascii_uppercase();
     match command[0].as_slice() {
         b"MSETEX" => return split_msetex(&command).collect(),
+        b"HSETEX" => return split_hsetex(&command),
+        b"XADD" | b"XTRIM" => command.retain(|word| !word.eq_ignore_ascii_case(b"KEEPREF")),
         b"DELEX" => command = vec![b"DEL".to_vec(), command[1].clone()],
         b"VADD" => command.retain(|word| !word.eq_ignore_ascii_case(b"CAS")),
         _ => {}
@@ -135,6 +155,18 @@ fn split_msetex(command: &Request) -> impl Iterator<Item = Request> {
     pairs.chunks(2).map(|pair| [&[b"SET".to_vec()], pair, options].concat())
 }
 
+/// `HSETEX key [options] FIELDS count field value [field value ...]` as HSET, and HPEXPIREAT if it has a time.
+fn split_hsetex(command: &Request) -> Vec<Request> {
+    let place_of = |keyword: &[u8]| (2..command.len()).find(|at| command[*at].eq_ignore_ascii_case(keyword));
+    let Some(fields_at) = place_of(b"FIELDS") else { return vec![command.clone()] };
+    let key = command[1].clone();
+    let count: usize = String::from_utf8_lossy(&command[fields_at + 1]).parse().unwrap_or(0);
+    let pairs = command[fields_at + 2..].iter().take(2 * count).cloned();
+    let set = [b"HSET".to_vec(), key.clone()].into_iter().chain(pairs).collect();
+    let expire = place_of(b"PXAT").map(|at| vec![b"HPEXPIREAT".to_vec(), key, command[at + 1].clone()]);
+    [set].into_iter().chain(expire).collect()
+}
+
 /// Whether an `XGROUP SETID key group id ENTRIESREAD n` follows the XCLAIM of the same entry in `last`.
 fn is_implied_by_xclaim(last: Option<&Request>, command: &Request) -> bool {
     let Some(last) = last.filter(|last| last.len() == 15 && last[1] == b"XCLAIM") else { return false };
@@ -146,24 +178,6 @@ fn is_implied_by_xclaim(last: Option<&Request>, command: &Request) -> bool {
 fn without_conditions(mut command: Request) -> Request {
     if command[0] == b"UNLINK" {
         command[0] = b"DEL".to_vec();
-    }
-    if command[0] == b"HSETEX" {
-        let mut options = 2;
-        let fields = command.iter_mut().skip(2).find(|word| word.eq_ignore_ascii_case(b"FIELDS"));
-        fields.into_iter().for_each(|word| word.make_ascii_uppercase());
-        while command.get(options).is_some_and(|word| !word.eq_ignore_ascii_case(b"FIELDS")) {
-            command[options].make_ascii_uppercase();
-            match matches!(command[options].as_slice(), b"FXX" | b"FNX") {
-                true => drop(command.remove(options)),
-                false => options += 1,
-            }
-        }
-        // Everything in HSETEX beyond HSET concerns expiry times, which are replicated separately.
-        let fields = command.iter().position(|word| word.eq_ignore_ascii_case(b"FIELDS"));
-        if let Some(at) = fields.filter(|at| !command[2..*at].iter().any(|word| word.starts_with(b"PX"))) {
-            command.drain(2..at + 2);
-            command[0] = b"HSET".to_vec();
-        }
     }
     if command[0] == b"JSON.SET" {
         command.truncate(4);

@@ -57,11 +57,20 @@ pub(super) fn bitop(context: &mut DataContext<'_>) -> CommandResult {
     context.data.check_size(db, target, strings.iter().map(Bytes::len).max().unwrap_or(0))?;
     let combined = operation.combine(&strings);
     context.reply.integer(combined.len() as i64);
+    // Only Redis 8.2 and later have the other operations, so those are propagated as their results.
+    let is_known_everywhere =
+        matches!(operation, Operation::And | Operation::Or | Operation::Xor | Operation::Not);
     if combined.is_empty() {
         if context.data.delete(db, target) {
+            if !is_known_everywhere {
+                context.data.propagation.replace(&[b"DEL", target]);
+            }
             context.data.notify(EventClass::Generic, "del", db, target);
         }
     } else {
+        if !is_known_everywhere {
+            context.data.propagation.replace(&[b"SET", target, &combined]);
+        }
         context.data.insert(db, target, Value::String(StringValue::from_buffer(combined)), None);
         context.data.notify(EventClass::String, "set", db, target);
     }

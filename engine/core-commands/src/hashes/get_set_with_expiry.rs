@@ -1,5 +1,7 @@
 //! Commands on hash fields and their expiry: HGETEX, HSETEX, HGETDEL.
 
+use std::collections::BTreeMap;
+
 use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::integer;
@@ -8,7 +10,7 @@ use squall_dataset::element_expiry::Elements;
 use squall_dataset::element_expiry::arguments::{parse_list, unknown_argument};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::Hash;
+use squall_store::{Entry, Hash};
 
 use super::fields::reply_values;
 use crate::element_expiry::{element_deadline, finish_element_removal, propagate_elements};
@@ -233,7 +235,7 @@ pub(super) fn hsetex(context: &mut DataContext<'_>) -> CommandResult {
         }
         return Ok(());
     }
-    propagate_setting(context, key, options.expiry, pairs);
+    propagate_fields(context, key, &pairs.iter().collect::<Vec<_>>());
     context.data.name_subkeys(pairs.iter().step_by(2));
     context.data.record_write(db, key, pairs.len() as u64 / 2, EventClass::Hash, "hset");
     if matches!(options.expiry, Expiry::At(_)) {
@@ -243,17 +245,22 @@ pub(super) fn hsetex(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-/// Propagates HSETEX with Unix times and without conditions, or as HSET if there is no expiry.
-fn propagate_setting(context: &mut DataContext<'_>, key: &[u8], expiry: Expiry, pairs: Args<'_>) {
-    let (mut time, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
-    let count: [&[u8]; 2] = [b"FIELDS", count.format(pairs.len() / 2).as_bytes()];
-    let head: Vec<&[u8]> = match expiry {
-        Expiry::At(at) => {
-            [&[b"HSETEX".as_slice(), key, b"PXAT", time.format(at.0).as_bytes()], &count[..]].concat()
+/// Propagates that these fields have got these values, and the expiry times that they have now. It uses HSET and HPEXPIREAT,
+/// because Redis 7.4 has these and no HSETEX.
+pub(super) fn propagate_fields(context: &mut DataContext<'_>, key: &[u8], pairs: &[&[u8]]) {
+    if !context.data.propagation.has_consumers() {
+        return;
+    }
+    context.data.propagation.replace(&[&[b"HSET", key], pairs].concat());
+    let hash = context.data.keyspace.db(context.db).lookup(key).and_then(Entry::hash);
+    let mut fields_by_time: BTreeMap<UnixMs, Vec<&[u8]>> = BTreeMap::new();
+    for field in pairs.iter().step_by(2) {
+        if let Some(at) = hash.and_then(|hash| hash.expiry(field)) {
+            fields_by_time.entry(at).or_default().push(field);
         }
-        Expiry::Keep => [&[b"HSETEX".as_slice(), key, b"KEEPTTL"], &count[..]].concat(),
-        Expiry::Unspecified | Expiry::Persist => vec![b"HSET", key],
-    };
-    let args: Vec<&[u8]> = head.into_iter().chain(pairs.iter()).collect();
-    context.data.propagation.replace(&args);
+    }
+    for (at, fields) in fields_by_time {
+        let mut digits = itoa::Buffer::new();
+        propagate_elements::<Hash>(context, &[b"HPEXPIREAT", key, digits.format(at.0).as_bytes()], &fields);
+    }
 }

@@ -6,6 +6,8 @@ use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::listpack::Item;
 use squall_store::{EncodingLimits, Hash, parse_i64};
 
+use super::get_set_with_expiry::propagate_fields;
+
 pub(super) fn hincrby(context: &mut DataContext<'_>) -> CommandResult {
     const NO_INTEGER: &str = "ERR hash value is not an integer";
     const OVERFLOW: &str = "ERR increment or decrement would overflow";
@@ -33,7 +35,7 @@ pub(super) fn hincrbyfloat(context: &mut DataContext<'_>) -> CommandResult {
     if !increment.is_finite() {
         return Err(CommandError::line("ERR value is NaN or Infinity"));
     }
-    let (text, expires) = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits| {
+    let text = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits| {
         let old = match hash.get(field) {
             None => Float80::ZERO,
             Some(value) => {
@@ -47,17 +49,10 @@ pub(super) fn hincrbyfloat(context: &mut DataContext<'_>) -> CommandResult {
         }
         let text = sum.to_text();
         hash.set_keeping_expiry(field, text.as_bytes(), limits);
-        Ok((text, hash.expiry(field).is_some()))
+        Ok(text)
     })??;
-    // Propagates the result, because floating-point sums may differ between machines. HSET alone would remove
-    // the field's expiry.
-    match expires {
-        true => {
-            let args: [&[u8]; 7] = [b"HSETEX", key, b"KEEPTTL", b"FIELDS", b"1", field, text.as_bytes()];
-            context.data.propagation.replace(&args);
-        }
-        false => context.data.propagation.replace(&[b"HSET", key, field, text.as_bytes()]),
-    }
+    // Propagates the result, because floating-point sums may differ between machines.
+    propagate_fields(context, key, &[field, text.as_bytes()]);
     context.data.name_subkeys([field]);
     context.data.record_write(db, key, 1, EventClass::Hash, "hincrbyfloat");
     context.reply.bulk_str(&text);

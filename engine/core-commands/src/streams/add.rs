@@ -5,9 +5,10 @@ use squall_dataset::arguments::counts::unsigned;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::arguments::stream_ids::RequestedId;
 use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
-use squall_store::stream::{Stream, StreamId};
+use squall_store::stream::{Producers, SideEffects, Stream, StreamId};
 
-use super::producers::{NamedMessage, is_repeated, new_limits, reply_to_repeated};
+use super::producers::{NamedMessage, is_repeated, new_limits, propagate_witness, reply_to_repeated};
+use super::removal_effects::propagate_trim;
 use super::reply_id;
 use super::trimming::Trimming;
 use crate::streams::now_ms;
@@ -18,15 +19,18 @@ const ENTRY_BYTES_MAX: usize = 1 << 30;
 pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
     let (mut trimming, mut creates, mut message) = (Trimming::default(), true, None);
+    let mut message_place = 0..0;
     let mut options = args.reader_at(2);
     let wanted = loop {
         // A wrong trimming option is reported before a missing ID.
         let Some(arg) = options.peek() else { break None };
+        let place = options.position();
         if arg == b"*" {
             break Some(RequestedId::Auto);
         } else if options.take("NOMKSTREAM") {
             creates = false;
         } else if let Some(named) = NamedMessage::take(&mut options)? {
+            message_place = place..options.position();
             if message.replace(named).is_some() {
                 return Err(CommandError::line("ERR syntax error, IDMP/IDMPAUTO specified multiple times"));
             }
@@ -71,24 +75,30 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
     let mark = context.data.id_mark.filter(|_| !matches!(wanted, RequestedId::Explicit(_)));
     let is_propagated = context.data.propagation.has_consumers();
     let mut arguments: Vec<Vec<u8>> = Vec::new();
+    let mut effects = SideEffects::default();
+    let mut limits_of_first_producer = None;
     let added = context.data.edit_or_create(db, key, |stream: &mut Stream, limits| {
         let id = marked(choose_id(stream.last_id, wanted, now_ms)?, mark);
         let fields = (0..pairs.len() / 2).map(|pair| (pairs.at(2 * pair), pairs.at(2 * pair + 1)));
         stream.push(id, fields, limits);
+        let is_first_producer = message.is_some() && stream.producers().is_none_or(|known| known.added == 0);
         if let Some(limits) = limits_of_new {
             stream.edit_producers(|producers| producers.set_limits(limits));
         }
         if let Some((producer, name)) = &message {
             stream.edit_producers(|producers| producers.add(producer, name, id, now_ms));
         }
-        let trimmed = trim.map_or(0, |trim| stream.trim(trim, trimming.references));
+        limits_of_first_producer = stream.producers().filter(|_| is_first_producer).map(Producers::limits);
+        let trimmed = trim.map_or(0, |trim| stream.trim_noting(trim, trimming.references, &mut effects));
         let is_chosen = !matches!(wanted, RequestedId::Explicit(_));
-        if is_propagated && (is_chosen || trimming.is_approximate()) {
+        if is_propagated && trimming.looks_at_groups() {
+            let without_trim = (0..2).chain(message_place.clone()).chain(index..args.len());
+            arguments = without_trim.map(|at| args.at(at).to_vec()).collect();
+            arguments[2 + message_place.len()] = id.to_string().into_bytes();
+        } else if is_propagated && (is_chosen || is_first_producer || trimming.needs_rewrite()) {
             arguments = args.iter().map(<[u8]>::to_vec).collect();
-            if is_chosen {
-                arguments[index] = id.to_string().into_bytes();
-            }
-            trimming.make_exact(&mut arguments, stream);
+            arguments[index] = id.to_string().into_bytes();
+            trimming.rewrite(&mut arguments, stream);
         }
         Ok::<_, CommandError>((id, trimmed))
     });
@@ -102,6 +112,12 @@ pub(super) fn xadd(context: &mut DataContext<'_>) -> CommandResult {
         context.data.notify(EventClass::Stream, "xtrim", db, key);
     }
     propagate(context, &arguments);
+    if trimmed > 0 && trimming.looks_at_groups() {
+        propagate_trim(context, key, &effects);
+    }
+    if let Some(limits) = limits_of_first_producer {
+        propagate_witness(context, key, limits);
+    }
     reply_id(&mut context.reply, id);
     Ok(())
 }
@@ -118,17 +134,22 @@ pub(super) fn xtrim(context: &mut DataContext<'_>) -> CommandResult {
         trim.ok_or(CommandError::line("ERR syntax error, XTRIM must be called with a trimming strategy"))?;
     let (db, key) = (context.db, context.arg(1));
     let mut arguments: Vec<Vec<u8>> = Vec::new();
+    let mut effects = SideEffects::default();
     let trimmed = context.data.edit(db, key, |stream: &mut Stream, _| {
-        let trimmed = stream.trim(trim, trimming.references);
-        if trimming.is_approximate() && trimmed > 0 {
+        let trimmed = stream.trim_noting(trim, trimming.references, &mut effects);
+        if trimmed > 0 && trimming.needs_rewrite() {
             arguments = args.iter().map(<[u8]>::to_vec).collect();
-            trimming.make_exact(&mut arguments, stream);
+            trimming.rewrite(&mut arguments, stream);
         }
         trimmed
     })?;
     let trimmed = trimmed.unwrap_or(0);
     context.data.record_write(db, key, trimmed, EventClass::Stream, "xtrim");
-    propagate(context, &arguments);
+    if trimmed > 0 && trimming.looks_at_groups() {
+        propagate_trim(context, key, &effects);
+    } else {
+        propagate(context, &arguments);
+    }
     context.reply.integer(trimmed as i64);
     Ok(())
 }

@@ -1,12 +1,14 @@
 //! XDEL, XDELEX, XACKDEL.
 
+use bytes::Bytes;
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::positive;
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
-use squall_store::stream::{References, Removal, Stream, StreamId};
+use squall_store::stream::{References, Removal, SideEffects, Stream, StreamId};
 
+use super::removal_effects::propagate_removal;
 use super::trimming;
 
 pub(super) fn xdel(context: &mut DataContext<'_>) -> CommandResult {
@@ -40,10 +42,13 @@ pub(super) fn xdelex(context: &mut DataContext<'_>) -> CommandResult {
         Some(_) => parse_ids(args)?,
         None => return reply_all_missing(context, args.len()),
     };
+    let mut effects = SideEffects::default();
     let outcomes = context.data.edit(db, key, |stream: &mut Stream, _| {
-        ids.iter().map(|id| outcome(stream.delete(*id, references))).collect::<Vec<_>>()
+        ids.iter()
+            .map(|id| outcome(stream.delete_noting(*id, references, Some(&mut effects))))
+            .collect::<Vec<_>>()
     })?;
-    reply_outcomes(context, outcomes.unwrap_or_default());
+    finish(context, outcomes.unwrap_or_default(), &effects);
     Ok(())
 }
 
@@ -55,18 +60,21 @@ pub(super) fn xackdel(context: &mut DataContext<'_>) -> CommandResult {
         Some(_) => parse_ids(args)?,
         None => return reply_all_missing(context, args.len()),
     };
+    let mut effects = SideEffects::default();
     let outcomes = context.data.edit(db, key, |stream: &mut Stream, _| {
         let acknowledge_and_delete = |id: &StreamId| {
-            let acknowledged = stream.edit_group(group, |group| group.acknowledge(*id)) == Some(true);
-            match (acknowledged, acknowledged.then(|| stream.delete(*id, references))) {
-                (_, Some(Removal::Referenced)) => REFERENCED,
-                (true, _) => DONE,
-                (false, _) => MISSING,
+            if stream.edit_group(group, |group| group.acknowledge(*id)) != Some(true) {
+                return MISSING;
+            }
+            effects.acknowledged.entry(Bytes::copy_from_slice(group)).or_default().push(*id);
+            match stream.delete_noting(*id, references, Some(&mut effects)) {
+                Removal::Referenced => REFERENCED,
+                Removal::Removed | Removal::Missing => DONE,
             }
         };
         ids.iter().map(acknowledge_and_delete).collect::<Vec<_>>()
     })?;
-    reply_outcomes(context, outcomes.unwrap_or_default());
+    finish(context, outcomes.unwrap_or_default(), &effects);
     Ok(())
 }
 
@@ -79,20 +87,22 @@ fn outcome(removal: Removal) -> i64 {
 }
 
 fn reply_all_missing(context: &mut DataContext<'_>, count: usize) -> CommandResult {
-    reply_outcomes(context, vec![MISSING; count]);
+    finish(context, vec![MISSING; count], &SideEffects::default());
     Ok(())
 }
 
-/// Replies with the result for each entry.
-fn reply_outcomes(context: &mut DataContext<'_>, outcomes: Vec<i64>) {
+/// Records and propagates the change, and replies with the result for each entry.
+fn finish(context: &mut DataContext<'_>, outcomes: Vec<i64>, effects: &SideEffects) {
     let (db, key) = (context.db, context.arg(1));
     let changes = outcomes.iter().filter(|outcome| **outcome != MISSING).count();
     let deleted = outcomes.contains(&DONE);
     if deleted {
         context.data.record_write(db, key, changes as u64, EventClass::Stream, "xdel");
-    } else if changes > 0 {
+    } else if changes > 0 || !effects.acknowledged.is_empty() {
+        // DELREF also ends the references to an entry that is missing.
         context.data.record_change(db, key);
     }
+    propagate_removal(context, key, effects);
     context.reply.array(outcomes.len());
     outcomes.into_iter().for_each(|outcome| context.reply.integer(outcome));
 }

@@ -4,7 +4,7 @@
 //! - `producers.rs`: messages that are sent more than once;
 //! - `range.rs`: XRANGE and its variants; `read.rs`: XREAD; `read_group.rs`: XREADGROUP; `info.rs`: XINFO;
 //! - `group.rs`: consumer groups; `pending.rs`, `claim.rs` and `give_back.rs`: their pending entries; `delete.rs`:
-//!   XDEL and its variants;
+//!   XDEL and its variants; `removal_effects.rs`: what replicas get of those that look at groups;
 //! - `command_table.rs`: the commands as data.
 
 mod add;
@@ -19,6 +19,7 @@ mod producers;
 mod range;
 mod read;
 mod read_group;
+mod removal_effects;
 mod trimming;
 
 pub use command_table::COMMANDS;

@@ -89,6 +89,13 @@ pub(super) fn new_limits(context: &DataContext<'_>, key: &[u8]) -> Option<Produc
     (limits != ProducerLimits::DEFAULT && is_new()).then_some(limits)
 }
 
+/// Follows the first idempotent XADD of a stream with an XCFGSET that changes nothing. A server without idempotent producers
+/// would skip each such XADD in a log, and start without the entries. It refuses a log with an unknown command.
+pub(super) fn propagate_witness(context: &mut DataContext<'_>, key: &[u8], limits: ProducerLimits) {
+    let seconds = limits.seconds.to_string();
+    context.data.propagation.replace(&[b"XCFGSET", key, b"IDMP-DURATION", seconds.as_bytes()]);
+}
+
 pub(super) fn xcfgset(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     let (args, stream) = (context.args, context.data.read::<Stream>(db, key)?);

@@ -20,7 +20,8 @@ pub(super) struct Trimming {
     approximate: bool,
     limit: Option<u64>,
     pub references: References,
-    says_references: bool,
+    /// The index of KEEPREF, DELREF or ACKED.
+    references_at: Option<usize>,
     /// The index of the threshold. It is replaced for replicas, with the `~` before it.
     threshold_at: usize,
 }
@@ -35,10 +36,11 @@ impl Trimming {
             self.bound = Some(Bound::Id(ids::parse(self.take_threshold(args)?, 0)?));
         } else if let Some(limit) = args.take_value("LIMIT") {
             self.limit = Some(unsigned(limit, "ERR The LIMIT argument must be >= 0.")?);
-        } else if !self.says_references
+        } else if self.references_at.is_none()
             && let Some(references) = args.take_one_of(REFERENCES)
         {
-            (self.references, self.says_references) = (references, true);
+            self.references = references;
+            self.references_at = Some(args.position() - 1);
         } else {
             return Ok(false);
         }
@@ -82,9 +84,20 @@ impl Trimming {
         Ok(Some(Trim { bound, approximate: self.approximate, entries_max }))
     }
 
-    /// Replaces an approximate trim by an exact one with the same result, because replicas may have other
-    /// block boundaries. Changes `args` in place.
-    pub fn make_exact(&self, args: &mut [Vec<u8>], stream: &Stream) {
+    /// Whether the trim is propagated as its effects, and not as an option of its command.
+    pub fn looks_at_groups(&self) -> bool {
+        self.bound.is_some() && self.references != References::Keep
+    }
+
+    /// Whether [`Trimming::rewrite`] has anything to change.
+    pub fn needs_rewrite(&self) -> bool {
+        self.approximate || self.references_at.is_some()
+    }
+
+    /// Changes the options in `args` so that every server gets the same result as `stream` has. An approximate trim becomes an
+    /// exact one, because replicas may have other block boundaries. KEEPREF, which is the default, is left out, because older
+    /// servers do not know it.
+    pub fn rewrite(&self, args: &mut Vec<Vec<u8>>, stream: &Stream) {
         if self.approximate {
             args[self.threshold_at - 1] = b"=".to_vec();
             args[self.threshold_at] = match self.bound {
@@ -95,10 +108,9 @@ impl Trimming {
                 _ => stream.len().to_string().into_bytes(),
             };
         }
-    }
-
-    pub fn is_approximate(&self) -> bool {
-        self.approximate
+        if let Some(at) = self.references_at {
+            args.remove(at);
+        }
     }
 }
 

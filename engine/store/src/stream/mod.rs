@@ -66,6 +66,14 @@ pub enum References {
     Acknowledged,
 }
 
+/// What a removal of entries has done, in terms of XACK and XDEL.
+#[derive(Default, Debug)]
+pub struct SideEffects {
+    /// For each group, the entries that are no longer pending in it.
+    pub acknowledged: BTreeMap<Bytes, Vec<StreamId>>,
+    pub deleted: Vec<StreamId>,
+}
+
 /// The result of removing an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Removal {
@@ -170,8 +178,23 @@ impl Stream {
 
     /// Deletes an entry.
     pub fn delete(&mut self, id: StreamId, references: References) -> Removal {
+        self.delete_noting(id, references, None)
+    }
+
+    /// Like [`Stream::delete`], and notes in `effects` what it does.
+    pub fn delete_noting(
+        &mut self,
+        id: StreamId,
+        references: References,
+        mut effects: Option<&mut SideEffects>,
+    ) -> Removal {
         if references == References::Delete {
-            self.forget_references(id);
+            acknowledge_everywhere(
+                &mut self.groups,
+                id,
+                effects.as_deref_mut().unwrap_or(&mut SideEffects::default()),
+            );
+            self.recount_group_bytes();
         }
         // A group may have an entry as pending that was deleted before.
         if references == References::Acknowledged && is_referenced(&self.groups, id) {
@@ -182,18 +205,35 @@ impl Stream {
         }
         self.entries.delete(id);
         self.max_deleted_id = self.max_deleted_id.max(id);
+        if let Some(effects) = effects {
+            effects.deleted.push(id);
+        }
         Removal::Removed
     }
 
     /// Removes old entries; returns their number.
     pub fn trim(&mut self, trim: Trim, references: References) -> u64 {
+        self.trim_noting(trim, references, &mut SideEffects::default())
+    }
+
+    /// Like [`Stream::trim`], and notes in `effects` what a plain trim to the new first entry would not do.
+    pub fn trim_noting(&mut self, trim: Trim, references: References, effects: &mut SideEffects) -> u64 {
         let groups = &mut self.groups;
         match references {
             References::Keep => self.entries.trim(trim, None),
-            References::Acknowledged => self.entries.trim(trim, Some(&mut |id| is_referenced(groups, id))),
+            References::Acknowledged => {
+                let mut has_spared = false;
+                let spares = &mut |id| {
+                    let is_spared = is_referenced(groups, id);
+                    has_spared |= is_spared;
+                    effects.deleted.extend((has_spared && !is_spared).then_some(id));
+                    is_spared
+                };
+                self.entries.trim(trim, Some(spares))
+            }
             References::Delete => {
                 let forget = &mut |id| {
-                    acknowledge_everywhere(groups, id);
+                    acknowledge_everywhere(groups, id, effects);
                     false
                 };
                 let removed = self.entries.trim(trim, Some(forget));
@@ -201,6 +241,11 @@ impl Stream {
                 removed
             }
         }
+    }
+
+    /// Whether a consumer has given entries back, and no other one has claimed them.
+    pub fn has_released_entries(&self) -> bool {
+        self.released_entries > 0
     }
 
     /// The groups in the order of their names.
@@ -375,11 +420,6 @@ impl Stream {
         true
     }
 
-    fn forget_references(&mut self, id: StreamId) {
-        acknowledge_everywhere(&mut self.groups, id);
-        self.recount_group_bytes();
-    }
-
     #[doc(hidden)]
     pub fn recount_group_bytes(&mut self) {
         self.group_bytes = self.groups.iter().map(|(name, group)| group_bytes(name, group)).sum();
@@ -459,8 +499,9 @@ fn is_referenced(groups: &BTreeMap<Bytes, Arc<Group>>, id: StreamId) -> bool {
     groups.values().any(|group| group.last_id < id || group.pending(id).is_some())
 }
 
-fn acknowledge_everywhere(groups: &mut BTreeMap<Bytes, Arc<Group>>, id: StreamId) {
-    for group in groups.values_mut().filter(|group| group.pending(id).is_some()) {
+fn acknowledge_everywhere(groups: &mut BTreeMap<Bytes, Arc<Group>>, id: StreamId, effects: &mut SideEffects) {
+    for (name, group) in groups.iter_mut().filter(|(_, group)| group.pending(id).is_some()) {
         Arc::make_mut(group).acknowledge(id);
+        effects.acknowledged.entry(name.clone()).or_default().push(id);
     }
 }
