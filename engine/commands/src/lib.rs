@@ -44,6 +44,7 @@ mod monitor;
 pub mod node_control;
 pub mod proxy;
 pub mod pubsub;
+pub mod readers;
 mod registry;
 pub mod release;
 mod request;

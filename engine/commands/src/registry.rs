@@ -44,6 +44,7 @@ fn all_commands(handlers: &mut Vec<ServerHandler>) -> Vec<CommandSpec> {
         on_data(squall_module_commands::probabilistic::COMMANDS),
         on_server(crate::proxy::COMMANDS),
         on_server(crate::pubsub::COMMANDS),
+        on_server(crate::readers::COMMANDS),
         on_server(crate::scripts::COMMANDS),
         on_server(crate::search::COMMANDS),
         on_data(squall_core_commands::sets::COMMANDS),

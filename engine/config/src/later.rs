@@ -6,6 +6,7 @@
 
 use crate::kinds::*;
 use crate::parameters::{COUNT, has_several_words};
+use crate::server_release::ReleaseName;
 use crate::{Config, Parameter, Properties};
 
 /// Declares the table, and a method of `Config` for each row. A row has the same format as in `parameters.rs`.
@@ -47,7 +48,9 @@ later_parameters! {
     group_busy_timeout_ms: u64 = 10_000, "group-busy-timeout", Integer::within(0, 3_600_000), Immutable;
     /// Keep the role from REPLICAOF and FAILOVER through restarts, until `replicaof` is edited. Squall only.
     remember_role: bool = true, "remember-role", YesNo, Immutable;
-    /// Write three rare lengths in snapshots and DUMP payloads as Redis 7.0 and Squall 0.3.0 need them. Set `no` before moving data to Redis 8.10 or Valkey 9.1. Squall only.
+    /// The server that has to read this one's files and DUMP payloads, such as `redis-7.2`, `redis-stack-8.10` or `valkey-9.1`. A replica that does not say what it is counts as that server too. Squall only.
+    compatible_with: String = String::new(), "compatible-with", ReleaseName;
+    /// For a reader that is neither named by `compatible-with` nor known otherwise: write three rare lengths as Redis before 8.8 and Valkey before 9.1 need them. Squall only.
     rdb_listpack_padding: bool = true, "rdb-listpack-padding", YesNo;
 }
 

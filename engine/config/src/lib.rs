@@ -1,7 +1,7 @@
 //! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` and `later.rs`
 //! for those with an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
 //!
-//! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`: types of values;
+//! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`, `server_release`: types of values;
 //! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
 //! - `tls`: groups of parameters that are applied together;
 //! - `threads`: their number, under its three names; `shards`: several nodes of a cluster in one server;
@@ -25,6 +25,7 @@ mod parameters;
 mod password_files;
 pub mod rewrite;
 mod series;
+pub mod server_release;
 mod shards;
 mod sites;
 mod stored;

@@ -57,7 +57,6 @@ use rand_core::{Rng, SeedableRng};
 use squall_clock::Now;
 use squall_config::{Config, EvictionPolicy};
 use squall_search::Indexes;
-use squall_store::rdb::{Dialect, VersionSeries};
 use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, fnv, slot_of};
 
 use crate::blocked_clients::BlockedClients;
@@ -178,11 +177,6 @@ impl DataStats {
 }
 
 impl Dataset {
-    /// How snapshots and payloads are written for a server of this series.
-    pub fn rdb_dialect(&self, series: VersionSeries) -> Dialect {
-        Dialect { series, pads_listpacks: self.config.rdb_listpack_padding() }
-    }
-
     /// Creates a dataset without keys. All randomness derives from `seed`.
     pub fn new(config: Arc<Config>, seed: [u8; 32], now: Now) -> Dataset {
         let mut rng = ChaCha8Rng::from_seed(seed);

@@ -13,7 +13,8 @@ use squall_resp::OUTPUT_COPY_BYTES_MAX;
 pub enum LinkId {
     /// A link of the cluster bus, in either direction.
     Bus(BusLink),
-    /// The link to this replica's primary, or to the one that the configuration names.
+    /// A link of replication: to this replica's primary, to the one that the configuration names, or to a replica
+    /// that is asked what it is.
     Primary(u64),
     /// A link to another server, for queries and forwarded requests.
     Shard(u64),

@@ -1,4 +1,7 @@
 //! The sending half of MIGRATE: a connection to the other server, the keys, and the replies.
+//!
+//! For some values no payload suits all servers, and Redis even accepts one that makes it crash later. Before such a key is
+//! sent, the other server is asked what it is.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +9,11 @@ use bytes::BytesMut;
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::MigrateRequest;
+use squall_commands::readers::portable::{for_each_command, needs_commands};
+use squall_commands::readers::{HELLO, Reader};
 use squall_commands::{Engine, ReplyTicket, Role, Session};
-use squall_resp::Value;
+use squall_resp::{Value, encode_command};
+use squall_store::rdb::{self, Dialect};
 
 use crate::effect::{Effects, LinkId};
 use crate::peers::{PeerLink, Purpose};
@@ -25,10 +31,19 @@ struct MigrateJob {
     request: MigrateRequest,
     peer: PeerLink,
     began: Mono,
+    question: Question,
     /// For each reply so far, whether it was a confirmation.
     confirmed: Vec<bool>,
     /// The first error with which the target has replied.
     refusal: Option<String>,
+}
+
+/// The question what the other server is. It is HELLO and then INFO, in which Squall shows that it only poses as Redis.
+enum Question {
+    Needless,
+    Due,
+    AwaitsHello,
+    AwaitsInfo(Option<Reader>),
 }
 
 impl MigrateJobs {
@@ -59,7 +74,11 @@ impl MigrateJobs {
         session.reply_later();
         let requester = session.ticket();
         let began = engine.data.now.mono;
-        let mut job = MigrateJob { requester, request, peer, began, confirmed: Vec::new(), refusal: None };
+        let mut entries =
+            request.keys.iter().filter_map(|key| engine.data.keyspace.db(request.db).lookup(key));
+        let question = if entries.any(needs_commands) { Question::Due } else { Question::Needless };
+        let mut job =
+            MigrateJob { requester, request, peer, began, question, confirmed: Vec::new(), refusal: None };
         job.send_keys_after_setup(effects, engine.data.now.mono);
         self.running.insert(job.peer.id, job);
     }
@@ -77,6 +96,7 @@ impl MigrateJobs {
         while !job.is_complete() {
             let Some(reply) = job.peer.next_reply(input).transpose() else { return };
             match reply.map(|reply| reply.value) {
+                Ok(reply) if job.awaits_answer() => job.take_answer(engine, effects, &reply),
                 Ok(Value::Simple(_)) => {
                     job.confirmed.push(true);
                     job.send_keys_after_setup(effects, engine.data.now.mono);
@@ -119,13 +139,14 @@ impl MigrateJobs {
         let Some(job) = self.running.remove(&id) else { return };
         effects.close_link(id);
         let is_complete = job.is_complete();
-        let MigrateJob { requester, request, peer, confirmed, refusal, .. } = job;
+        let MigrateJob { requester, request, peer, question, confirmed, refusal, .. } = job;
         // The flags follow all keys. If the replies break off, a confirmed key may still lack its flags.
         let may_delete = engine.data.role != Role::Replica && (is_complete || request.flag_commands == 0);
         let has_arrived = |key| may_delete && confirmed.get(request.setup_commands + key) == Some(&true);
         let arrived: Vec<bool> = (0..request.keys.len()).map(has_arrived).collect();
         // The keys leave only over an open connection, and after the setup has been confirmed.
         if peer.is_open()
+            && matches!(question, Question::Needless)
             && let Some(answered) = confirmed.len().checked_sub(request.setup_commands)
         {
             engine.note_unconfirmed_copies(request.db, request.keys.get(answered..).unwrap_or_default());
@@ -144,10 +165,37 @@ impl MigrateJob {
     /// Sends the keys once AUTH and SELECT are confirmed. If the keys were pipelined behind one that fails,
     /// they would be restored as another user or in another database.
     fn send_keys_after_setup(&mut self, effects: &mut Effects, now: Mono) {
-        if self.confirmed.len() == self.request.setup_commands {
-            self.peer.send(effects, std::mem::take(&mut self.request.request).freeze());
-            self.peer.expect_replies(self.request.keys.len() + self.request.flag_commands, now);
+        if self.confirmed.len() != self.request.setup_commands {
+            return;
         }
+        if matches!(self.question, Question::Due) {
+            self.peer.command(effects, HELLO.into_iter());
+            self.peer.command(effects, [&b"INFO"[..], b"server"].into_iter());
+            self.peer.expect_replies(2, now);
+            self.question = Question::AwaitsHello;
+            return;
+        }
+        self.peer.send(effects, std::mem::take(&mut self.request.request).freeze());
+        self.peer.expect_replies(self.request.keys.len() + self.request.flag_commands, now);
+    }
+
+    fn awaits_answer(&self) -> bool {
+        matches!(self.question, Question::AwaitsHello | Question::AwaitsInfo(_))
+    }
+
+    /// Takes a reply to the question. A server that does not say what it is gets the payloads as they are.
+    fn take_answer(&mut self, engine: &Engine, effects: &mut Effects, reply: &Value) {
+        let Question::AwaitsInfo(reader) = self.question else {
+            self.question = Question::AwaitsInfo(Reader::of_hello(reply).map(|greeting| greeting.reader));
+            return;
+        };
+        let is_squall =
+            matches!(reply, Value::Bulk(info) if String::from_utf8_lossy(info).contains("squall_version:"));
+        if let Some(dialect) = if is_squall { Some(Dialect::COMMON) } else { reader.map(Reader::dialect) } {
+            self.request.request = in_dialect(engine, &self.request.request, dialect);
+        }
+        self.question = Question::Needless;
+        self.send_keys_after_setup(effects, engine.data.now.mono);
     }
 
     fn deadline(&self) -> Option<Mono> {
@@ -158,4 +206,20 @@ impl MigrateJob {
         self.confirmed.len()
             == self.request.setup_commands + self.request.keys.len() + self.request.flag_commands
     }
+}
+
+/// The same commands, with the payload of each RESTORE in this dialect. The keys themselves may have expired meanwhile.
+fn in_dialect(engine: &Engine, commands: &[u8], dialect: Dialect) -> BytesMut {
+    let mut rewritten = BytesMut::new();
+    for_each_command(commands, |command| {
+        let mut command = command.to_vec();
+        let payload = command.get(3).filter(|_| command[0].starts_with(b"RESTORE"));
+        let value = payload.and_then(|payload| rdb::restore(payload, engine.data.keyspace.limits()).ok());
+        let payload = value.map(|value| rdb::dump_value(value, dialect));
+        if let Some(payload) = &payload {
+            command[3] = payload;
+        }
+        encode_command(&mut rewritten, command.into_iter());
+    });
+    rewritten
 }

@@ -1,8 +1,8 @@
 //! What all users of the snapshot cursor have in common.
 
+use squall_commands::readers::configured_dialect;
 use squall_commands::{Engine, access_clock};
 use squall_store::SnapshotOptions;
-use squall_store::rdb::VersionSeries;
 
 /// The cursor waits while this much has been handed to the disk and is not written.
 pub(crate) const UNWRITTEN_BYTES_MAX: usize = 4 << 20;
@@ -12,7 +12,7 @@ pub(crate) fn options(engine: &Engine) -> SnapshotOptions {
         compress: engine.config.rdbcompression,
         checksum: engine.config.rdbchecksum,
         access_clock: access_clock::snapshot_recency(&engine.config, engine.data.now),
-        dialect: engine.data.rdb_dialect(VersionSeries::Redis),
+        dialect: configured_dialect(&engine.config),
     }
 }
 

@@ -69,9 +69,9 @@ pub use backlog::Backlog;
 pub use history::{History, Position, ReplId, ReplOffset, last_common_position};
 pub use lag::Lag;
 pub use primary::{
-    EofMark, Framing, OutputLimit, Primary, PrimaryEvent, PrimaryOptions, PsyncReply, ReplconfError,
-    ReplconfReply, ReplicaInfo, ReplicaKey, SecuringReplica, SyncCounts, SyncRequest, ToSecure,
-    WantedDataset,
+    DatasetFormat, EofMark, Framing, Introduction, OutputLimit, Primary, PrimaryEvent, PrimaryOptions,
+    PsyncReply, ReplconfError, ReplconfReply, ReplicaInfo, ReplicaKey, SecuringReplica, SyncCounts,
+    SyncRequest, ToSecure, WantedDataset,
 };
 pub use replica::{
     EXPECT_NODE, LINEAGE, LINEAGE_OPTION, LinkState, Replica, ReplicaEvent, ReplicaOptions, WRONG_NODE,

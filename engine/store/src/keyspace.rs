@@ -11,6 +11,7 @@ use crate::hash_position::{KeyLocator, Partitioning};
 use crate::lazy_free::LazyFreeQueue;
 use crate::limits::EncodingLimits;
 use crate::rdb::Aux;
+use crate::rdb::UnreadableKey;
 use crate::snapshot::{Snapshot, SnapshotOptions, SnapshotRunning, SnapshotState};
 use crate::table::SeededHasher;
 
@@ -24,6 +25,8 @@ pub struct Keyspace {
     snapshot: Option<Snapshot>,
     /// Number of snapshots that have begun.
     snapshot_epoch: u32,
+    /// The first key of the latest snapshot that its reader cannot load.
+    unreadable_key: Option<UnreadableKey>,
 }
 
 impl Keyspace {
@@ -37,6 +40,7 @@ impl Keyspace {
             limits: EncodingLimits::seeded(seed),
             snapshot: None,
             snapshot_epoch: 0,
+            unreadable_key: None,
         }
     }
 
@@ -154,6 +158,7 @@ impl Keyspace {
             return Err(SnapshotRunning);
         }
         self.snapshot_epoch = self.snapshot_epoch.wrapping_add(1);
+        self.unreadable_key = None;
         self.snapshot = Some(Snapshot::begin(options, &self.dbs, aux));
         for (number, db) in self.dbs.iter_mut().enumerate() {
             db.begin_capture(number, self.snapshot_epoch, options);
@@ -174,10 +179,16 @@ impl Keyspace {
 
     /// Continues the snapshot by about `budget_bytes` of output.
     pub fn snapshot_step(&mut self, budget_bytes: usize) -> SnapshotState {
-        match &mut self.snapshot {
-            Some(snapshot) => snapshot.step(&mut self.dbs, budget_bytes),
-            None => SnapshotState::Done,
-        }
+        let Some(snapshot) = &mut self.snapshot else { return SnapshotState::Done };
+        let state = snapshot.step(&mut self.dbs, budget_bytes);
+        self.unreadable_key = self.unreadable_key.take().or(snapshot.unreadable.take());
+        state
+    }
+
+    /// The first key of the latest snapshot that needs something which the snapshot's dialect lacks. It is known before
+    /// its bytes can be taken.
+    pub fn unreadable_key(&self) -> Option<&UnreadableKey> {
+        self.unreadable_key.as_ref()
     }
 
     /// The next piece of the snapshot's bytes; empty if there is none yet. After [`SnapshotState::Done`] the

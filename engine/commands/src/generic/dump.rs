@@ -5,14 +5,16 @@ use squall_dataset::access_clock;
 use squall_dataset::arguments::counts::{integer, unsigned};
 use squall_resp::Args;
 use squall_store::access_clock::AccessInfo;
-use squall_store::rdb::{self, RdbError, RdbErrorKind, VersionSeries};
+use squall_store::rdb::{self, RdbError, RdbErrorKind};
 
 use crate::config::EventClass;
+use crate::readers::configured_dialect;
+use crate::readers::portable::propagate_key;
 use crate::{CommandError, CommandResult, DataContext};
 
 pub(super) fn dump(context: &mut DataContext<'_>) -> CommandResult {
     context.charge_unwritten_bytes(context.arg(1))?;
-    let dialect = context.data.rdb_dialect(VersionSeries::Redis);
+    let dialect = configured_dialect(&context.data.config);
     match context.data.lookup_read(context.db, context.args.at(1)) {
         Some(entry) => context.reply.bulk_bytes(rdb::dump_for(entry, dialect).into()),
         None => context.reply.null(),
@@ -57,7 +59,7 @@ pub(super) fn restore(context: &mut DataContext<'_>) -> CommandResult {
     context.data.insert(db, key, value, expire_at);
     restore_access_word(context, options);
     context.data.notify(EventClass::Generic, "restore", db, key);
-    propagate(context, expire_at, options);
+    propagate_key(context.data, db, key, &Vec::from_iter(context.args.skip(4)));
     context.reply.ok();
     Ok(())
 }
@@ -86,46 +88,6 @@ fn restore_access_word(context: &mut DataContext<'_>, options: RestoreOptions) {
     if let Some(access) = given.into_iter().flatten().find_map(|info| clock.access_word(info)) {
         data.restore_access(context.db, context.args.at(1), access);
     }
-}
-
-/// Propagates the expiry as a Unix time, the payload in this server's dialect, and the other options as given.
-fn propagate(context: &mut DataContext<'_>, expire_at: Option<UnixMs>, options: RestoreOptions) {
-    let expire_at = expire_at.filter(|_| !options.absolute_ttl);
-    let payload = rewritten_payload(context);
-    if expire_at.is_none() && payload.is_none() {
-        return;
-    }
-    let mut digits = itoa::Buffer::new();
-    let mut args: Vec<&[u8]> = context.args.iter().collect();
-    if let Some(at) = expire_at {
-        args[2] = digits.format(at.0).as_bytes();
-        args.push(b"ABSTTL");
-    }
-    if let Some(payload) = &payload {
-        args[3] = payload;
-    }
-    context.data.propagation.replace(&args);
-}
-
-/// The restored key as DUMP would return it, if a server that reads this one's snapshots might not read the client's
-/// payload. Redis and Valkey skip a RESTORE that fails in the replication stream or in the append-only file, so they
-/// would silently lack the key.
-fn rewritten_payload(context: &DataContext<'_>) -> Option<Vec<u8>> {
-    let data = &*context.data;
-    if !data.propagation.feeds_replicas && !data.propagation.feeds_aof {
-        return None;
-    }
-    let entry = data.keyspace.db(context.db).lookup(context.args.at(1))?;
-    // Redis and Valkey cannot read each other's expiring fields, so no dialect would suit more servers than the client's.
-    if entry.next_field_expiry().is_some() {
-        return None;
-    }
-    // A payload ends with its RDB version and a checksum.
-    let &[low, high, ..] = context.args.at(3).last_chunk::<10>()?;
-    let is_newer_than_needed = u16::from_le_bytes([low, high]) > entry.rdb_version();
-    // A payload of an old version has padded listpacks, which the readers of this server may not expect.
-    let dialect = data.rdb_dialect(VersionSeries::Redis);
-    (is_newer_than_needed || !dialect.pads_listpacks).then(|| rdb::dump_for(entry, dialect))
 }
 
 impl RestoreOptions {

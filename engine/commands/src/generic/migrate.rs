@@ -8,6 +8,7 @@ use squall_resp::{Args, encode_command};
 use squall_store::rdb;
 
 use crate::node_control::MigrateRequest;
+use crate::readers::configured_dialect;
 use crate::table::{Argument, BeginSearch, Category, FindKeys, Flag, Group, KeyFlag, KeySpec};
 use crate::{Command, CommandError, CommandResult, Context, Engine};
 
@@ -99,7 +100,7 @@ fn migrate(context: &mut Context<'_>) -> CommandResult {
     let verb: &[u8] = if context.engine.config.has_cluster_bus() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let (db, now) = (context.session.db, context.engine.data.now.unix_ms());
     let (mut keys, mut flags, mut flag_commands) = (Vec::new(), BytesMut::new(), 0);
-    let dialect = context.engine.data.rdb_dialect(rdb::VersionSeries::Redis);
+    let dialect = configured_dialect(&context.engine.config);
     let mut seen = std::collections::BTreeSet::new();
     for key in options.keys {
         let repeated = if seen.insert(key.clone()) { 0 } else { context.engine.data.key_bytes(db, &key) };

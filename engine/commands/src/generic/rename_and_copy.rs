@@ -1,9 +1,11 @@
 //! RENAME, RENAMENX, COPY, MOVE.
 
 use squall_resp::Args;
+use squall_store::{DataType, ModuleType};
 
 use crate::config::EventClass;
 use crate::databases::{database, database_number};
+use crate::readers::portable::propagate_key;
 use crate::{CommandError, CommandResult, DataContext};
 
 pub(super) fn rename(context: &mut DataContext<'_>) -> CommandResult {
@@ -80,8 +82,12 @@ pub(super) fn copy(context: &mut DataContext<'_>) -> CommandResult {
     let copied = match source {
         Some((value, expire_at, item)) if options.replace || data.lookup_write(to_db, to).is_none() => {
             data.check_size(to_db, to, data.key_bytes(from_db, from))?;
+            let is_copied_by_redis = is_copied_by_redis(value.data_type());
             data.insert(to_db, to, value, expire_at);
             data.carry_item_flags(to_db, to, item);
+            if !is_copied_by_redis {
+                propagate_key(data, to_db, to, &[b"REPLACE"]);
+            }
             data.notify(EventClass::Generic, "copy_to", to_db, to);
             true
         }
@@ -89,6 +95,14 @@ pub(super) fn copy(context: &mut DataContext<'_>) -> CommandResult {
     };
     context.reply.integer(i64::from(copied));
     Ok(())
+}
+
+/// Redis refuses the COPY of a module's value unless the module has code for it, and a replica would skip the command.
+fn is_copied_by_redis(data_type: DataType) -> bool {
+    match data_type {
+        DataType::Module(module) => matches!(module, ModuleType::Json | ModuleType::TimeSeries),
+        _ => true,
+    }
 }
 
 impl CopyOptions {

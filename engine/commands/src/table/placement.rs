@@ -120,7 +120,7 @@ impl Placement {
             "randomkey" => Database(Merge::Random),
             "flushdb" | "flushall" | "mc.flush" => Database(Merge::First),
             "sites|wait" => Shards(Merge::Min),
-            "sites|check" => Shards(Merge::Concat),
+            "sites|check" | "compatibility" => Shards(Merge::Concat),
             "ft.aggregate" | "ft.hybrid" | "ft.cursor" => Query,
             "acl|setuser" | "acl|deluser" | "config|set" | "script|load" | "script|flush" => Primary,
             "shared|forget" => Primary,

@@ -15,32 +15,32 @@
 //! 2. Each slice copies some of them (`put_key`), with a SELECT wherever the database changes (`Selection`).
 //! 3. A key that changes after its copy is queued again, and the later copy replaces the earlier one.
 //!
-//! A slot migration sends a large key in parts (`large_key`, and `document` for JSON), so that it stalls
+//! A slot migration sends a large key in parts (`LargeKey` of `squall_commands::readers`), so that it stalls
 //! neither server.
 
 mod copier;
-mod document;
-mod large_key;
 
 use std::collections::BTreeSet;
 
 use bytes::BytesMut;
 use squall_commands::Engine;
+use squall_commands::readers::portable;
 use squall_resp::encode_command;
 use squall_store::Entry;
-use squall_store::rdb::{self, Dialect};
+use squall_store::rdb;
 
 pub(crate) use self::copier::{KeyCopier, KeyInDb};
-pub(crate) use self::large_key::LargeKey;
 
 /// How values are written.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Form {
     /// Every value is written as RESTORE, because a replica that rewinds accepts no SET.
     Dumps,
     /// Strings are written as SET, which needs neither compression nor a checksum. Other values are written
-    /// as RESTORE, in this dialect.
-    Cheapest(Dialect),
+    /// as RESTORE, which every release of Squall reads.
+    Cheapest,
+    /// The same for a target that may be any make of server: see [`portable`].
+    Portable,
 }
 
 /// Writes the key as it is now, or its deletion.
@@ -55,22 +55,23 @@ pub(crate) fn put_key(engine: &Engine, db: usize, key: &[u8], form: Form, out: &
 
 /// Writes the commands that create an entry, with its expiry time and its metadata.
 pub(crate) fn put_entry(entry: &Entry, form: Form, out: &mut BytesMut) {
+    if form == Form::Portable && portable::needs_commands(entry) {
+        return portable::put_as_commands(entry, out);
+    }
     let mut time = itoa::Buffer::new();
     let mut digits = itoa::Buffer::new();
     let key = entry.key();
     // A time of zero would mean "no expiry" to RESTORE, and SET would refuse it.
     let at = entry.expire_at().map(|at| time.format(at.0.max(1)).as_bytes());
     let mut put = |args: &[&[u8]]| encode_command(out, args.iter().copied());
-    let (string, dialect) = match form {
-        Form::Dumps => (None, Dialect::COMMON),
-        Form::Cheapest(dialect) => (entry.string(), dialect),
-    };
+    let string = entry.string().filter(|_| form != Form::Dumps);
     match (string.map(|string| string.as_bytes(&mut digits)), at) {
         (Some(string), None) => put(&[b"SET", key, string]),
         (Some(string), Some(at)) => put(&[b"SET", key, string, b"PXAT", at]),
-        (None, at) => {
-            put(&[b"RESTORE", key, at.unwrap_or(b"0"), &rdb::dump_for(entry, dialect), b"REPLACE", b"ABSTTL"])
-        }
+        (None, at) => put(&[b"RESTORE", key, at.unwrap_or(b"0"), &rdb::dump(entry), b"REPLACE", b"ABSTTL"]),
+    }
+    if form == Form::Portable {
+        portable::with_witnesses(entry, &mut put);
     }
     if let Some(item) = entry.item_metadata() {
         item.with_command(key, &mut put);

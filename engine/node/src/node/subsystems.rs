@@ -254,6 +254,9 @@ impl Subsystems {
                     state.links.opened(&mut self.effects, id, engine.data.now.mono);
                 }
             }
+            LinkId::Primary(_) if self.replication.asks_replica_over(id) => {
+                self.replication.question_opened(&mut self.effects, id)
+            }
             // What the primary sends would have to wait until the dataset is read. The link is opened again
             // later.
             LinkId::Primary(_) if self.log_reload.is_some() => {
@@ -291,6 +294,9 @@ impl Subsystems {
                     state.links.closed(&mut self.effects, id, reason);
                 }
             }
+            LinkId::Primary(_) if self.replication.asks_replica_over(id) => {
+                self.replication.question_closed(engine, &mut self.effects, id, reason)
+            }
             LinkId::Primary(_) => {
                 let reason = reason.to_string();
                 self.replication.link_closed(engine, &mut self.persistence, &mut self.effects, id, &reason);
@@ -319,6 +325,9 @@ impl Subsystems {
             LinkId::Migrate(_) => self.migrate_jobs.data(engine, &mut self.effects, id, input),
             LinkId::SlotMigration(_) => self.slot_migration_data(engine, id, input),
             LinkId::Member(_) => self.group_state.link_data(engine, &mut self.effects, id, input),
+            LinkId::Primary(_) if self.replication.asks_replica_over(id) => {
+                self.replication.question_data(engine, &mut self.effects, id, input)
+            }
             LinkId::Primary(_) => {
                 if !self.replication.inquiry_data(engine, &mut self.effects, id, input) {
                     self.primary_data(engine, id, input);

@@ -59,6 +59,10 @@ pub(crate) enum Purpose {
     Site,
     /// A question to the primary that the configuration names, while this server leads.
     Lineage,
+    /// A question to a replica of another make. The link logs in only if `may_log_in`.
+    Replica {
+        may_log_in: bool,
+    },
 }
 
 /// One connection to another server.
@@ -105,7 +109,7 @@ impl Purpose {
 
     /// Whether `tls-replication` applies to the link even in a cluster.
     fn follows_tls_replication(self) -> bool {
-        matches!(self, Purpose::Group | Purpose::Site | Purpose::Lineage)
+        matches!(self, Purpose::Group | Purpose::Site | Purpose::Lineage | Purpose::Replica { .. })
     }
 }
 
@@ -119,7 +123,7 @@ impl PeerLink {
             Purpose::SlotMigration | Purpose::ForeignSlotMigration(_) => LinkId::SlotMigration,
             Purpose::Group => LinkId::Member,
             Purpose::Site => LinkId::Site,
-            Purpose::Lineage => LinkId::Primary,
+            Purpose::Lineage | Purpose::Replica { .. } => LinkId::Primary,
         });
         let source = if purpose == Purpose::Migrate { "" } else { &config.bind_source_addr };
         let is_within_one_shard =
@@ -129,8 +133,9 @@ impl PeerLink {
         } else {
             config.tls_cluster
         };
-        // A client chooses the address of MIGRATE, and must not get a link that needs no login.
-        let shard = crate::shards::index_at(engine, &to).filter(|_| purpose != Purpose::Migrate);
+        // A client chooses the address of MIGRATE and of a replica, and must not get a link that needs no login.
+        let is_chosen_by_client = matches!(purpose, Purpose::Migrate | Purpose::Replica { .. });
+        let shard = crate::shards::index_at(engine, &to).filter(|_| !is_chosen_by_client);
         match shard {
             Some(shard) => {
                 effects.links.add(id);
@@ -143,7 +148,7 @@ impl PeerLink {
         match (purpose, config.masteruser.as_bytes(), config.masterauth.as_bytes()) {
             _ if shard.is_some() => {}
             // MIGRATE brings its own credentials, which must not be this server's.
-            (Purpose::Migrate, ..) => {}
+            (Purpose::Migrate | Purpose::Replica { may_log_in: false }, ..) => {}
             (Purpose::ForeignSlotMigration(Some(secret)), ..) => {
                 put(&[b"AUTH", INTERNAL_USER, &secret.text()])
             }

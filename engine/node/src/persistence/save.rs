@@ -109,7 +109,7 @@ impl Save {
             temporary,
             target: path,
             command_encoder: as_commands
-                .then(|| CommandEncoder::beginning(engine.data.create_keyspace(), aux, options.dialect)),
+                .then(|| CommandEncoder::beginning(engine.data.create_keyspace(), aux)),
             sync_often,
             unsynced_bytes: 0,
             syncing: None,

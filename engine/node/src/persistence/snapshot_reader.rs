@@ -3,12 +3,13 @@
 use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
 use squall_commands::memcached::with_flags_command;
-use squall_resp::{Limits, Parsed, RequestParser, encode_command};
-use squall_store::rdb::{Attachments, Dialect, Loader, Loading};
+use squall_commands::readers::portable::{for_each_command, put_as_commands};
+use squall_resp::encode_command;
+use squall_store::rdb::{Attachments, Loader, Loading};
 use squall_store::{Entry, Keyspace, slot_of};
 
 use super::check::{ExpiredBetween, loader_and_keyspace};
-use crate::key_copy::{Form, LargeKey, put_entry};
+use crate::key_copy::{Form, put_entry};
 
 /// The largest key that is sent in one piece. Servers limit the length of an argument.
 const SMALL_BYTES_MAX: usize = 8 << 20;
@@ -94,19 +95,13 @@ impl SnapshotReader {
 fn copy(db: usize, entry: &Entry) -> CopiedKey {
     let mut commands = BytesMut::new();
     if entry.memory_bytes() > SMALL_BYTES_MAX {
-        let mut key = LargeKey::of(entry, Dialect::COMMON);
-        while key.put_next(&mut commands) {}
+        put_as_commands(entry, &mut commands);
     } else {
-        put_entry(entry, Form::Cheapest(Dialect::COMMON), &mut commands);
+        put_entry(entry, Form::Portable, &mut commands);
     }
     with_flags_command(entry, |command| encode_command(&mut commands, command.iter().copied()));
-    let mut parser = RequestParser::new();
-    let mut rest = &commands[..];
     let mut command_count = 0;
-    while let Ok(Parsed::Command { consumed }) = parser.parse(rest, &Limits::OF_SERVERS) {
-        rest = &rest[consumed..];
-        command_count += 1;
-    }
+    for_each_command(&commands, |_| command_count += 1);
     let first_expiry = entry.expire_at().into_iter().chain(entry.next_field_expiry()).min();
     CopiedKey { db, name: entry.key().to_vec(), commands: commands.freeze(), command_count, first_expiry }
 }

@@ -5,11 +5,11 @@
 //! `repl-diskless-sync no`, it goes through a file (`snapshot_file`). There is one cursor: while a save uses
 //! it, replicas wait, and their connections are kept alive.
 
+use bytes::Bytes;
 use rand_core::Rng;
 use squall_clock::Mono;
 use squall_commands::{ClientId, Engine};
-use squall_replication::{EofMark, Framing, ReplId, ReplicaKey, WantedDataset};
-use squall_store::rdb::VersionSeries;
+use squall_replication::{DatasetFormat, EofMark, Framing, ReplId, ReplicaKey, WantedDataset};
 use squall_store::{Keyspace, SnapshotOptions, SnapshotState};
 
 use super::Replication;
@@ -23,6 +23,7 @@ const WINDOW_BYTES: usize = 1024 * 1024;
 
 pub(super) struct FullSync {
     source: Source,
+    format: DatasetFormat,
     started: Mono,
     keys: u64,
 }
@@ -72,28 +73,44 @@ impl Replication {
     /// new one has to queue for the snapshot cursor.
     pub fn advance_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
         let needs_keys = self.wanted_dataset(engine).is_some_and(|wanted| !wanted.without_keys);
+        let format = self.full_sync.as_ref().map(|sync| sync.format).unwrap_or_default();
         match self.full_sync.as_mut().map(|sync| &mut sync.source) {
             None if needs_keys => return true,
             None => self.begin_full_sync(engine, effects),
             Some(_) if !self.primary.is_transferring() => self.abort_full_sync(engine, effects),
-            Some(Source::File(spool)) => spool.advance(engine, effects),
+            Some(Source::File(spool)) => {
+                let reads_keys = spool.uses_cursor();
+                spool.advance(engine, effects);
+                if reads_keys && self.abort_unreadable_transfer(engine, format) {
+                    self.abort_full_sync(engine, effects);
+                }
+            }
             Some(source) => {
+                let reads_keys = matches!(source, Source::Cursor);
                 let keyspace = match source {
                     Source::EmptyKeyspace(keyspace) => &mut **keyspace,
                     _ => &mut engine.data.keyspace,
                 };
                 let (pieces, state) = keyspace.take_snapshot_slice(slice::BYTES);
-                for piece in pieces {
-                    self.primary.send_dataset_bytes(piece);
-                }
-                if state == SnapshotState::Done {
-                    self.primary.finish_transfer(engine.data.now.mono);
-                    self.full_sync = None;
+                if reads_keys && self.abort_unreadable_transfer(engine, format) {
+                    self.abort_full_sync(engine, effects);
+                } else {
+                    self.send_slice(pieces, state, engine.data.now.mono);
                 }
             }
         }
         self.serve(engine, effects);
         false
+    }
+
+    fn send_slice(&mut self, pieces: Vec<Bytes>, state: SnapshotState, now: Mono) {
+        for piece in pieces {
+            self.primary.send_dataset_bytes(piece);
+        }
+        if state == SnapshotState::Done {
+            self.primary.finish_transfer(now);
+            self.full_sync = None;
+        }
     }
 
     pub(super) fn full_sync_disk_done(
@@ -152,9 +169,8 @@ impl Replication {
         // replica would apply it a second time.
         assert!(engine.data.propagation.is_empty(), "what was done is in the history");
         let aux = self.snapshot_aux(engine);
-        let series = if wanted.valkey_format { VersionSeries::Valkey } else { VersionSeries::Redis };
-        let options =
-            SnapshotOptions { dialect: engine.data.rdb_dialect(series), ..snapshot::options(engine) };
+        let dialect = self.foreign.dialect_of(engine, wanted.format);
+        let options = SnapshotOptions { dialect, ..snapshot::options(engine) };
         let source = match wanted {
             WantedDataset { without_keys: true, .. } => {
                 let mut keyspace = engine.data.create_keyspace();
@@ -179,7 +195,8 @@ impl Replication {
         // Replicas that start with this dataset have no database selected.
         engine.data.propagation.force_select();
         let keys = if wanted.without_keys { 0 } else { engine.data.keyspace.len() as u64 };
-        self.full_sync = Some(FullSync { source, started: engine.data.now.mono, keys });
+        self.full_sync =
+            Some(FullSync { source, format: wanted.format, started: engine.data.now.mono, keys });
         self.serve(engine, effects);
     }
 

@@ -29,6 +29,7 @@
 //!
 //! # The other modules
 //!
+//! - `foreign` sends replicas of other makes only what they understand.
 //! - `roles` makes this server a primary or a replica.
 //! - `decisions` keeps handovers, promotions, rewinds and restores through restarts.
 //! - `empty_start` tells whether a primary that starts may have lost its disk.
@@ -45,6 +46,7 @@ mod dataset_id;
 mod decisions;
 mod empty_start;
 mod failover;
+mod foreign;
 mod full_sync;
 mod generation;
 mod group;
@@ -79,6 +81,7 @@ pub use self::decisions::decisions_file;
 use self::decisions::{Abandoned, Decisions, UnsavedSync};
 use self::empty_start::EmptyStart;
 use self::failover::Failover;
+use self::foreign::ForeignReplicas;
 use self::full_sync::FullSync;
 use self::generation::Generation;
 use self::lineage::{Conflicts, Doubt, Order, Tracker, is_watched_by_squall};
@@ -111,6 +114,7 @@ pub(crate) struct Replication {
     unsaved_sync: Option<UnsavedSync>,
     /// The connections that have asked for this server's lineage.
     replicas_with_lineage: BTreeSet<ReplicaKey>,
+    foreign: ForeignReplicas,
     full_sync: Option<FullSync>,
     /// Replicas that wait for the keys that differ.
     rewinds: VecDeque<Rewind>,
@@ -171,6 +175,7 @@ impl Replication {
             doubt: None,
             unsaved_sync: None,
             replicas_with_lineage: BTreeSet::new(),
+            foreign: ForeignReplicas::default(),
             full_sync: None,
             rewinds: VecDeque::new(),
             has_streamed: false,
@@ -318,8 +323,8 @@ impl Replication {
         let may_feed = !awaits_successor(engine);
         let waiting = self.wait_clients.next_timeout(now, may_feed);
         let primary = self.primary.poll_timeout().filter(|_| may_feed);
-        match [primary, link, replica_check, waiting, failover] {
-            [primary, None, None, None, None] => primary,
+        match [primary, link, replica_check, waiting, failover, self.foreign.next_timeout()] {
+            [primary, None, None, None, None, None] => primary,
             all => soonest(all),
         }
     }

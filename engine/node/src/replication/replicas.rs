@@ -62,9 +62,13 @@ impl Replication {
                 "NOMASTERLINK This primary has started with less than you have: wait until it is known who leads",
             ));
         }
+        let request = self.receive_replica(engine, effects, session, request);
         let own = self.generation_to_serve().new_id(engine);
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
         self.extend_lineage(engine);
+        if answer.is_err() {
+            self.forget_foreign_replica(engine, effects, key);
+        }
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             PsyncReply::Continue(text) => match self.lineage(engine) {
                 Some(lineage) if self.replicas_with_lineage.contains(&key) => {
@@ -212,6 +216,7 @@ impl Replication {
     pub fn client_closed(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) {
         self.wait_clients.forget(id);
         self.replicas_with_lineage.remove(&ReplicaKey(id.0));
+        self.forget_foreign_replica(engine, effects, ReplicaKey(id.0));
         self.primary.connection_closed(ReplicaKey(id.0), engine.data.now.mono);
         self.serve(engine, effects);
     }
@@ -273,6 +278,7 @@ impl Replication {
 
     /// Carries out what the primary protocol has decided, and wakes the replicas that have unsent stream.
     pub(super) fn serve(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.advance_foreign_replicas(engine, effects);
         while let Some(event) = self.primary.poll_event() {
             match event {
                 PrimaryEvent::Send { replica, bytes } => {

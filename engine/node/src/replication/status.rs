@@ -207,6 +207,7 @@ impl Replication {
             }
             fields.add(&format!("slave{number}"), value);
         }
+        self.foreign.info(engine.data.now.mono, &mut fields);
         fields.add("master_failover_state", self.failover_state());
         fields.add("writes_throttled_ms", self.write_delay.total(engine.data.now.mono).as_millis());
         self.info_of_conflicts(engine, &mut fields);

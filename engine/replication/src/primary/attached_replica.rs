@@ -4,6 +4,7 @@
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 
+use super::screening::{DatasetFormat, Screen};
 use super::write_throttle::Throttle;
 use crate::{Lag, ReplOffset};
 
@@ -25,6 +26,8 @@ pub struct ReplicaInfo {
 #[derive(Debug)]
 pub(super) struct AttachedReplica {
     pub(super) address: Address,
+    /// What the replica has announced with `REPLCONF version`.
+    pub(super) version: Option<String>,
     pub(super) capabilities: Capabilities,
     pub(super) dataset_options: DatasetOptions,
     pub(super) phase: Phase,
@@ -42,6 +45,10 @@ pub(super) struct AttachedReplica {
     pub(super) over_soft_limit_since: Option<Mono>,
     /// The state of the write throttle, from the beginning of the dataset until the replica has caught up.
     pub(super) throttle: Option<Throttle>,
+    /// Set if the server reads the stream before the replica gets it.
+    pub(super) screen: Option<Screen>,
+    /// Whether its acknowledgements mean that it has the writes.
+    pub(super) is_counted: bool,
 }
 
 /// What a replica has announced with `REPLCONF capa`.
@@ -59,16 +66,18 @@ pub(super) struct Capabilities {
     pub(super) rewind: bool,
     /// The replica answers requests to secure the stream.
     pub(super) secure: bool,
+    /// The replica could take its full sync over a second connection.
+    pub(super) rdb_channel: bool,
 }
 
 /// Which parts of the dataset a connection asked for, and in which format.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct DatasetOptions {
     /// The replica disconnects after the dataset, so no stream is kept for it.
     pub(super) rdb_only: bool,
     pub(super) without_keys: bool,
-    /// The replica reads the format of Valkey 9.
-    pub(super) valkey_format: bool,
+    /// `None` while the server has not decided on it.
+    pub(super) format: Option<DatasetFormat>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,8 +102,13 @@ impl AttachedReplica {
     pub(super) fn new(address: Address, now: Mono) -> AttachedReplica {
         AttachedReplica {
             address,
+            version: None,
             capabilities: Capabilities::default(),
-            dataset_options: DatasetOptions::default(),
+            dataset_options: DatasetOptions {
+                rdb_only: false,
+                without_keys: false,
+                format: Some(DatasetFormat::default()),
+            },
             phase: Phase::Handshake,
             acked_offset: None,
             durable_offset: None,
@@ -103,15 +117,15 @@ impl AttachedReplica {
             last_heard: now,
             over_soft_limit_since: None,
             throttle: None,
+            screen: None,
+            is_counted: true,
         }
     }
 
     /// Whether the replica waits for a dataset with these properties.
-    pub(super) fn waits_for(&self, without_keys: bool, valkey_format: bool) -> bool {
+    pub(super) fn waits_for(&self, without_keys: bool, format: DatasetFormat) -> bool {
         let wanted = self.dataset_options;
-        self.waits_for_snapshot()
-            && wanted.without_keys == without_keys
-            && wanted.valkey_format == valkey_format
+        self.waits_for_snapshot() && wanted.without_keys == without_keys && wanted.format == Some(format)
     }
 
     /// Whether the replica has sent PSYNC: INFO's `connected_slaves` counts it then.

@@ -16,6 +16,7 @@ use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos};
 
 use super::attached_replica::{AttachedReplica, Phase};
+use super::screening::DatasetFormat;
 use super::write_throttle::Throttle;
 use super::{Primary, ReplconfError, ReplicaKey, SyncRequest};
 use crate::{History, Position, ReplId};
@@ -40,9 +41,7 @@ pub struct WantedDataset {
     pub framing: Framing,
     /// Whether the dataset has only the functions, and no keys.
     pub without_keys: bool,
-    /// Whether the dataset has the format of Valkey 9 where that of Redis differs. Neither can read the
-    /// other's hashes with expiring fields.
-    pub valkey_format: bool,
+    pub format: DatasetFormat,
 }
 
 /// The reply to PSYNC.
@@ -255,16 +254,12 @@ impl Primary {
         }
         let waiting = self.replicas.values().filter_map(|replica| match replica.phase {
             Phase::WaitingForSnapshot { since, .. } => {
-                Some((since, replica.dataset_options.without_keys, replica.dataset_options.valkey_format))
+                Some((since, replica.dataset_options.without_keys, replica.dataset_options.format?))
             }
             _ => None,
         });
-        let (since, without_keys, valkey_format) = waiting.min()?;
-        let wanted = WantedDataset {
-            framing: self.framing_for(without_keys, valkey_format),
-            without_keys,
-            valkey_format,
-        };
+        let (since, without_keys, format) = waiting.min()?;
+        let wanted = WantedDataset { framing: self.framing_for(without_keys, format), without_keys, format };
         let framing = wanted.framing;
         let waiting = self.replicas_waiting_for(wanted).len();
         let replicas_max = self.options.diskless_replicas_max;
@@ -383,9 +378,8 @@ impl Primary {
 
     /// The framing of the next dataset of this kind. All its replicas get the same bytes, so one that cannot
     /// read an end mark makes all of them get a length.
-    fn framing_for(&self, without_keys: bool, valkey_format: bool) -> Framing {
-        let mut waiting =
-            self.replicas.values().filter(|replica| replica.waits_for(without_keys, valkey_format));
+    fn framing_for(&self, without_keys: bool, format: DatasetFormat) -> Framing {
+        let mut waiting = self.replicas.values().filter(|replica| replica.waits_for(without_keys, format));
         let all_read_marks = waiting.all(|replica| replica.capabilities.eof);
         if without_keys || (self.options.diskless && all_read_marks) {
             Framing::UntilMark
@@ -395,8 +389,7 @@ impl Primary {
     }
 
     fn replicas_waiting_for(&self, wanted: WantedDataset) -> Vec<ReplicaKey> {
-        let matches =
-            |replica: &AttachedReplica| replica.waits_for(wanted.without_keys, wanted.valkey_format);
+        let matches = |replica: &AttachedReplica| replica.waits_for(wanted.without_keys, wanted.format);
         self.replicas.iter().filter(|(_, replica)| matches(replica)).map(|(key, _)| *key).collect()
     }
 

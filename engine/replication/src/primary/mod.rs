@@ -5,12 +5,14 @@
 //! The server makes the dataset's bytes, moves bytes to and from sockets, and replies to commands. `replconf`
 //! parses REPLCONF and PSYNC, `full_sync` decides which replica gets what, `rewind` takes back a replica
 //! whose history has parted from this server's, `securing` asks replicas to make the stream durable,
+//! `screening` keeps data from replicas that may not understand it,
 //! `write_throttle` slows clients' writes down so that synchronisations finish, `timers` does what is due.
 
 mod attached_replica;
 mod full_sync;
 mod replconf;
 mod rewind;
+mod screening;
 mod securing;
 mod timers;
 mod write_throttle;
@@ -32,6 +34,7 @@ use crate::{Backlog, History, Position, ReplId, ReplOffset};
 pub use self::attached_replica::ReplicaInfo;
 pub use self::full_sync::{EofMark, Framing, PsyncReply, SyncCounts, WantedDataset};
 pub use self::replconf::{ReplconfError, SyncRequest};
+pub use self::screening::{DatasetFormat, Introduction};
 pub use self::securing::{SecuringReplica, ToSecure};
 
 /// The server's number for the connection of a replica.
@@ -350,8 +353,10 @@ impl Primary {
 
     /// The part of the stream that waits for this replica; empty while it does not read the stream.
     pub fn stream_slices<'a>(&'a self, key: ReplicaKey, slices: &mut [IoSlice<'a>]) -> usize {
-        match (self.backlog.as_ref(), self.replicas.get(&key).map(|replica| replica.phase)) {
-            (Some(backlog), Some(Phase::Online { sent })) => backlog.slices(sent, slices),
+        let (Some(backlog), Some(replica)) = (&self.backlog, self.replicas.get(&key)) else { return 0 };
+        match (replica.phase, &replica.screen) {
+            (Phase::Online { sent }, None) => backlog.slices(sent, slices),
+            (Phase::Online { sent }, Some(screen)) => screen.slices(backlog, sent, slices),
             _ => 0,
         }
     }
@@ -364,6 +369,9 @@ impl Primary {
         };
         sent.0 += count as u64;
         assert!(*sent <= self.history.offset, "a replica was sent more than there is");
+        if let Some(screen) = &mut replica.screen {
+            screen.forget_before(*sent);
+        }
         self.record_progress(key, count as u64);
         self.trim_backlog();
     }
@@ -415,7 +423,8 @@ impl Primary {
             ReplconfOption::CapaSite => replica.capabilities.site = true,
             ReplconfOption::CapaRewind => replica.capabilities.rewind = true,
             ReplconfOption::CapaSecure => replica.capabilities.secure = true,
-            ReplconfOption::ReadsValkeyFormat(reads) => replica.dataset_options.valkey_format = reads,
+            ReplconfOption::CapaRdbChannel => replica.capabilities.rdb_channel = true,
+            ReplconfOption::Version(version) => replica.version = Some(version),
             ReplconfOption::RdbOnly(wanted) => replica.dataset_options.rdb_only = wanted,
             ReplconfOption::WithoutKeys(wanted) => replica.dataset_options.without_keys = wanted,
             ReplconfOption::Ack(_) | ReplconfOption::GetAck | ReplconfOption::Other => {
@@ -517,7 +526,7 @@ impl Primary {
     /// How many replicas have applied everything before `offset`: the reply to WAIT. What was merely sent
     /// does not count, because it is lost with the connection.
     pub fn count_acknowledged(&self, offset: ReplOffset) -> usize {
-        self.replicas.values().filter(|replica| replica.has_applied(offset)).count()
+        self.counted_replicas().filter(|replica| replica.has_applied(offset)).count()
     }
 
     /// How many replicas have everything before `offset` on disk: the reply to WAITAOF. A replica that has
@@ -527,7 +536,7 @@ impl Primary {
         let has_it = |replica: &&AttachedReplica| {
             replica.is_online() && replica.durable_offset.is_some_and(|end| end >= offset)
         };
-        self.replicas.values().filter(has_it).count()
+        self.counted_replicas().filter(has_it).count()
     }
 
     /// How many replicas have sent an acknowledgement within `lag_max` (`min-replicas-max-lag`).
@@ -537,7 +546,7 @@ impl Primary {
         let is_good = |replica: &&AttachedReplica| {
             replica.has_applied(ReplOffset(0)) && replica.since_acknowledgement(now) <= lag_max
         };
-        self.replicas.values().filter(is_good).count()
+        self.counted_replicas().filter(is_good).count()
     }
 
     /// The synchronisations since the last call.
@@ -551,6 +560,10 @@ impl Primary {
     }
 
     // --- Internal ---
+
+    fn counted_replicas(&self) -> impl Iterator<Item = &AttachedReplica> {
+        self.replicas.values().filter(|replica| replica.is_counted)
+    }
 
     fn start_backlog(&mut self) {
         self.lag_tracker = LagTracker::default();

@@ -8,6 +8,8 @@ use crate::{Position, ReplId, ReplOffset};
 
 /// An announced address of this length or more is refused; the bound is that of Redis.
 const ADDRESS_BYTES_MAX: usize = 256;
+/// A longer text is no version, and is not kept.
+const VERSION_BYTES_MAX: usize = 64;
 
 /// A request of PSYNC or SYNC.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,8 +35,8 @@ pub(super) enum ReplconfOption {
     CapaRewind,
     CapaSecure,
     CapaSite,
-    /// Whether `version` names Valkey 9 or later.
-    ReadsValkeyFormat(bool),
+    CapaRdbChannel,
+    Version(String),
     /// An option without effect here.
     Other,
     RdbOnly(bool),
@@ -154,9 +156,11 @@ fn parse_option(lowered: &[u8], option: &[u8], value: &[u8]) -> Result<ReplconfO
         b"capa" if value.eq_ignore_ascii_case(b"rewind") => ReplconfOption::CapaRewind,
         b"capa" if value.eq_ignore_ascii_case(b"secure") => ReplconfOption::CapaSecure,
         b"capa" if value.eq_ignore_ascii_case(b"site") => ReplconfOption::CapaSite,
-        b"version" => {
-            ReplconfOption::ReadsValkeyFormat(major_version(value).is_some_and(|number| number >= 9))
+        b"capa" if value.eq_ignore_ascii_case(b"rdb-channel-repl") => ReplconfOption::CapaRdbChannel,
+        b"version" if value.len() <= VERSION_BYTES_MAX => {
+            ReplconfOption::Version(String::from_utf8_lossy(value).into_owned())
         }
+        b"version" => ReplconfOption::Other,
         // An unknown capability is no error, so that newer replicas can follow this server.
         b"capa" => ReplconfOption::Other,
         b"rdb-only" => match parse_integer(value).ok_or(ReplconfError::NotAnInteger)? {
@@ -179,11 +183,6 @@ fn excludes_keys(value: &[u8]) -> Result<bool, ReplconfError> {
         without_keys = true;
     }
     Ok(without_keys)
-}
-
-/// The first number of a version.
-fn major_version(release: &[u8]) -> Option<i64> {
-    parse_integer(release.split(|byte| *byte == b'.').next()?)
 }
 
 fn parse_offset(word: &[u8]) -> Option<ReplOffset> {
@@ -216,25 +215,6 @@ impl fmt::Display for ReplconfError {
             ReplconfError::NotAMember => f.write_str(
                 "ERR This shard is a group, and only its members replicate it. GROUP ADD takes a server in.",
             ),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use squall_resp::OwnedArgs;
-
-    /// Valkey 9 and Redis write some values in different formats.
-    #[test]
-    fn the_version_tells_the_format_that_a_replica_reads() {
-        for (version, reads) in
-            [("8.2.3", false), ("8.1.0", false), ("9.0.1", true), ("10.0.0", true), ("x", false)]
-        {
-            let args = OwnedArgs::from_slices(&[b"REPLCONF", b"version", version.as_bytes()]);
-            let mut options = Vec::new();
-            assert_eq!(parse_options(args.as_args(), |option| options.push(option)), Ok(()));
-            assert_eq!(options, [ReplconfOption::ReadsValkeyFormat(reads)], "{version}");
         }
     }
 }

@@ -32,6 +32,7 @@ mod connections;
 mod embedded;
 mod encryption;
 mod examples;
+mod excluded_replicas;
 mod failover;
 mod first_release;
 mod groups;

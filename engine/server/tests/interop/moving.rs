@@ -176,21 +176,22 @@ fn the_lengths_that_only_some_servers_pad_move_in_and_out_again() {
         follow(&squall, &original);
         ask(&squall, "REPLICAOF NO ONE");
         assert_same_listpacks(&squall, &original, "a full sync to Squall");
-        squall.client().done(&["CONFIG", "SET", "rdb-listpack-padding", padding]);
 
         let copy = Server::start(other, &LARGE_LISTPACKS);
         follow(&copy, &squall);
         assert_same_listpacks(&copy, &original, "a full sync from Squall");
 
         ask(&copy, "REPLICAOF NO ONE");
+        copy_listpacks_by_migrate(&squall, &copy);
+        assert_same_listpacks(&copy, &original, "MIGRATE");
+
+        // Only the reader of a payload or a file cannot be asked.
+        squall.client().done(&["CONFIG", "SET", "rdb-listpack-padding", padding]);
         for key in KEYS_WITH_LISTPACKS {
             let Value::Bulk(payload) = squall.client().done(&["DUMP", key]) else { panic!("{key} is gone") };
             copy.client().done(&[b"RESTORE", key.as_bytes(), b"0", &payload, b"REPLACE"]);
         }
         assert_same_listpacks(&copy, &original, "DUMP and RESTORE");
-
-        copy_listpacks_by_migrate(&squall, &copy);
-        assert_same_listpacks(&copy, &original, "MIGRATE");
 
         ask(&squall, "SAVE");
         let loaded = Server::start_in(&squall.directory(), other, &LARGE_LISTPACKS);
@@ -201,14 +202,11 @@ fn the_lengths_that_only_some_servers_pad_move_in_and_out_again() {
 /// Each of the three servers refuses the RDB version of another one, or its lengths.
 #[test]
 fn a_restored_key_reaches_a_replica_that_cannot_read_its_payload() {
-    let routes =
-        [(NewestRedis, Program::Redis, "yes"), (Valkey, NewestRedis, "no"), (Program::Redis, Valkey, "no")];
-    for (from, to, padding) in
-        routes.into_iter().filter(|(from, to, _)| from.is_installed() && to.is_installed())
-    {
+    let routes = [(NewestRedis, Program::Redis), (Valkey, NewestRedis), (Program::Redis, Valkey)];
+    for (from, to) in routes.into_iter().filter(|(from, to)| from.is_installed() && to.is_installed()) {
         let source = Server::start(from, &LARGE_LISTPACKS);
         write_padded_lengths(&source);
-        let squall = Server::squall(&[&LARGE_LISTPACKS[..], &["--rdb-listpack-padding", padding]].concat());
+        let squall = Server::squall(&LARGE_LISTPACKS);
         let replica = Server::start(to, &LARGE_LISTPACKS);
         follow(&replica, &squall);
 
@@ -301,7 +299,6 @@ fn a_slot_moves_out_with_the_lengths_that_the_target_does_not_pad() {
         let pair = Pair::start(other);
         let text = "x".repeat(PADDED_LENGTHS[0]);
         let mut client = pair.ours.client();
-        client.done(&["CONFIG", "SET", "rdb-listpack-padding", "no"]);
         client.done(&["XADD", "foo", "1", "field", &text, "next", "1"]);
         let entries = client.done(&["XRANGE", "foo", "-", "+"]);
         pair.order(&pair.ours, &pair.theirs, "12182 12182");

@@ -213,7 +213,11 @@ impl ElementReader for FieldsReader {
             ExpiryEncoding::None => None,
             ExpiryEncoding::Absolute => (time != 0).then_some(time),
             ExpiryEncoding::RelativeTo(first) => (time != 0).then(|| first.saturating_add(time - 1)),
-            ExpiryEncoding::AfterValue => u64::try_from(i64::from_le_bytes(reader.array()?)).ok(),
+            // Valkey takes times up to 2^63 ms. The latest one here lies in the year 10889, which is as good.
+            ExpiryEncoding::AfterValue => {
+                let at = u64::try_from(i64::from_le_bytes(reader.array()?)).ok();
+                at.map(|at| at.min(FIELD_EXPIRY_MAX.0))
+            }
         };
         let (mut field_digits, mut value_digits) = (itoa::Buffer::new(), itoa::Buffer::new());
         let (field, value) = (field.as_bytes(&mut field_digits), value.as_bytes(&mut value_digits));

@@ -16,6 +16,7 @@ mod slice;
 mod validation;
 
 pub use item::Item;
+pub(crate) use padding::SHORTEST_DISPUTED_TEXT_BYTES;
 pub use slice::{Iter, ListpackBytes};
 
 use std::borrow::Cow;

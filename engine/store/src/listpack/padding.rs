@@ -1,9 +1,12 @@
 //! The three backwards lengths that servers write in two ways.
 //!
-//! The lengths 2^14 - 1, 2^21 - 1 and 2^28 - 1 just fit into two, three and four bytes. Redis 7.0 and Squall up to 0.3.0
-//! pad them with a leading zero, while Redis 8.10 and Valkey 9.1 do not. Each of those servers reads only its own form,
-//! and the RDB version does not tell the forms apart. Squall reads both, keeps the padded one in memory, and writes the
-//! one that [`Dialect`](crate::rdb::Dialect) asks for.
+//! The lengths 2^14 - 1, 2^21 - 1 and 2^28 - 1 just fit into two, three and four bytes. Older servers pad them with a
+//! leading zero, and newer ones do not. Each server reads only its own form, and the RDB version does not tell the forms
+//! apart. Squall reads both, keeps the padded one in memory, and writes the one that [`Dialect`](crate::rdb::Dialect) asks
+//! for.
+//!
+//! No third form suits both kinds. Each reader skips as many bytes as it would have written, and then reads the length
+//! backwards from there, so the same bytes would have to end at two places. A text of these lengths also has only one head.
 
 use std::borrow::Cow;
 
@@ -12,6 +15,9 @@ use super::{END, HEADER_BYTES, ListpackBytes};
 
 /// The lengths of an element's head and text that can be padded, in ascending order.
 const PADDED_LENGTHS: [usize; 3] = [(1 << 14) - 1, (1 << 21) - 1, (1 << 28) - 1];
+
+/// The shortest text whose length can be padded. Its head has five bytes.
+pub(crate) const SHORTEST_DISPUTED_TEXT_BYTES: usize = PADDED_LENGTHS[0] - 5;
 
 impl ListpackBytes {
     /// The bytes for a server that does not pad lengths.

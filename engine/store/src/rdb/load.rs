@@ -50,6 +50,8 @@ pub struct Loader {
     is_blessed: bool,
     /// The metadata of the next pair, if it is a Memcached item.
     item: Option<ItemMetadata>,
+    /// If the next pair is a stream: when its consumers last got an entry.
+    activity: Option<Vec<u8>>,
     /// The pair whose value is being read element by element.
     partial_pair: Option<PartialPair>,
     /// A key whose value was valid but could not be stored.
@@ -121,6 +123,7 @@ impl Loader {
             access_info: None,
             is_blessed: false,
             item: None,
+            activity: None,
             partial_pair: None,
             refused_key: None,
             unfinished_key: None,
@@ -323,6 +326,9 @@ impl Loader {
                 if name.as_bytes(&mut name_digits) == ITEM_FIELD {
                     self.item = ItemMetadata::decode(value.as_bytes(&mut value_digits));
                 }
+                if name.as_bytes(&mut name_digits) == super::ACTIVITY_FIELD {
+                    self.activity = Some(value.as_bytes(&mut value_digits).to_vec());
+                }
                 if let Some(seed) = self.loaded.aux.hash_seed {
                     keyspace.adopt_hash_seed(seed);
                 }
@@ -351,6 +357,12 @@ impl Loader {
     ) -> Result<(), ReadError> {
         // The key is read first, so that an error can name it.
         let key = reader.string()?;
+        // Squall itself puts the types of Redis into files of Valkey's series, since Valkey has no form for them.
+        let is_written_by_squall =
+            self.loaded.aux.dataset_id.is_some() || self.loaded.aux.hash_seed.is_some();
+        if !is_written_by_squall {
+            reader.known_in_series(type_byte)?;
+        }
         let kind = ValueKind::of(type_byte)?;
         let mut key_digits = itoa::Buffer::new();
         let key = key.as_bytes(&mut key_digits);
@@ -412,10 +424,13 @@ impl Loader {
     fn store(
         &mut self,
         key: &[u8],
-        value: Value,
+        mut value: Value,
         expire_at: Option<UnixMs>,
         keyspace: &mut Keyspace,
     ) -> Result<(), ReadError> {
+        if let (Some(times), Value::Stream(stream)) = (self.activity.take(), &mut value) {
+            crate::stream::rdb::restore_activity(stream, &times);
+        }
         if self.is_dropped(expire_at) {
             (self.access_info, self.is_blessed, self.item) = (None, false, None);
             self.loaded.expired_keys += 1;

@@ -18,8 +18,10 @@
 //! ```
 //! `write.rs` writes these items and `read.rs` reads them; `module_data.rs` has what modules write. `load.rs` loads
 //! a whole file as its bytes arrive, and `payload.rs` has DUMP and RESTORE. Whole files are written by `snapshot`.
+//! `features.rs` says what a value asks of the server that reads it.
 
 mod crc64;
+mod features;
 mod graphs;
 mod load;
 mod long_fields;
@@ -39,6 +41,7 @@ pub(crate) mod ziplist;
 pub(crate) mod zipmap;
 
 pub use crc64::crc64;
+pub use features::{Feature, Features, REDIS_FIELD_EXPIRY_MAX, UnreadableKey, has_disputed_length};
 pub(crate) use graphs::GraphWriter;
 pub use graphs::{GraphSource, Graphs};
 pub use load::{LoadOptions, Loaded, Loader, Loading};
@@ -65,6 +68,8 @@ use std::fmt;
 /// The version that files have by default. A file has a later one only if a value needs it, so that older servers
 /// can read it for as long as possible.
 pub const RDB_VERSION: u16 = 10;
+/// The oldest version that says when a consumer of a stream last got an entry.
+const RDB_VERSION_CONSUMER_ACTIVITY: u16 = 11;
 /// The oldest version with field expiry.
 pub const RDB_VERSION_FIELD_EXPIRY: u16 = 12;
 
@@ -73,6 +78,8 @@ pub(crate) const VALKEY_VERSION_MIN: u16 = 80;
 /// A Valkey release that writes this version. A replica names its release in the handshake; a
 /// Valkey primary then sends a version that this release can read, or refuses the synchronisation.
 pub const VALKEY_RELEASE: &str = "9.1.0";
+/// The last type byte that Valkey 9.1 has. The later ones of Redis mean something else in later releases of Valkey.
+const VALKEY_TYPE_MAX: u8 = 22;
 /// From this version on, a file ends with a checksum.
 const CHECKSUM_SINCE: u16 = 5;
 
@@ -91,11 +98,26 @@ pub struct Dialect {
     pub series: VersionSeries,
     /// Whether three lengths in listpacks get a leading zero, as `listpack/padding.rs` explains.
     pub pads_listpacks: bool,
+    /// What the reader is known not to understand.
+    pub lacks: Features,
 }
 
 impl Dialect {
-    /// What every release of Squall reads.
-    pub const COMMON: Dialect = Dialect { series: VersionSeries::Redis, pads_listpacks: true };
+    /// What every release of Squall reads. Redis 7.0 reads it too, as far as it knows the types.
+    pub const COMMON: Dialect = Dialect {
+        series: VersionSeries::Redis,
+        pads_listpacks: true,
+        lacks: Features::NONE.with(Feature::ConsumerActivity),
+    };
+
+    /// The oldest version of Redis that has the forms which this dialect gives to ordinary values.
+    pub(crate) fn version_min(self) -> u16 {
+        if self.lacks.contains(Feature::ConsumerActivity) {
+            RDB_VERSION
+        } else {
+            RDB_VERSION_CONSUMER_ACTIVITY
+        }
+    }
 }
 
 /// No string is longer, because a key's length is stored in 32 bits.
@@ -164,6 +186,8 @@ pub(crate) const TYPE_MODULE: u8 = 7;
 const BLESSED_FIELD: &[u8] = b"squall-blessed";
 /// An auxiliary field before a string that a Memcached client has stored, with its metadata.
 const ITEM_FIELD: &[u8] = b"squall-item";
+/// An auxiliary field before a stream whose form cannot say when its consumers last got an entry, with these times.
+const ACTIVITY_FIELD: &[u8] = b"squall-activity";
 
 /// How many bytes of a key an error message shows.
 const KEY_BYTES_SHOWN_MAX: usize = 200;

@@ -23,10 +23,16 @@ pub fn dump(entry: &Entry) -> Vec<u8> {
 /// The payload for a server that reads this dialect.
 pub fn dump_for(entry: &Entry, dialect: Dialect) -> Vec<u8> {
     let mut out = BytesMut::new();
-    out.put_u8(type_byte(entry, dialect.series));
+    out.put_u8(type_byte(entry, dialect));
     put_value(&mut out, entry, true, dialect);
-    let is_valkeys_own = dialect.series == VersionSeries::Valkey && entry.next_field_expiry().is_some();
-    with_footer(out, if is_valkeys_own { VALKEY_VERSION_MIN } else { entry.rdb_version() })
+    let is_valkeys_own = dialect.series == VersionSeries::Valkey
+        && entry.hash().is_some_and(|hash| hash.next_expiry().is_some());
+    let version = match entry.object() {
+        _ if is_valkeys_own => VALKEY_VERSION_MIN,
+        Some(Value::Stream(_)) => entry.rdb_version().max(dialect.version_min()),
+        _ => entry.rdb_version(),
+    };
+    with_footer(out, version)
 }
 
 /// The payload of a value that has no key.
@@ -66,6 +72,7 @@ pub fn restore(payload: &[u8], limits: &EncodingLimits) -> Result<Value, RdbErro
     let value = reader
         .skip_key_data()
         .and_then(|_| reader.byte())
+        .and_then(|type_byte| reader.known_in_series(type_byte))
         .and_then(|type_byte| reader.value(type_byte, limits))
         .map_err(|error| error_at(&reader, error))?;
     match reader.position() == body.len() {

@@ -121,6 +121,14 @@ impl<'a> Reader<'a> {
         Reader { is_valkey_series, ..self }
     }
 
+    /// Refuses a type of a later release of Valkey, which would be mistaken for a type of Redis.
+    pub(super) fn known_in_series(&self, type_byte: u8) -> Result<u8, ReadError> {
+        if self.is_valkey_series && type_byte > super::VALKEY_TYPE_MAX {
+            return Err(RdbErrorKind::UnknownType(type_byte).into());
+        }
+        Ok(type_byte)
+    }
+
     pub fn is_valkey_series(&self) -> bool {
         self.is_valkey_series
     }

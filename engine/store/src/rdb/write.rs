@@ -6,7 +6,8 @@ use squall_clock::UnixMs;
 use super::lzf::compress;
 use super::metadata::Aux;
 use super::{
-    BLESSED_FIELD, Dialect, ITEM_FIELD, TYPE_MODULE, TYPE_STRING, VALKEY_VERSION_MIN, VersionSeries, opcode,
+    ACTIVITY_FIELD, BLESSED_FIELD, Dialect, ITEM_FIELD, TYPE_MODULE, TYPE_STRING, VALKEY_VERSION_MIN,
+    VersionSeries, opcode,
 };
 use crate::access_clock::{AccessClock, AccessInfo};
 use crate::array;
@@ -75,12 +76,12 @@ pub(super) fn put_aux(out: &mut BytesMut, name: &[u8], value: &[u8]) {
 }
 
 /// Writes everything of an entry except its value: expiry time, access information, type and key.
-pub(crate) fn put_entry_head(
-    out: &mut BytesMut,
-    entry: &Entry,
-    access_clock: AccessClock,
-    series: VersionSeries,
-) {
+pub(crate) fn put_entry_head(out: &mut BytesMut, entry: &Entry, access_clock: AccessClock, dialect: Dialect) {
+    if let Some(Value::Stream(stream)) = entry.object()
+        && let Some(times) = stream::rdb::omitted_activity(stream, dialect)
+    {
+        put_aux(out, ACTIVITY_FIELD, &times);
+    }
     if entry.is_blessed() {
         put_aux(out, BLESSED_FIELD, b"1");
     }
@@ -99,13 +100,13 @@ pub(crate) fn put_entry_head(
         }
         Some(AccessInfo::Frequency(counter)) => out.put_slice(&[opcode::FREQUENCY, counter]),
     }
-    out.put_u8(type_byte(entry, series));
+    out.put_u8(type_byte(entry, dialect));
     put_string(out, entry.key(), false);
 }
 
-pub(super) fn type_byte(entry: &Entry, series: VersionSeries) -> u8 {
+pub(super) fn type_byte(entry: &Entry, dialect: Dialect) -> u8 {
     if let Some(hash) = entry.hash() {
-        return hash::rdb::type_byte(hash, series);
+        return hash::rdb::type_byte(hash, dialect.series);
     }
     if let StoredValue::Packed(packed) = entry.stored_value() {
         return match packed.kind {
@@ -120,7 +121,7 @@ pub(super) fn type_byte(entry: &Entry, series: VersionSeries) -> u8 {
         Some(Value::List(list)) => list::rdb::type_byte(list),
         Some(Value::Set(set)) => set::rdb::type_byte(set),
         Some(Value::Hash(_)) => unreachable!("the entry is no hash"),
-        Some(Value::Stream(stream)) => stream::rdb::Form::of(stream).type_byte(),
+        Some(Value::Stream(stream)) => stream::rdb::Form::of(stream).in_dialect(dialect).type_byte(),
         Some(Value::Module(_)) => TYPE_MODULE,
         Some(Value::Array(_)) => array::rdb::TYPE,
         Some(Value::ZSet(zset)) => zset::rdb::type_byte(zset),

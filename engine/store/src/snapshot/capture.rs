@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use super::{Loan, Loans, SnapshotOptions};
 use crate::dict::{SEGMENT_ENTRIES_MAX, Segment};
 use crate::entry::{Entry, Value};
-use crate::rdb::{has_to_be_sliced, put_entry_head, put_value};
+use crate::rdb::{UnreadableKey, has_to_be_sliced, put_entry_head, put_value};
 use crate::{Slot, slot_of};
 
 /// Larger strings and collections are encoded later.
@@ -37,6 +37,8 @@ pub(crate) struct Capture {
     pub loans: Loans,
     /// Only the keys of these slots are written.
     pub slots: Option<RangeInclusive<Slot>>,
+    /// The first captured key that the reader of the snapshot cannot load.
+    pub(super) unreadable: Option<UnreadableKey>,
     /// The cursor: all entries at lower positions are captured.
     position: u64,
 }
@@ -73,6 +75,7 @@ impl Capture {
             options,
             encoded,
             deferred,
+            unreadable: None,
             loans: Loans::default(),
             slots: None,
             position: 0,
@@ -121,6 +124,10 @@ impl Capture {
             return;
         }
         let SnapshotOptions { access_clock, dialect, .. } = self.options;
+        if let Some(feature) = dialect.lacks.first_needed_by(entry) {
+            let db = self.number;
+            self.unreadable.get_or_insert_with(|| UnreadableKey { db, key: entry.key().to_vec(), feature });
+        }
         let value = match (entry.string(), entry.object()) {
             (Some(string), _) if has_to_be_sliced(string.len()) => {
                 DeferredValue::LongString(self.loans.lend(string.to_bytes()))
@@ -133,13 +140,13 @@ impl Capture {
             }
             _ => {
                 let tail = self.encoded.tail();
-                put_entry_head(tail, entry, access_clock, dialect.series);
+                put_entry_head(tail, entry, access_clock, dialect);
                 put_value(tail, entry, compress, dialect);
                 return;
             }
         };
         let mut head = BytesMut::new();
-        put_entry_head(&mut head, entry, access_clock, dialect.series);
+        put_entry_head(&mut head, entry, access_clock, dialect);
         self.deferred.push(DeferredEntry { head, value });
     }
 }

@@ -23,7 +23,7 @@ use crate::db::Db;
 use crate::entry::Value;
 use crate::lazy_free::LazyFreeQueue;
 use crate::rdb::{
-    Aux, Compressed, Dialect, Fields, LongString, Progress, RDB_VERSION, magic, put_compressed_start,
+    Aux, Compressed, Dialect, Fields, LongString, Progress, UnreadableKey, magic, put_compressed_start,
     put_file_end, put_file_start, put_piece, put_plain_start, put_resize, put_select, put_string,
 };
 use capture::{DeferredEntry, DeferredValue};
@@ -86,6 +86,8 @@ pub(crate) struct Snapshot {
     written_collections: LazyFreeQueue,
     /// The content of flushed databases.
     flushed: VecDeque<Flushed>,
+    /// A key that the reader cannot load, from when it is about to be written until somebody takes it.
+    pub unreadable: Option<UnreadableKey>,
     done: bool,
 }
 
@@ -99,7 +101,7 @@ impl Snapshot {
     pub fn begin(options: SnapshotOptions, dbs: &[Db], aux: &Aux) -> Snapshot {
         let mut stream = Stream::starting(options.checksum);
         let has_field_expiry = dbs.iter().any(|db| db.expiring_collections_len() > 0);
-        let version = dbs.iter().map(Db::rdb_version).max().unwrap_or(RDB_VERSION);
+        let version = dbs.iter().map(Db::rdb_version).fold(options.dialect.version_min(), u16::max);
         put_file_start(stream.tail(), aux, magic(version, has_field_expiry, options.dialect.series));
         Snapshot {
             options,
@@ -114,6 +116,7 @@ impl Snapshot {
             collection_rest: None,
             written_collections: LazyFreeQueue::default(),
             flushed: VecDeque::new(),
+            unreadable: None,
             done: false,
         }
     }
@@ -229,6 +232,7 @@ impl Snapshot {
         if capture.encoded.is_empty() && capture.deferred.is_empty() {
             return 0;
         }
+        self.unreadable = self.unreadable.take().or(capture.unreadable.take());
         self.select(capture);
         if !capture.encoded.is_empty() {
             let chunk = capture.encoded.first();

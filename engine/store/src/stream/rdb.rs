@@ -12,10 +12,12 @@
 //! ```
 //! A stream is written in the oldest form that can hold it, since older servers know only these: type 19, which
 //! all readers of RDB version 10 know and which has no activity times of consumers; type 26 if producers have named
-//! messages; type 27 if consumers have given entries back.
+//! messages; type 27 if consumers have given entries back. A reader that is known to have type 21 gets that in place of
+//! type 19. For any other, a snapshot has the activity times in an auxiliary field, which only Squall reads.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
+use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 
@@ -24,12 +26,13 @@ use super::{ConsumerId, Group, Pending, ProducerLimits, Producers, Stream, Strea
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::rdb::{
-    Dialect, ElementReader, RDB_VERSION, RdbErrorKind, ReadError, Reader, ValueRead, put_length,
+    Dialect, ElementReader, Feature, RDB_VERSION, RdbErrorKind, ReadError, Reader, ValueRead, put_length,
     put_listpack, put_string,
 };
 
 const TYPE_FIRST: u8 = 15;
 pub const TYPE_SECOND: u8 = 19;
+const TYPE_THIRD: u8 = 21;
 const TYPE_FOURTH: u8 = 26;
 const TYPE_FIFTH: u8 = 27;
 
@@ -43,6 +46,7 @@ const MESSAGES_PER_PIECE: usize = 1000;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Form {
     Common,
+    WithActivity,
     WithProducers,
     WithReleased,
 }
@@ -58,9 +62,16 @@ impl Form {
         }
     }
 
+    /// This form, or the next one if the reader has that.
+    #[must_use]
+    pub fn in_dialect(self, dialect: Dialect) -> Form {
+        if dialect.lacks.contains(Feature::ConsumerActivity) { self } else { self.max(Form::WithActivity) }
+    }
+
     pub fn type_byte(self) -> u8 {
         match self {
             Form::Common => TYPE_SECOND,
+            Form::WithActivity => TYPE_THIRD,
             Form::WithProducers => TYPE_FOURTH,
             Form::WithReleased => TYPE_FIFTH,
         }
@@ -71,6 +82,7 @@ impl Form {
     pub fn rdb_version(self) -> u16 {
         match self {
             Form::Common => RDB_VERSION,
+            Form::WithActivity => 11,
             Form::WithProducers => 13,
             Form::WithReleased => 14,
         }
@@ -141,7 +153,10 @@ pub fn put_piece(
         }
         Piece::Group { name, part } => {
             let group = stream.group(&name).expect("the stream has not changed");
-            match put_group_part(&name, group, Form::of(stream), part, out) {
+            let form = Form::of(stream).in_dialect(dialect);
+            let read_max =
+                if dialect.lacks.contains(Feature::OverreadGroup) { stream.entries_added } else { UNKNOWN };
+            match put_group_part(&name, group, form, read_max, part, out) {
                 Some(part) => Some(Piece::Group { name, part }),
                 None => groups_from(stream, Excluded(&name)),
             }
@@ -173,11 +188,12 @@ fn groups_from(stream: &Stream, start: Bound<&[u8]>) -> Option<Piece> {
     }
 }
 
-/// Writes a part of a group, and returns the next one.
+/// Writes a part of a group, and returns the next one. `read_max` limits its count of entries that it has read.
 fn put_group_part(
     name: &[u8],
     group: &Group,
     form: Form,
+    read_max: u64,
     part: GroupPart,
     out: &mut BytesMut,
 ) -> Option<GroupPart> {
@@ -200,7 +216,7 @@ fn put_group_part(
         GroupPart::Head => {
             put_string(out, name, false);
             put_id(out, group.last_id);
-            put_length(out, group.entries_read.unwrap_or(UNKNOWN));
+            put_length(out, group.entries_read.map_or(UNKNOWN, |read| read.min(read_max)));
             put_length(out, group.pending_len() as u64);
             Some(pending_from(0))
         }
@@ -263,6 +279,28 @@ fn put_producer(out: &mut BytesMut, name: &[u8], producer: &Producer) {
     for (message, entry) in &producer.messages {
         put_string(out, message, false);
         put_id(out, *entry);
+    }
+}
+
+/// When each consumer last got an entry, if the stream's form in this dialect would lose that: an `i64 LE` for each, in the
+/// order of the names of groups and consumers. A negative time means never.
+pub(crate) fn omitted_activity(stream: &Stream, dialect: Dialect) -> Option<Vec<u8>> {
+    let consumers = || stream.groups().flat_map(|(_, group)| group.consumers().map(|(_, consumer)| consumer));
+    // A reader of the oldest form takes the time at which the consumer was last seen.
+    let is_lost = Form::of(stream).in_dialect(dialect) == Form::Common
+        && consumers().any(|consumer| consumer.active_ms != Some(consumer.seen_ms));
+    let times = consumers().map(|consumer| consumer.active_ms.map_or(-1, |active| active as i64));
+    is_lost.then(|| times.flat_map(i64::to_le_bytes).collect())
+}
+
+/// Gives the consumers the times of [`omitted_activity`].
+pub(crate) fn restore_activity(stream: &mut Stream, times: &[u8]) {
+    let mut times = times.as_chunks::<8>().0.iter().map(|time| u64::try_from(i64::from_le_bytes(*time)).ok());
+    for group in stream.groups.values_mut().map(Arc::make_mut) {
+        let consumers: Vec<ConsumerId> = group.consumers().map(|(id, _)| id).collect();
+        for (id, active_ms) in consumers.into_iter().zip(&mut times) {
+            group.consumer_mut(id).active_ms = active_ms;
+        }
     }
 }
 

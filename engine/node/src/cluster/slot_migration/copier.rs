@@ -23,14 +23,15 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
+use squall_commands::readers::LargeKey;
 use squall_commands::sites::{SiteRange, record_name};
 use squall_commands::{Change, Engine};
 use squall_resp::encode_command;
 use squall_site::{Record, SlotRange};
-use squall_store::rdb::{Dialect, VersionSeries};
+use squall_store::rdb::Dialect;
 use squall_store::{Cursor, LazyFreeQueue, Slot};
 
-use crate::key_copy::{Form, KeyCopier, KeyInDb, LargeKey, Selection, put_entry, put_key};
+use crate::key_copy::{Form, KeyCopier, KeyInDb, Selection, put_entry, put_key};
 use crate::slice;
 
 /// Nothing more is copied while this much waits to be sent.
@@ -45,6 +46,14 @@ pub(crate) struct Writes<'a> {
     /// What the writes have changed. `None` while a request is unfinished, in which case a later batch has
     /// these changes.
     pub changes: Option<Vec<Change<'a>>>,
+}
+
+/// The kind of server that takes the slots.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Make {
+    Squall,
+    Redis,
+    Valkey,
 }
 
 pub(crate) struct Copier {
@@ -69,8 +78,6 @@ pub(crate) struct Copier {
     has_sent_functions: bool,
     /// The database that is selected on the connection to the target.
     target: Selection,
-    /// The form of values that the target reads.
-    dialect: Dialect,
     /// What is left to send of the slot before `at`, each item with its database.
     rest: VecDeque<(usize, Rest)>,
     /// The length of the commands in `rest`.
@@ -88,22 +95,20 @@ enum Rest {
 }
 
 impl Copier {
-    pub fn of(engine: &Engine, slots: Vec<Slot>, series: VersionSeries) -> Copier {
-        let dialect = engine.data.rdb_dialect(series);
+    pub fn of(engine: &Engine, slots: Vec<Slot>, target: Make) -> Copier {
         Copier {
             slots,
             at: 0,
             db: 0,
             cursor: Cursor::START,
             begun: false,
-            queue: KeyCopier::new(Form::Cheapest(dialect)),
+            queue: KeyCopier::new(if target == Make::Squall { Form::Cheapest } else { Form::Portable }),
             changed: BTreeSet::new(),
             stale: Default::default(),
             forwarded: BTreeSet::new(),
             // Valkey moves no functions with its slots.
-            has_sent_functions: series != VersionSeries::Redis,
+            has_sent_functions: target == Make::Valkey,
             target: Selection { db: Some(0), whole_databases: engine.config.cluster_whole_databases.clone() },
-            dialect,
             rest: VecDeque::new(),
             delayed_bytes: 0,
             longest_slice_bytes: 0,
@@ -230,7 +235,7 @@ impl Copier {
             if let Some(entry) =
                 engine.data.keyspace.db(db).lookup(&key).filter(|entry| LargeKey::suits(engine, entry))
             {
-                let key = LargeKey::of(entry, self.dialect);
+                let key = LargeKey::of(entry, Dialect::COMMON);
                 self.rest.push_back((db, Rest::Key(Box::new(key))));
             } else {
                 put_key(engine, db, &key, self.queue.form, self.target.select(db, out));

@@ -40,7 +40,6 @@ use squall_cluster::{Cluster, JobId, MigrationLink, MigrationMessage, MigrationO
 use squall_commands::node_control::PendingBytes;
 use squall_commands::{ClientId, Engine};
 use squall_store::Slot;
-use squall_store::rdb::VersionSeries;
 
 use self::copier::Copier;
 use self::foreign::Bridge;
@@ -175,11 +174,11 @@ impl SlotMigrator {
             let reason = "another site lacks too many writes of this shard: see SITES";
             return cx.cluster.migration_failed(link, reason, true, cx.now);
         }
-        let copier = |series| Some(Copier::of(engine, slots.iter().collect(), series));
+        let copier = |target| Some(Copier::of(engine, slots.iter().collect(), target));
         if let Some(bridge) = self.bridges.get_mut(&link) {
-            bridge.copier = copier(bridge.translator.series());
+            bridge.copier = copier(bridge.translator.make());
         } else if let Some(LinkEnd::Dialed(id)) = self.link_ends.get(&link) {
-            self.outgoing.get_mut(id).expect("it was dialed").copier = copier(VersionSeries::Redis);
+            self.outgoing.get_mut(id).expect("it was dialed").copier = copier(copier::Make::Squall);
         }
     }
 

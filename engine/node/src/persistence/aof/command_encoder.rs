@@ -1,12 +1,12 @@
-//! A snapshot as commands: the base of an append-only file with `aof-use-rdb-preamble no`. Strings become
-//! SET, all other types RESTORE.
+//! A snapshot as commands: the base of an append-only file with `aof-use-rdb-preamble no`. Any server may
+//! load it, so the keys have their portable form.
 
 use bytes::{Bytes, BytesMut};
 use squall_replication::ReplId;
 use squall_resp::encode_command;
 use squall_store::Keyspace;
 use squall_store::access_clock::AccessClock;
-use squall_store::rdb::{Attachments, Aux, Dialect, LoadOptions, Loader, Loading, RdbError, ReplicationAux};
+use squall_store::rdb::{Attachments, Aux, LoadOptions, Loader, Loading, RdbError, ReplicationAux};
 
 use super::annotation::{begin_group, end_group, put_dataset_id, put_history, put_lineage};
 use crate::key_copy::{Form, put_entry};
@@ -19,8 +19,6 @@ pub(crate) struct CommandEncoder {
     /// The keys that have been decoded from the current piece. They are dropped as soon as they are encoded,
     /// so that the dataset is never in memory twice.
     entries: Keyspace,
-    /// How the payloads of RESTORE are written.
-    dialect: Dialect,
     selected: Option<usize>,
     /// The replication position of the snapshot, which is written at the end of the base. It includes the
     /// selected database, on which the next command of the stream may rely.
@@ -34,7 +32,7 @@ pub(crate) struct CommandEncoder {
 impl CommandEncoder {
     /// Creates an encoder for the snapshot with the metadata `aux`. `entries` must be an empty keyspace with
     /// the same settings as the dataset's.
-    pub fn beginning(entries: Keyspace, aux: &Aux, dialect: Dialect) -> CommandEncoder {
+    pub fn beginning(entries: Keyspace, aux: &Aux) -> CommandEncoder {
         let mut commands = BytesMut::new();
         if let Some(dataset_id) = aux.dataset_id.as_deref() {
             put_dataset_id(&mut commands, dataset_id);
@@ -49,7 +47,6 @@ impl CommandEncoder {
             loader: Loader::new(options),
             input: BytesMut::new(),
             entries,
-            dialect,
             selected: None,
             position: aux.replication.clone(),
             lineage: Mark::Lineage.of(aux).map(str::to_owned),
@@ -65,7 +62,7 @@ impl CommandEncoder {
             if !self.entries.db(db).is_empty() {
                 self.select(db);
                 for entry in self.entries.db(db).iter() {
-                    put_entry(entry, Form::Cheapest(self.dialect), &mut self.commands);
+                    put_entry(entry, Form::Portable, &mut self.commands);
                 }
                 drop(self.entries.flush(db));
             }
@@ -140,8 +137,7 @@ mod tests {
             graphs: Default::default(),
         };
         let aux = Aux { attachments, ..Aux::default() };
-        let mut encoder =
-            CommandEncoder::beginning(Keyspace::new(1, 0, Partitioning::ByHash), &aux, Dialect::COMMON);
+        let mut encoder = CommandEncoder::beginning(Keyspace::new(1, 0, Partitioning::ByHash), &aux);
         let mut expected = BytesMut::new();
         put(&mut expected, &[b"FUNCTION", b"LOAD", b"#!lua name=a"]);
         put(&mut expected, &[b"FT.CREATE", b"i"]);

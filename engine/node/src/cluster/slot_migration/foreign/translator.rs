@@ -7,7 +7,8 @@ use bytes::BytesMut;
 use squall_clock::{Mono, Nanos};
 use squall_cluster::{JobId, MigrationMessage, NodeId, SlotSet};
 use squall_resp::{Value, encode_command};
-use squall_store::rdb::VersionSeries;
+
+use crate::cluster::slot_migration::copier::Make;
 
 /// How long after the source may have paused this node still takes the slots. It is half of the ten seconds
 /// after which Redis and Valkey end their pause by default, whoever owns the slots. Without this limit:
@@ -55,9 +56,9 @@ pub(crate) trait Translator: Send {
         Channel::Main
     }
 
-    /// The form of values that the other node reads.
-    fn series(&self) -> VersionSeries {
-        VersionSeries::Redis
+    /// What the other node is.
+    fn make(&self) -> Make {
+        Make::Redis
     }
 }
 

@@ -16,7 +16,8 @@
 use squall_clock::{Mono, Nanos};
 use squall_cluster::MigrationMessage;
 use squall_resp::Value;
-use squall_store::rdb::VersionSeries;
+
+use crate::cluster::slot_migration::copier::Make;
 
 use super::translator::Channel::{self, Main};
 use super::translator::{Action, Expected, Failure, Outbox, Translated, Translator, bounds};
@@ -85,8 +86,8 @@ impl Translator for ToValkey {
         *self = ToValkey::Copied;
     }
 
-    fn series(&self) -> VersionSeries {
-        VersionSeries::Valkey
+    fn make(&self) -> Make {
+        Make::Valkey
     }
 }
 

@@ -205,6 +205,7 @@ impl Page {
             return page;
         }
         page.replication(info, replies.heartbeat_seconds.unwrap_or(HEARTBEAT_SECONDS));
+        page.excluded_replicas(info);
         page.sites(info);
         // A drained node knows no slots, which says nothing about the cluster that it has left.
         if info.get("squall_health_cause") == DRAINED {
@@ -291,6 +292,17 @@ impl Page {
             Some(lag) => format!("primary of {count} replicas, the slowest is {} behind", duration(lag)),
         };
         self.line("role", &text);
+    }
+
+    fn excluded_replicas(&mut self, info: Info<'_>) {
+        for replica in info.numbered("excluded_replica") {
+            let [ip, port, state, db, key, cause] =
+                ["ip", "port", "state", "db", "key", "cause"].map(|name| part_of(replica, name));
+            let lacks = if state == "lacks_key" { "lacks" } else { "may lack" };
+            self.fault(format!(
+                "the replica {ip}:{port} does not count, because it {lacks} the key \"{key}\" in database {db}: {cause}"
+            ));
+        }
     }
 
     fn conflicts(&mut self, info: Info<'_>, server: &str) {

@@ -1,6 +1,6 @@
-//! A large key as a sequence of ordinary commands, each of which takes little time to write and to execute.
-//! Every server knows them, so they also suit the target's replicas, its append-only file, and Redis and
-//! Valkey.
+//! A key as a sequence of ordinary commands, each of which takes little time to write and to execute. A slot
+//! migration sends large keys like this. Every server that has the type knows the commands, so `portable` also uses
+//! them for values whose payload would not suit all servers.
 //!
 //! What such commands cannot rebuild comes first, as the RESTORE of the value without its elements: the
 //! groups of a stream, the options of a time series. If a value turns out to have more of that kind, one
@@ -8,7 +8,6 @@
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
-use squall_commands::Engine;
 use squall_resp::{DoubleText, OwnedArgs, encode_command};
 use squall_store::document::Document;
 use squall_store::listpack::Item;
@@ -21,6 +20,7 @@ use squall_store::{
 };
 
 use super::document::DocumentWalk;
+use crate::Engine;
 
 /// A key that takes more memory is large.
 const SMALL_BYTES_MAX: usize = 128 << 10;
@@ -30,7 +30,7 @@ pub(super) const PART_BYTES: usize = 32 << 10;
 /// How many elements one step of a scan asks for.
 const SCANNED_PER_STEP: usize = 16;
 
-pub(crate) struct LargeKey {
+pub struct LargeKey {
     key: Vec<u8>,
     /// A clone of the value, so that all parts show one state while clients go on writing.
     value: Value,
@@ -157,11 +157,16 @@ impl LargeKey {
 
     fn put_stream(&self, stream: &Stream, out: &mut BytesMut) -> Result<Option<Place>, Unfit> {
         if self.next.is_none() {
-            // XSETID refuses a deleted id beyond the last id, and the XADDs could overflow so great a count.
-            if stream.max_deleted_id > stream.last_id || stream.entries_added > i64::MAX as u64 / 2 {
+            // XSETID refuses a deleted id beyond the last id, and so great a count.
+            if stream.max_deleted_id > stream.last_id || stream.entries_added > i64::MAX as u64 {
                 return Err(Unfit);
             }
-            self.put_restore(stream.without_entries().into_value(), out);
+            // Redis 8.10 refuses a payload in which a group has read more entries than the stream has had. The true
+            // count is set at the end.
+            let mut empty = stream.without_entries();
+            empty.entries_added =
+                stream.groups().filter_map(|(_, group)| group.entries_read).max().unwrap_or(0);
+            self.put_restore(empty.into_value(), out);
         }
         let (ms, seq) = self.next.unwrap_or_default();
         let end = out.len() + PART_BYTES;

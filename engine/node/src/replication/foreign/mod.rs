@@ -1,0 +1,359 @@
+//! Replicas that are not Squall. Redis and Valkey skip a command of the stream that they do not understand, and acknowledge it
+//! all the same. Some values make them end when they load a snapshot. So this server finds out what such a replica is, and
+//! sends it only what it understands. `squall_commands::readers` knows what that is.
+//!
+//! # The normal course
+//!
+//! 1. The replica sends PSYNC. It gets neither a dataset nor the stream until it has been asked what it is (`question`).
+//! 2. A dataset is written in its dialect. If that has a key which the replica cannot load, the transfer is aborted before
+//!    the key is sent. The replica keeps its data, and waits for as long as the key is there.
+//! 3. The stream is read before the replica gets it (`screen`). At a write that the replica cannot apply, its connection is
+//!    closed, and it needs a full sync.
+//!
+//! A replica therefore always has the data that its offset stands for. WAIT, Sentinel and a later partial sync can rely on it.
+//!
+//! # A replica that does not answer
+//!
+//! It may be a tool, or be behind a firewall, and understand everything. So it is sent everything. But from the first write that
+//! the oldest such server would skip, it is not counted until its next full sync. An operator who knows better names it with
+//! `compatible-with`.
+
+mod question;
+mod screen;
+
+use std::collections::BTreeMap;
+
+use squall_base::Address;
+use squall_clock::{Mono, Nanos};
+use squall_commands::administration::info::InfoFields;
+use squall_commands::readers::{Reader, configured_dialect};
+use squall_commands::{Engine, Session};
+use squall_replication::{DatasetFormat, ReplicaKey, SyncRequest};
+use squall_store::rdb::{Dialect, Feature, Features, UnreadableKey};
+
+use self::question::Question;
+use self::screen::StreamReader;
+use super::Replication;
+use crate::effect::Effects;
+
+/// How often a replica that waits for a key to go is looked at.
+const REVIEW_PERIOD: Nanos = Nanos::from_millis(100);
+/// After each further exclusion, a replica waits one second for this many bytes of the dataset. Otherwise a steady flow of
+/// writes that it cannot apply would keep this server busy with full syncs.
+const PAUSE_BYTES_PER_SECOND: u64 = 10 << 20;
+/// So many exclusions are remembered. A client can announce any number of addresses.
+const EXCLUSIONS_MAX: usize = 100;
+/// An exclusion is shown in INFO for this long after its replica has gone.
+const SHOWN_AFTER_LEAVING: Nanos = Nanos::from_secs(60);
+/// How many bytes of a key the log and INFO show.
+const KEY_BYTES_SHOWN_MAX: usize = 200;
+
+#[derive(Default)]
+pub(super) struct ForeignReplicas {
+    replicas: BTreeMap<ReplicaKey, ForeignReplica>,
+    /// The forms that datasets have been chosen in. `DatasetFormat(n)` is at the index `n - 1`, and zero stands for the
+    /// dialect of this server's files.
+    formats: Vec<Format>,
+    exclusions: BTreeMap<Address, Exclusion>,
+    next_review: Option<Mono>,
+}
+
+struct ForeignReplica {
+    /// The address that it has announced, which stays the same when it reconnects.
+    address: Address,
+    stage: Stage,
+    /// Whether it has been without the stream on this connection, so that it starts from a dataset.
+    needs_dataset: bool,
+}
+
+enum Stage {
+    Asked(Box<Question>),
+    /// It is known, and gets no dataset while its exclusion holds.
+    Held(Identity),
+    /// It may get a dataset, and does not read the stream yet.
+    Admitted(Identity),
+    Streaming(Identity, Box<StreamReader>),
+}
+
+/// What a replica is taken to be.
+#[derive(Clone, Copy)]
+struct Identity {
+    reader: Reader,
+    /// False if the replica may understand more than `reader` does.
+    is_certain: bool,
+    dialect: Dialect,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+struct Format {
+    dialect: Dialect,
+    /// Whether a key that needs what the dialect lacks aborts the transfer.
+    is_certain: bool,
+}
+
+/// Why a replica does not count.
+struct Exclusion {
+    db: usize,
+    key: Vec<u8>,
+    cause: String,
+    kind: ExclusionKind,
+    /// The next full sync begins no earlier.
+    retry_at: Mono,
+    /// When the replica was last connected.
+    last_seen: Mono,
+    /// Whether the replica has had a full sync since, so that only `retry_at` and `last_seen` still matter.
+    is_over: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ExclusionKind {
+    /// It cannot apply a write or load a key, and was not sent that.
+    Lack,
+    /// It has been sent a write that it may have skipped.
+    Doubt,
+}
+
+impl ForeignReplicas {
+    #[inline(always)]
+    pub fn next_timeout(&self) -> Option<Mono> {
+        self.next_review
+    }
+
+    pub fn dialect_of(&self, engine: &Engine, format: DatasetFormat) -> Dialect {
+        self.format(format).map_or_else(|| configured_dialect(&engine.config), |format| format.dialect)
+    }
+
+    fn format(&self, format: DatasetFormat) -> Option<Format> {
+        format.0.checked_sub(1).map(|index| self.formats[index])
+    }
+
+    fn number_of(&mut self, format: Format) -> DatasetFormat {
+        if !self.formats.contains(&format) {
+            self.formats.push(format);
+        }
+        DatasetFormat(1 + self.formats.iter().position(|known| *known == format).expect("it is there now"))
+    }
+
+    fn exclusion_of(&self, address: &Address) -> Option<&Exclusion> {
+        self.exclusions.get(address).filter(|exclusion| !exclusion.is_over)
+    }
+
+    /// Records why a replica does not count, and returns the text for the log.
+    fn exclude(
+        &mut self,
+        engine: &Engine,
+        address: &Address,
+        kind: ExclusionKind,
+        (db, key): (usize, Vec<u8>),
+        cause: String,
+    ) -> String {
+        let now = engine.data.now.mono;
+        let is_repeated = self.exclusions.contains_key(address);
+        let seconds = engine.data.keyspace.memory_bytes() as u64 / PAUSE_BYTES_PER_SECOND;
+        let retry_at = if is_repeated { now + Nanos::from_secs(seconds) } else { now };
+        if !is_repeated && self.exclusions.len() >= EXCLUSIONS_MAX {
+            let oldest = self.exclusions.iter().min_by_key(|(_, exclusion)| exclusion.last_seen);
+            let oldest = oldest.map(|(address, _)| address.clone()).expect("there are many");
+            self.exclusions.remove(&oldest);
+        }
+        let text = format!("the key \"{}\" in database {db}: {cause}", shown(&key));
+        self.exclusions.insert(
+            address.clone(),
+            Exclusion { db, key, cause, kind, retry_at, last_seen: now, is_over: false },
+        );
+        text
+    }
+
+    /// Adds a field for each replica that does not count.
+    pub fn info(&self, now: Mono, fields: &mut InfoFields<'_>) {
+        let is_shown = |(address, exclusion): &(&Address, &Exclusion)| {
+            let is_connected = self.replicas.values().any(|replica| replica.address == **address);
+            !exclusion.is_over && (is_connected || now.since(exclusion.last_seen) < SHOWN_AFTER_LEAVING)
+        };
+        for (number, (address, exclusion)) in self.exclusions.iter().filter(is_shown).enumerate() {
+            let Address { host, port } = address;
+            let Exclusion { db, key, cause, .. } = exclusion;
+            let state = if exclusion.kind == ExclusionKind::Doubt { "may_lack_key" } else { "lacks_key" };
+            let value =
+                format!("ip={host},port={port},state={state},db={db},key={},cause={cause}", shown(key));
+            fields.add(&format!("excluded_replica{number}"), value);
+        }
+    }
+}
+
+impl Replication {
+    /// Prepares for a connection that has sent PSYNC, before the protocol handles that. Returns the request to handle.
+    pub(super) fn receive_replica(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        session: &Session,
+        request: SyncRequest,
+    ) -> SyncRequest {
+        let key = ReplicaKey(session.id.0);
+        let Some(introduction) = self.primary.introduction(key) else { return request };
+        if introduction.can_rewind {
+            self.admit_squall(key);
+            return request;
+        }
+        // A tool names neither. It gets the dialect of files, and the stream as it is.
+        if introduction.address.port == 0 && introduction.version.is_none() {
+            return request;
+        }
+        self.forget_foreign_replica(engine, effects, key);
+        let address = introduction.address.clone();
+        let lacks_key = self.foreign.exclusion_of(&address).is_some_and(|it| it.kind == ExclusionKind::Lack);
+        let question = Question::ask(engine, effects, session, introduction);
+        self.primary.set_format(key, None);
+        self.primary.set_screened(key, true);
+        let replica =
+            ForeignReplica { address, stage: Stage::Asked(Box::new(question)), needs_dataset: false };
+        self.foreign.replicas.insert(key, replica);
+        match request {
+            // The stream would stop at the same write again.
+            SyncRequest::Psync(_) if lacks_key => SyncRequest::Psync(None),
+            request => request,
+        }
+    }
+
+    fn admit_squall(&mut self, key: ReplicaKey) {
+        let format = self.foreign.number_of(Format { dialect: Dialect::COMMON, is_certain: false });
+        self.primary.set_format(key, Some(format));
+        self.primary.set_screened(key, false);
+    }
+
+    pub(super) fn forget_foreign_replica(&mut self, engine: &Engine, effects: &mut Effects, key: ReplicaKey) {
+        let Some(replica) = self.foreign.replicas.remove(&key) else { return };
+        if let Stage::Asked(question) = replica.stage {
+            question.close(effects);
+        }
+        if let Some(exclusion) = self.foreign.exclusions.get_mut(&replica.address) {
+            exclusion.last_seen = engine.data.now.mono;
+        }
+    }
+
+    /// Takes each such replica as far through the stages as it can go now.
+    #[inline]
+    pub(super) fn advance_foreign_replicas(&mut self, engine: &Engine, effects: &mut Effects) {
+        self.foreign.next_review = None;
+        let mut next = self.foreign.replicas.keys().next().copied();
+        while let Some(key) = next {
+            let due = self.advance_foreign_replica(engine, effects, key);
+            self.foreign.next_review = self.foreign.next_review.into_iter().chain(due).min();
+            next = self.foreign.replicas.range(ReplicaKey(key.0 + 1)..).next().map(|(key, _)| *key);
+        }
+    }
+
+    /// Returns when the replica has to be looked at again, if no event will say so.
+    fn advance_foreign_replica(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        key: ReplicaKey,
+    ) -> Option<Mono> {
+        let now = engine.data.now.mono;
+        loop {
+            let replica = self.foreign.replicas.get_mut(&key)?;
+            let sent = self.primary.sent_up_to(key);
+            replica.needs_dataset |= sent.is_none();
+            match &replica.stage {
+                Stage::Asked(question) => match question.deadline() {
+                    Some(deadline) if deadline > now => return Some(deadline),
+                    _ => self.identify(engine, effects, key, Err("it has not answered".to_owned())),
+                },
+                &Stage::Held(identity) => {
+                    if sent.is_none() && self.must_wait(engine, key, identity) {
+                        return Some(now + REVIEW_PERIOD);
+                    }
+                    let format = self
+                        .foreign
+                        .number_of(Format { dialect: identity.dialect, is_certain: identity.is_certain });
+                    self.primary.set_format(key, Some(format));
+                    self.foreign.replicas.get_mut(&key)?.stage = Stage::Admitted(identity);
+                }
+                &Stage::Admitted(identity) => {
+                    let reader = StreamReader::starting_at(sent?, self.selected_database(engine));
+                    self.foreign.replicas.get_mut(&key)?.stage = Stage::Streaming(identity, Box::new(reader));
+                    self.begin_stream(engine, effects, key, identity);
+                }
+                Stage::Streaming(..) => return self.screen_stream(engine, effects, key).then_some(now),
+            }
+        }
+    }
+
+    /// Whether a full sync of this replica would fail again, or come too soon.
+    fn must_wait(&self, engine: &Engine, key: ReplicaKey, identity: Identity) -> bool {
+        let Some(exclusion) = self.foreign.exclusion_of(&self.foreign.replicas[&key].address) else {
+            return false;
+        };
+        let entry = engine.data.keyspace.db(exclusion.db).lookup(&exclusion.key);
+        let is_unreadable =
+            entry.is_some_and(|entry| identity.dialect.lacks.first_needed_by(entry).is_some());
+        identity.is_certain && (is_unreadable || engine.data.now.mono < exclusion.retry_at)
+    }
+
+    /// Settles the exclusion of a replica that begins to read the stream.
+    fn begin_stream(&mut self, engine: &Engine, effects: &mut Effects, key: ReplicaKey, identity: Identity) {
+        let replica = &self.foreign.replicas[&key];
+        let Some(exclusion) = self.foreign.exclusions.get_mut(&replica.address).filter(|it| !it.is_over)
+        else {
+            return;
+        };
+        if replica.needs_dataset {
+            exclusion.is_over = true;
+            effects.notice(format!("replica {} has all keys again, and counts", replica.address));
+        } else if identity.is_certain {
+            // Only a dataset can show what it has made of the doubtful write.
+            exclusion.kind = ExclusionKind::Lack;
+            self.primary.disconnect(key, "it may have skipped a write, so it needs a full sync");
+            self.forget_foreign_replica(engine, effects, key);
+        } else {
+            self.primary.stop_counting(key);
+        }
+    }
+
+    /// Aborts the running transfer if its snapshot has come to a key that the replicas cannot load. Returns whether it has.
+    pub(super) fn abort_unreadable_transfer(&mut self, engine: &Engine, format: DatasetFormat) -> bool {
+        let Some(UnreadableKey { db, key, feature }) = engine.data.keyspace.unreadable_key() else {
+            return false;
+        };
+        if !self.foreign.format(format).is_some_and(|format| format.is_certain) {
+            return false;
+        }
+        for receiver in self.primary.receiving_replicas().collect::<Vec<_>>() {
+            let Some(ForeignReplica { address, stage: Stage::Admitted(identity), .. }) =
+                self.foreign.replicas.get(&receiver)
+            else {
+                continue;
+            };
+            let (address, cause) = (address.clone(), identity.reader.cause(*feature));
+            let what = self.foreign.exclude(engine, &address, ExclusionKind::Lack, (*db, key.clone()), cause);
+            let reason = format!(
+                "it cannot load {what}. It gets no dataset until such keys are gone, which COMPATIBILITY lists"
+            );
+            self.primary.disconnect(receiver, &reason);
+        }
+        self.primary.abort_transfer("the dataset has a key that another of its receivers cannot load");
+        true
+    }
+}
+
+impl Identity {
+    fn known(reader: Reader) -> Identity {
+        Identity { reader, is_certain: true, dialect: reader.dialect() }
+    }
+
+    /// A replica that understands at least what `reader` does. Its dataset has every key.
+    fn at_least(reader: Reader, dialect: Dialect) -> Identity {
+        let lacks: Features =
+            dialect.lacks.iter().filter(|feature| *feature == Feature::ConsumerActivity).collect();
+        Identity { reader, is_certain: false, dialect: Dialect { lacks, ..dialect } }
+    }
+}
+
+/// A key as the log and INFO show it. Commas and equals signs would divide the fields of INFO.
+fn shown(key: &[u8]) -> String {
+    let text = key[..key.len().min(KEY_BYTES_SHOWN_MAX)].escape_ascii().to_string();
+    let rest = if key.len() > KEY_BYTES_SHOWN_MAX { "..." } else { "" };
+    text.replace(',', "\\x2c").replace('=', "\\x3d") + rest
+}

@@ -1,0 +1,182 @@
+//! Asks a replica what it is. Its handshake does not tell: Redis names no version, and no server names its modules. So this
+//! server connects to the port that the replica has announced, and sends HELLO.
+
+use std::io;
+use std::net::IpAddr;
+
+use bytes::BytesMut;
+use squall_base::{Address, host_of};
+use squall_clock::{Mono, Nanos};
+use squall_commands::readers::{HELLO, Reader, configured_dialect};
+use squall_commands::{Engine, Session};
+use squall_replication::{Introduction, ReplicaKey};
+use squall_resp::Value;
+
+use super::{Identity, Stage};
+use crate::effect::{Effects, LinkId};
+use crate::peers::{PeerLink, Purpose};
+use crate::replication::Replication;
+
+/// How long the sync of a replica waits for its answer. A firewall may drop the connection silently.
+const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(1);
+
+pub(super) struct Question {
+    introduction: Introduction,
+    /// `None` if the replica has no address at which it could be asked.
+    link: Option<PeerLink>,
+}
+
+impl Question {
+    pub fn ask(
+        engine: &Engine,
+        effects: &mut Effects,
+        session: &Session,
+        introduction: Introduction,
+    ) -> Question {
+        // The host is that of the connection, and not the announced one. A client must not be able to point this server at a
+        // third machine.
+        let host = host_of(&session.peer_address);
+        let port = introduction.address.port;
+        if port == 0 || host.parse::<IpAddr>().is_err() {
+            return Question { introduction, link: None };
+        }
+        // `masterauth` goes only to a replica that has itself logged in as that user. Any other user with the right to
+        // replicate could otherwise collect the password.
+        let user = if engine.config.masteruser.is_empty() { "default" } else { &engine.config.masteruser };
+        let may_log_in = session.user == user.as_bytes();
+        let mut link =
+            PeerLink::connect(engine, effects, Purpose::Replica { may_log_in }, Address::new(host, port));
+        link.command(effects, HELLO.into_iter());
+        link.expect_replies(1, engine.data.now.mono);
+        Question { introduction, link: Some(link) }
+    }
+
+    /// When the answer is overdue. `None` if none is expected.
+    pub fn deadline(&self) -> Option<Mono> {
+        self.link.as_ref()?.deadline(ANSWER_TIMEOUT)
+    }
+
+    pub fn close(&self, effects: &mut Effects) {
+        if let Some(link) = &self.link {
+            effects.close_link(link.id);
+        }
+    }
+}
+
+impl Replication {
+    /// Whether `id` is the connection of a question to a replica.
+    pub fn asks_replica_over(&mut self, id: LinkId) -> bool {
+        self.question_link(id).is_some()
+    }
+
+    fn question_link(&mut self, id: LinkId) -> Option<(ReplicaKey, &mut PeerLink)> {
+        self.foreign.replicas.iter_mut().find_map(|(key, replica)| match &mut replica.stage {
+            Stage::Asked(question) => Some((*key, question.link.as_mut().filter(|link| link.id == id)?)),
+            _ => None,
+        })
+    }
+
+    pub fn question_opened(&mut self, effects: &mut Effects, id: LinkId) {
+        if let Some((_, link)) = self.question_link(id) {
+            link.opened(effects);
+        }
+    }
+
+    pub fn question_closed(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        id: LinkId,
+        reason: &io::Error,
+    ) {
+        let Some((key, _)) = self.question_link(id) else { return };
+        self.identify(engine, effects, key, Err(reason.to_string()));
+        self.serve(engine, effects);
+    }
+
+    pub fn question_data(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        id: LinkId,
+        input: &mut BytesMut,
+    ) {
+        let Some((key, link)) = self.question_link(id) else { return };
+        let answer = loop {
+            match link.next_reply(input) {
+                Ok(None) => return,
+                // The login has failed, which does not matter at a server without a password.
+                Ok(Some(_)) if link.deadline(ANSWER_TIMEOUT).is_some() => {}
+                Ok(Some(reply)) => break Ok(reply.value),
+                Err(_) => break Err("its answer is no reply of a server".to_owned()),
+            }
+        };
+        input.clear();
+        self.identify(engine, effects, key, answer);
+        self.serve(engine, effects);
+    }
+
+    /// Ends the question, with the reply to HELLO or the reason why there is none.
+    pub(super) fn identify(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        key: ReplicaKey,
+        answer: Result<Value, String>,
+    ) {
+        let Some(replica) = self.foreign.replicas.get_mut(&key) else { return };
+        let Stage::Asked(question) = &replica.stage else { return };
+        question.close(effects);
+        let Introduction { address, version, has_rdb_channel, .. } = &question.introduction;
+        let announced = version.as_deref().and_then(Reader::valkey);
+        let identity = match (answer.and_then(|reply| reader_in(&reply)), announced) {
+            // The first builds of Squall could not rewind. No other server names a version and claims to be Redis 8.
+            (Ok(reader), Some(_)) if reader.claims_redis_8() => {
+                self.foreign.replicas.remove(&key);
+                return self.admit_squall(key);
+            }
+            // Valkey can be configured to pose as Redis 7.2 in its replies.
+            (Ok(reader), Some(valkey)) => Identity::known(valkey.with_modules_of(reader)),
+            (Ok(reader), None) => Identity::known(reader),
+            (Err(reason), _) => {
+                let identity = assume(engine, announced, *has_rdb_channel);
+                let advice = match identity.is_certain {
+                    true => "as compatible-with says",
+                    false => {
+                        "or later. Name it with compatible-with, or let it answer HELLO with masteruser and masterauth"
+                    }
+                };
+                let reader = identity.reader;
+                effects.warning(format!("replica {address} cannot be asked what it is ({reason}). It is taken for {reader}, {advice}"));
+                identity
+            }
+        };
+        if identity.is_certain {
+            effects.notice(format!("replica {address} gets the forms and commands of {}", identity.reader));
+        }
+        replica.stage = Stage::Held(identity);
+    }
+}
+
+fn reader_in(reply: &Value) -> Result<Reader, String> {
+    match (Reader::of_hello(reply), reply) {
+        (Some(greeting), _) if greeting.is_replica => Ok(greeting.reader),
+        // Where ports are mapped, the announced one may lead to any server of that machine, even to this one.
+        (Some(_), _) => Err("a primary answers at its port".to_owned()),
+        (None, Value::Error(error)) => Err(format!("{:.80}", error.escape_default().to_string())),
+        (None, _) => Err("it is neither Redis nor Valkey".to_owned()),
+    }
+}
+
+/// What a replica is taken for that has not answered. `announced` is the Valkey that its handshake names.
+fn assume(engine: &Engine, announced: Option<Reader>, has_rdb_channel: bool) -> Identity {
+    match (Reader::named_in(&engine.config), announced) {
+        (Some(named), None) => Identity::known(named),
+        (Some(named), Some(valkey)) if named == valkey => Identity::known(valkey),
+        (_, Some(valkey)) => Identity::at_least(valkey, valkey.dialect()),
+        (None, None) => {
+            let oldest = if has_rdb_channel { Reader::oldest_redis_8() } else { Reader::oldest_redis() };
+            Identity::at_least(oldest, configured_dialect(&engine.config))
+        }
+    }
+}

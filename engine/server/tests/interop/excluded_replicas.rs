@@ -1,0 +1,81 @@
+//! A replica of Redis that cannot be told a write does not count. The conformance suite checks for generated requests that no
+//! data goes missing in silence; these tests are about what the operator sees and does.
+
+use squall_resp::Value;
+
+use crate::failover::follow;
+use crate::harness::{Program, Server, eventually, path_text, run};
+
+/// Redis 7.0 has no fields that expire.
+const WRITE_FOR_NEWER_SERVERS: [&str; 8] =
+    ["HSETEX", "session", "EX", "100000", "FIELDS", "1", "user", "ada"];
+
+/// Makes a write, and returns how many replicas acknowledge it within the time.
+fn acknowledgements(primary: &Server, timeout_ms: &str) -> i64 {
+    let mut client = primary.client();
+    client.done(&["INCR", "writes"]);
+    client.integer(&["WAIT", "1", timeout_ms])
+}
+
+#[test]
+fn a_replica_waits_with_its_data_until_the_key_that_it_cannot_load_is_gone() {
+    if !Program::Redis.is_installed() {
+        return;
+    }
+    let primary = Server::squall(&[]);
+    let replica = Server::start(Program::Redis, &[]);
+    follow(&replica, &primary);
+    assert_eq!(acknowledgements(&primary, "0"), 1);
+
+    primary.client().done(&WRITE_FOR_NEWER_SERVERS);
+    assert_eq!(acknowledgements(&primary, "100"), 0);
+    let cause = "Redis 7.0 has no hash fields that expire";
+    let exclusion =
+        format!("ip=127.0.0.1,port={},state=lacks_key,db=0,key=session,cause={cause}", replica.port());
+    assert_eq!(primary.info("excluded_replica0"), exclusion);
+    eventually("the log names the key", || {
+        primary.log_text().contains(&format!("\"session\" in database 0: {cause}"))
+    });
+    let status =
+        run(path_text(&Program::Squall.path()), &["status", &format!("127.0.0.1:{}", primary.port())], b"");
+    assert!(String::from_utf8_lossy(&status.stdout).contains(cause), "{status:?}");
+    assert_eq!(replica.client().text(&["GET", "writes"]).as_deref(), Some("1"));
+    assert_eq!(replica.client().integer(&["EXISTS", "session"]), 0, "it has no part of the write");
+
+    primary.client().done(&["HPERSIST", "session", "FIELDS", "1", "user"]);
+    assert_eq!(acknowledgements(&primary, "0"), 1);
+    assert_eq!(replica.client().text(&["HGET", "session", "user"]).as_deref(), Some("ada"));
+    assert_eq!(primary.client().info("excluded_replica0"), None);
+}
+
+/// The replica has a password that the primary does not know, so it may be a release that understands everything.
+#[test]
+fn a_replica_that_does_not_say_what_it_is_counts_until_a_write_is_in_doubt() {
+    if !Program::Redis.is_installed() {
+        return;
+    }
+    let primary = Server::squall(&[]);
+    let port = primary.port().to_string();
+    let replica = Server::start(Program::Redis, &[]);
+    let mut operator = replica.client();
+    operator.done(&["CONFIG", "SET", "requirepass", "unknown"]);
+    operator.done(&["REPLICAOF", "127.0.0.1", &port]);
+    assert_eq!(acknowledgements(&primary, "0"), 1);
+    let mut client = primary.client();
+    client.done(&["CONFIG", "SET", "min-replicas-to-write", "1"]);
+    eventually("the replica is good", || primary.info("min_slaves_good_slaves") == "1");
+
+    client.done(&WRITE_FOR_NEWER_SERVERS);
+    assert_eq!(client.integer(&["WAIT", "1", "100"]), 0);
+    assert!(primary.info("excluded_replica0").contains("state=may_lack_key,db=0,key=session,"));
+    eventually(
+        "writes are refused",
+        || matches!(client.ask(&["INCR", "writes"]), Value::Error(error) if error.starts_with("NOREPLICAS")),
+    );
+
+    client.done(&["CONFIG", "SET", "min-replicas-to-write", "0", "compatible-with", "redis-7.0"]);
+    client.done(&["DEL", "session"]);
+    client.done(&["CLIENT", "KILL", "TYPE", "replica"]);
+    assert_eq!(acknowledgements(&primary, "0"), 1);
+    assert_eq!(primary.info("sync_full"), "2", "only a full sync shows that it has everything");
+}
