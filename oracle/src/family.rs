@@ -230,7 +230,7 @@ impl Family {
     }
 
     /// What the family's commands begin with, if they are a module's.
-    pub(crate) fn module_prefix(&self) -> &'static str {
+    pub fn module_prefix(&self) -> &'static str {
         let own = probabilistic::FAMILIES.iter().find(|(family, _)| *family == self.name);
         match own {
             Some((_, prefix)) => prefix,

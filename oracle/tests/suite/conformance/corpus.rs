@@ -75,19 +75,21 @@ pub fn cases() -> &'static [Case] {
         let server = Server::start(&ServerLocation::InProcess, &[]).expect("a server");
         let info = ServerInfo::query(&server).expect("its commands");
         let seeds = if std::env::var_os("SQUALL_LONG").is_some() { 20 * SEEDS } else { SEEDS };
-        let families = FAMILIES.iter().filter(|family| !WITHOUT_DATA.contains(&family.name));
-        let drawn = families.flat_map(|family| (1..=seeds).map(move |seed| (family, seed)));
+        let drawn = families().flat_map(|family| (1..=seeds).map(move |seed| (family, seed)));
         let drawn = drawn.map(|(family, seed)| draw(family, seed, &info));
-        drawn
-            .chain(
-                EXAMPLES
-                    .lines()
-                    .filter(|line| !line.is_empty())
-                    .flat_map(|line| examples(line, seeds / SEEDS)),
-            )
-            .collect()
+        drawn.chain(examples(seeds / SEEDS)).collect()
     });
     &CASES
+}
+
+/// The families whose commands have data.
+pub fn families() -> impl Iterator<Item = &'static Family> {
+    FAMILIES.iter().filter(|family| !WITHOUT_DATA.contains(&family.name))
+}
+
+/// Each example as it is written, and `copies` times with strained arguments.
+pub fn examples(copies: u64) -> Vec<Case> {
+    EXAMPLES.lines().filter(|line| !line.is_empty()).flat_map(|line| example(line, copies)).collect()
 }
 
 pub fn row_of(request: &Request) -> Option<&'static Row> {
@@ -108,7 +110,8 @@ pub fn key_places(request: &Request) -> Vec<usize> {
     keys.unwrap_or_default().iter().map(|key| key.index).collect()
 }
 
-fn draw(family: &Family, seed: u64, info: &ServerInfo) -> Case {
+/// A case of the family, with the commands and options that `info` lists.
+pub fn draw(family: &Family, seed: u64, info: &ServerInfo) -> Case {
     let mut random = Random::from_seed(seed);
     let steps = Sequence::draw(family, seed, info).steps.into_iter().filter(|step| step.client < CLIENTS);
     let mut requests: Vec<Request> =
@@ -133,8 +136,7 @@ fn draw(family: &Family, seed: u64, info: &ServerInfo) -> Case {
     }
 }
 
-/// An example as it is written, and with strained arguments.
-fn examples(line: &str, copies: u64) -> Vec<Case> {
+fn example(line: &str, copies: u64) -> Vec<Case> {
     let repeated = |line: &str| match line.split_once('@') {
         Some(("", whole)) => vec![parse_command(whole); 100],
         Some((first, rest)) if first.ends_with(' ') && rest.starts_with(' ') => {

@@ -3,6 +3,7 @@
 //!
 //! - `corpus`: the requests; `state`: what a server holds, and how a request is sent;
 //! - `copies`: the data arrives whole in files, replicas, rewinds and slot migrations;
+//! - `other_servers`: it also arrives at real servers of Redis and Valkey, or they fail loudly;
 //! - `rights`: ACLs and databases; `payloads`: damaged payloads of RESTORE; `repeats`: the budget of replies;
 //! - `rounds`: commands on lent keys.
 //!
@@ -11,6 +12,7 @@
 mod copies;
 mod corpus;
 mod coverage;
+mod other_servers;
 mod payloads;
 mod repeats;
 mod rights;
