@@ -27,6 +27,8 @@ pub(crate) struct Export {
     state: State,
     /// When the migration last made progress.
     last_progress: Mono,
+    /// When this node last dialed the target, or sent it a message that needs an answer.
+    asked: Mono,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -89,6 +91,7 @@ impl Export {
         let paused_since = self.paused_since();
         let job_state = job_state(state);
         self.state = state;
+        self.asked = now.mono;
         if self.status.state != job_state {
             self.status.enter(job_state, now);
         }
@@ -134,7 +137,8 @@ impl Cluster {
         let status = JobStatus::new(name, Operation::Export, slots.clone(), self.my_id(), target, now);
         let state = if link.is_some() { State::Establishing } else { State::Waiting { until: now.mono } };
         let shard = self.members.get(target).and_then(|node| node.shard).filter(|_| self.is_managed());
-        let export = Export { slots, target, shard, link, status, state, last_progress: now.mono };
+        let export =
+            Export { slots, target, shard, link, status, state, last_progress: now.mono, asked: now.mono };
         self.probes.insert(ClusterProbe::SlotMigrationStarted);
         self.notice(format!("Slot migration {name}: {} to {target}", export.slots));
         self.migrations.exports.insert(name, export);
@@ -160,8 +164,16 @@ impl Cluster {
         let target = record.peer;
         let status = JobStatus::new(name, Operation::Export, slots.clone(), myself, target, now);
         let state = State::Asking { since: now.mono, next: now.mono };
-        let export =
-            Export { slots, target, shard: None, link: None, status, state, last_progress: now.mono };
+        let export = Export {
+            slots,
+            target,
+            shard: None,
+            link: None,
+            status,
+            state,
+            last_progress: now.mono,
+            asked: now.mono,
+        };
         self.migrations.exports.insert(name, export);
         self.durability.save_now();
     }
@@ -519,6 +531,15 @@ impl Cluster {
             {
                 self.ask_for_outcome(name);
             }
+            // A target that has lost power closes no connection, and this node has nothing more to send that would fail.
+            State::Establishing | State::Granted { .. } | State::Asking { .. } => {
+                let export = &self.migrations.exports[&name];
+                let is_silent = now.mono.since(export.asked) >= self.options.progress_timeout();
+                if let Some(link) = export.link.filter(|_| is_silent) {
+                    self.close_migration_link(link);
+                    self.export_link_lost(name, link);
+                }
+            }
             _ => {}
         }
     }
@@ -560,6 +581,7 @@ impl Cluster {
             Some((link, primary)) => {
                 export.link = Some(link);
                 export.target = primary;
+                export.asked = now.mono;
             }
             None => {
                 let State::Asking { since, .. } = export.state else { return };
