@@ -101,6 +101,20 @@ fn a_write_that_was_on_its_way_to_the_log_causes_no_refusal() {
 }
 
 #[test]
+fn a_replica_that_has_crashed_too_knows_which_writes_were_on_their_way() {
+    let mut mesh = configured_pair(2, &["--appendonly", "yes", "--appendfsync", "always"]);
+    watch(&mut mesh, B);
+    mesh.servers[A].hold_disk = true;
+    assert_eq!(mesh.try_call(A, &["SET", "unacknowledged", "1"]), None);
+    assert_eq!(mesh.text(B, &["GET", "unacknowledged"]), "1");
+    mesh.restart(B, OF_A);
+    mesh.restart(A, &[]);
+    mesh.run(seconds(3));
+    assert_eq!(conflict(&mut mesh, B), None);
+    assert_in_step(&mut mesh, &[A, B]);
+}
+
+#[test]
 fn both_servers_report_a_refusal_until_its_command_ends_it() {
     let mut mesh = pair(&[]);
     // A repeated order changes nothing, and is no consent to the later loss.

@@ -156,7 +156,7 @@ fn name_of<T: PartialEq>(table: &[(T, &'static str)], value: T) -> &'static str 
     table.iter().find(|(known, _)| *known == value).expect("the table has all values").1
 }
 
-fn parse_position(text: &str) -> Option<Position> {
+pub(super) fn parse_position(text: &str) -> Option<Position> {
     let (id, offset) = text.split_once(':')?;
     Some(Position { id: ReplId::parse(id.as_bytes())?, offset: ReplOffset(offset.parse().ok()?) })
 }

@@ -8,7 +8,7 @@ use squall_replication::{Position, ReplId};
 use squall_store::rdb::{Aux, NO_DATASET_ID};
 
 use super::list::{Epoch, Lineage};
-use super::report::LogPromise;
+use super::report::{LogPromise, parse_position};
 use crate::participation::is_plain;
 use crate::persistence::{Mark, Persistence};
 use crate::replication::Replication;
@@ -17,6 +17,8 @@ use crate::replication::generation::history_of_file;
 
 /// A primary that sends more this long after a write has that write in its log, unless its disk hangs.
 const SETTLING_TIME: Nanos = Nanos::from_secs(3);
+/// In a replica's log, this follows the lineage and precedes the settled write.
+const SETTLED_SEPARATOR: char = ';';
 /// How many entries of a discarded lineage are kept for this server's own replicas.
 const GIVEN_UP_ENTRIES_MAX: usize = 8;
 
@@ -47,6 +49,18 @@ impl Tracker {
         self.lineage = Some(lineage);
         self.uncounted_since = None;
         self.is_unlogged = true;
+    }
+
+    /// Notes that the loaded writes after `settled` were recent when this replica stopped. The primary's synced log may rightly
+    /// lack those. Otherwise:
+    ///
+    /// 1. P sends a write to R, and both lose power. Only R has synced the write, which no client was told of.
+    /// 2. Both restart, and P acknowledges new writes.
+    /// 3. R refuses P for the sake of that write, the sentinels promote R, and the new writes are lost.
+    ///
+    /// The log does not tell whether a client has waited for them, so they count as awaited.
+    fn unsettle_after(&mut self, settled: Position) {
+        self.awaited_write = self.settled_write.replace(settled);
     }
 
     /// Notes that this server leads with the data, whose ids all later servers will know.
@@ -104,6 +118,9 @@ impl Replication {
             AppendFsync::Everysec | AppendFsync::No => LogPromise::Written,
         });
         self.tracker.replace(lineage);
+        if let Some(write) = aux.and_then(stored_settled_write) {
+            self.tracker.unsettle_after(write);
+        }
         self.name_dataset_after_lineage();
         // A file without a usable position leaves the server under an id of its own, whose offset starts anew.
         self.continue_lineage(engine);
@@ -186,7 +203,7 @@ impl Replication {
         }
         let tracker = &mut self.tracker;
         if let Some((write, _)) = tracker.settling_write.take_if(|(_, at)| now.since(*at) >= SETTLING_TIME) {
-            tracker.settled_write = Some(write);
+            tracker.is_unlogged |= tracker.settled_write.replace(write) != Some(write);
         }
         if tracker.settling_write.is_none() {
             let write = tracker.lineage.as_ref().and_then(Lineage::last_write);
@@ -295,7 +312,9 @@ impl Replication {
     fn log_changed_lineage(&self, engine: &Engine, persistence: &mut Persistence) {
         if let Some(lineage) = self.lineage(engine) {
             persistence.log.note_position(self.position());
-            persistence.log.note_lineage(&lineage.to_string());
+            let settled = self.tracker.settled_write.filter(|_| !self.upstream.is_none());
+            let settled = settled.map_or(String::new(), |write| format!("{SETTLED_SEPARATOR}{write}"));
+            persistence.log.note_lineage(&format!("{lineage}{settled}"));
         }
     }
 }
@@ -308,7 +327,7 @@ fn count_changes(engine: &Engine) -> u64 {
 /// The lineage that a file states, brought up to the end of that file. Returns `None` if there is none, or if
 /// Redis or an earlier release has continued the log under other ids, and so may have discarded writes.
 fn stored_lineage(aux: &Aux) -> Option<Lineage> {
-    let mut lineage = Lineage::parse(Mark::Lineage.of(aux)?)?;
+    let mut lineage = Lineage::parse(Mark::Lineage.of(aux)?.split(SETTLED_SEPARATOR).next()?)?;
     let position = aux.replication.as_ref();
     let is_current = position.is_none_or(|position| position.id == lineage.current().id.as_str());
     if !is_current || history_of_file(aux).is_some_and(|id| lineage.find(id).is_none()) {
@@ -323,6 +342,13 @@ fn stored_lineage(aux: &Aux) -> Option<Lineage> {
         current.end = current.end.max(last_write);
     }
     Some(lineage)
+}
+
+/// The settled write that a replica's log has noted last, if the lineage beside it still holds.
+fn stored_settled_write(aux: &Aux) -> Option<Position> {
+    stored_lineage(aux)?;
+    let (_, write) = Mark::Lineage.of(aux)?.split_once(SETTLED_SEPARATOR)?;
+    parse_position(write)
 }
 
 /// The lineage of a file that states none. Its beginning is unknown, and so is its last write.
