@@ -1,6 +1,7 @@
 //! Normalises and compares the commands that each server sends to its replicas. They are part of a command's
 //! behaviour, like its reply.
 
+use squall_dataset::arguments::float::is_unusual_number;
 use squall_testkit::Request;
 
 use crate::sequence::Sequence;
@@ -40,6 +41,13 @@ pub struct Tolerance {
     pub bits_are_combined: bool,
     /// docs/differences.md: the first idempotent XADD of a stream is followed by XCFGSET.
     pub has_producers: bool,
+    /// docs/differences.md: SORT with BY, and the searches for places, are replicated as the results that they store.
+    pub sorts_by_weights: bool,
+    pub stores_places: bool,
+    /// docs/differences.md: a score is replicated in decimal digits.
+    pub spells_numbers: bool,
+    /// docs/differences.md: ENTRIESREAD is replicated as the count that the group has got.
+    pub counts_read_entries: bool,
     /// The keys are spread over shards, each with a digest of its own.
     pub is_sharded: bool,
 }
@@ -68,6 +76,16 @@ impl Tolerance {
             entries_are_removed: [&b"XDELEX"[..], b"XACKDEL", b"DELREF", b"ACKED"].into_iter().any(is_said),
             bits_are_combined: [&b"DIFF"[..], b"DIFF1", b"ANDOR", b"ONE"].into_iter().any(is_said),
             has_producers: is_said(b"IDMP") || is_said(b"IDMPAUTO"),
+            sorts_by_weights: is_said(b"BY") && is_said(b"STORE"),
+            stores_places: is_said(b"GEOSEARCHSTORE")
+                || is_said(b"STOREDIST")
+                || is_said(b"STORE") && (is_said(b"GEORADIUS") || is_said(b"GEORADIUSBYMEMBER")),
+            spells_numbers: sequence
+                .steps
+                .iter()
+                .flat_map(|step| &step.words)
+                .any(|word| is_unusual_number(word)),
+            counts_read_entries: is_said(b"ENTRIESREAD"),
             is_sharded: false,
             members_count: is_said(b"AGGREGATE") && is_said(b"COUNT"),
             vectors_change: vectors::changes_elements(sequence.steps.iter().map(|step| step.words.clone())),
@@ -107,6 +125,11 @@ fn normalise(stream: Vec<Request>, tolerance: Tolerance) -> Vec<Request> {
                 if tolerance.entries_are_removed => {}
             b"BITOP" | b"SET" | b"DEL" if tolerance.bits_are_combined => {}
             b"XCFGSET" if tolerance.has_producers => {}
+            b"SORT" | b"DEL" | b"RPUSH" if tolerance.sorts_by_weights => {}
+            b"ZADD" | b"DEL" if tolerance.stores_places => {}
+            name if tolerance.stores_places && name.starts_with(b"GEO") => {}
+            name if tolerance.spells_numbers && (name.starts_with(b"Z") || name == b"DEL") => {}
+            b"XGROUP" if tolerance.counts_read_entries => {}
             // docs/differences.md: series and filters are created with all their options. The final states are compared.
             b"TS.CREATE" | b"BF.RESERVE" | b"CF.RESERVE" => {}
             b"BITFIELD" if bits_fail => {}

@@ -87,6 +87,15 @@ pub(super) fn restore(context: &mut Context<'_>) -> CommandResult {
         libraries.add(code, policy == Policy::Replace).map(drop)
     });
     added.inspect_err(|_| libraries.replace_all(&before).expect("these libraries were loaded before"))?;
+    // The payload may have an RDB version that a replica does not read.
+    let propagation = &mut context.engine.data.propagation;
+    propagation.suppress();
+    if policy == Policy::Flush {
+        propagation.replace(&[b"FUNCTION", b"FLUSH"]);
+    }
+    for code in &codes {
+        propagation.replace(&[b"FUNCTION", b"LOAD", b"REPLACE", code]);
+    }
     context.engine.data.dirty += 1;
     context.reply.ok();
     Ok(())

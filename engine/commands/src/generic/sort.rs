@@ -169,7 +169,14 @@ fn sort_elements(context: &mut Context<'_>, may_store: bool) -> CommandResult {
     }
     let results = apply_get_patterns(context, &texts[range], &options.get)?;
     match options.destination {
-        Some(destination) => store(context, destination, results)?,
+        Some(destination) => {
+            // Elements with equal weights stay in the order of their set, which is another one at each server.
+            let is_ambiguous = from_set && options.by.is_some();
+            store(context, destination, &results)?;
+            if is_ambiguous {
+                propagate_list(context, destination, &results);
+            }
+        }
         None => {
             context.reply.array(results.len());
             for result in results {
@@ -303,15 +310,29 @@ fn lookup_by_pattern(context: &mut Context<'_>, pattern: &[u8], element: &[u8]) 
     }
 }
 
-fn store(context: &mut Context<'_>, destination: &[u8], results: Vec<Option<Vec<u8>>>) -> CommandResult {
+fn store(context: &mut Context<'_>, destination: &[u8], results: &[Option<Vec<u8>>]) -> CommandResult {
     let db = context.session.db;
     context.engine.data.check_size(db, destination, results.iter().flatten().map(Vec::len).sum())?;
     let mut list = List::default();
-    for result in &results {
+    for result in results {
         list.push(End::Tail, result.as_deref().unwrap_or_default(), context.engine.data.keyspace.limits());
     }
     context.engine.data.store_result(db, destination, list, EventClass::List, "sortstore");
     context.engine.data.dirty += results.len().saturating_sub(1) as u64;
     context.reply.integer(results.len() as i64);
     Ok(())
+}
+
+/// Propagates the stored list in place of the command.
+fn propagate_list(context: &mut Context<'_>, destination: &[u8], results: &[Option<Vec<u8>>]) {
+    const ELEMENTS_PER_COMMAND: usize = 1_024;
+    let data = &mut context.engine.data;
+    data.propagation.replace(&[b"DEL", destination]);
+    for part in results.chunks(ELEMENTS_PER_COMMAND) {
+        let elements = part.iter().map(|result| result.as_deref().unwrap_or_default());
+        data.propagation.replace(&Vec::from_iter([b"RPUSH", destination].into_iter().chain(elements)));
+    }
+    if !results.is_empty() {
+        data.propagate_blessing(context.session.db, destination);
+    }
 }

@@ -8,7 +8,7 @@ use squall_store::work;
 use super::area::Area;
 use super::coordinates::Coordinates;
 use super::query::{Order, Query, ReplyFields, SearchCommand};
-use crate::sorted_sets::store;
+use crate::sorted_sets::store_as_members;
 
 /// A member in the area.
 struct Match {
@@ -132,22 +132,8 @@ fn store_found(
         let score = if query.stores_distance { member.distance_m / query.unit.0 } else { member.score };
         result.insert(&member.member, score, limits);
     }
-    if query.count > 0 && !found.is_empty() {
-        // With ANY, another server might choose other members.
-        propagate(context, target, &result);
-    }
     // Each stored member counts as a change.
     context.data.dirty += found.len().saturating_sub(1) as u64;
-    store(context, target, result, event)
-}
-
-/// Propagates the resulting sorted set.
-fn propagate(context: &mut DataContext<'_>, target: &[u8], result: &ZSet) {
-    let pairs = result.iter().map(|(member, score)| (format!("{score:?}"), member.to_vec()));
-    let pairs: Vec<(String, Vec<u8>)> = pairs.collect();
-    let mut command: Vec<&[u8]> = vec![b"ZADD", target];
-    command.extend(pairs.iter().flat_map(|(score, member)| [score.as_bytes(), &member[..]]));
-    context.data.propagation.replace(&[b"DEL", target]);
-    context.data.propagation.replace(&command);
-    context.data.propagate_blessing(context.db, target);
+    // Other servers may choose other members with ANY, miss those at longitude 180, or not know the shape.
+    store_as_members(context, target, result, event)
 }

@@ -1,10 +1,10 @@
 //! ZADD and ZINCRBY.
 
 use squall_config::EventClass;
-use squall_dataset::arguments::float::float_argument;
+use squall_dataset::arguments::float::{float_argument, is_unusual_number};
 use squall_dataset::table::{Footprint, Part};
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_resp::Args;
+use squall_resp::{Args, DoubleText};
 use squall_store::{EncodingLimits, ZSet};
 
 /// The options between ZADD's key and its first score.
@@ -70,6 +70,12 @@ fn add(context: &mut DataContext<'_>, options: AddOptions, pairs: Args<'_>) -> C
     }
     let event = if options.increment { "zincr" } else { "zadd" };
     context.data.record_write(db, key, new + changed, EventClass::ZSet, event);
+    if new + changed > 0
+        && context.data.propagation.has_consumers()
+        && pairs.iter().step_by(2).any(is_unusual_number)
+    {
+        propagate_with_plain_scores(context, &scores);
+    }
     match last {
         _ if !options.increment => {
             context.reply.integer(new as i64 + if options.reply_changed { changed as i64 } else { 0 })
@@ -80,6 +86,18 @@ fn add(context: &mut DataContext<'_>, options: AddOptions, pairs: Args<'_>) -> C
         AddOutcome::Refused | AddOutcome::NotANumber => context.reply.null(),
     }
     Ok(())
+}
+
+/// Propagates the command with these scores in place of those that the client has spelled.
+#[cold]
+fn propagate_with_plain_scores(context: &mut DataContext<'_>, scores: &[f64]) {
+    let texts: Vec<DoubleText> = scores.iter().map(|score| DoubleText::of(*score)).collect();
+    let mut args: Vec<&[u8]> = context.args.iter().collect();
+    let first = args.len() - 2 * scores.len();
+    for (arg, text) in args[first..].iter_mut().step_by(2).zip(&texts) {
+        *arg = text.as_bytes();
+    }
+    context.data.propagation.replace(&args);
 }
 
 impl AddOptions {

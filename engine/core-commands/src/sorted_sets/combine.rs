@@ -9,8 +9,7 @@ use squall_resp::Args;
 use squall_store::listpack::Item;
 use squall_store::{DataType, EncodingLimits, Value, ZSet};
 
-use super::{reply_members, store};
-use crate::sorted_sets::move_members::propagate_zadd;
+use super::{reply_members, store, store_as_members};
 
 const SCORE_IN_SET: f64 = 1.0;
 
@@ -90,19 +89,11 @@ pub(super) fn store_combined(
     let limits = context.data.keyspace.limits();
     let result = with_encoding(operation.combine(sources, options.aggregate, limits), limits);
     context.data.check_size(context.db, context.arg(1), squall_store::Collection::heap_bytes(&result))?;
+    // Older servers do not know AGGREGATE COUNT.
     if options.aggregate == Aggregate::Count {
-        propagate_members(context, context.arg(1), &result);
+        return store_as_members(context, context.arg(1), result, event);
     }
     store(context, context.arg(1), result, event)
-}
-
-/// Replicas get the result of AGGREGATE COUNT, which older ones do not know.
-fn propagate_members(context: &mut DataContext<'_>, key: &[u8], result: &ZSet) {
-    context.data.propagation.replace(&[b"DEL", key]);
-    propagate_zadd(context, key, &result.iter().map(|(member, score)| (member.to_vec(), score)).collect());
-    if !result.is_empty() {
-        context.data.propagate_blessing(context.db, key);
-    }
 }
 
 /// The same set as a listpack, if it is small enough for one.

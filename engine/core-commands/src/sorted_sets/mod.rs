@@ -22,6 +22,7 @@ pub use command_table::COMMANDS;
 pub(crate) use command_table::SOURCE_AND_DESTINATION;
 
 use squall_config::EventClass;
+use squall_dataset::arguments::float::is_unusual_number;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandResult, DataContext};
 use squall_resp::Reply;
@@ -62,6 +63,32 @@ pub(crate) fn store(
     result: ZSet,
     event: &'static str,
 ) -> CommandResult {
+    if context.args.skip(2).iter().any(is_unusual_number) {
+        return store_as_members(context, key, result, event);
+    }
+    put_result(context, key, result, event)
+}
+
+/// Like [`store`], but propagates the members in place of the command that has computed them.
+pub(crate) fn store_as_members(
+    context: &mut DataContext<'_>,
+    key: &[u8],
+    result: ZSet,
+    event: &'static str,
+) -> CommandResult {
+    let changes_key = !result.is_empty() || context.data.keyspace.db(context.db).lookup(key).is_some();
+    if changes_key && context.data.propagation.has_consumers() {
+        context.data.propagation.replace(&[b"DEL", key]);
+        let members = result.iter().map(|(member, score)| (member.to_vec(), score)).collect();
+        move_members::propagate_zadd(context, key, &members);
+        if !result.is_empty() {
+            context.data.propagate_blessing(context.db, key);
+        }
+    }
+    put_result(context, key, result, event)
+}
+
+fn put_result(context: &mut DataContext<'_>, key: &[u8], result: ZSet, event: &'static str) -> CommandResult {
     let (db, len) = (context.db, result.len());
     context.data.store_result(db, key, result, EventClass::ZSet, event);
     context.reply.integer(len as i64);

@@ -1,6 +1,7 @@
 //! ZREM, and the commands that remove ranges.
 
 use squall_config::EventClass;
+use squall_dataset::arguments::float::is_unusual_number;
 use squall_dataset::{CommandResult, DataContext, ElementChange};
 use squall_store::ZSet;
 
@@ -21,16 +22,21 @@ pub(super) fn remove_range(context: &mut DataContext<'_>, by: RangeBy, event: &'
     let bounds = Bounds::parse(by, context.arg(2), context.arg(3))?;
     let (db, key) = (context.db, context.arg(1));
     let (is_observed, mut members) = (context.data.observer.keeps_changes, Vec::new());
-    let removed = context.data.edit(db, key, |zset: &mut ZSet, _| {
+    let ranks = context.data.edit(db, key, |zset: &mut ZSet, _| {
         let ranks = bounds.ranks(zset, false);
         if is_observed {
             members.extend(zset.range(ranks.clone(), false).map(|(member, _)| member.to_vec()));
         }
         zset.remove_range(ranks.clone());
-        ranks.len()
+        ranks
     })?;
-    let removed = removed.unwrap_or(0);
+    let ranks = ranks.unwrap_or(0..0);
+    let removed = ranks.len();
     context.data.record_write(db, key, removed as u64, EventClass::ZSet, event);
+    if removed > 0 && context.args.skip(2).iter().any(is_unusual_number) {
+        let [first, last] = [ranks.start, ranks.end - 1].map(|rank| rank.to_string().into_bytes());
+        context.data.propagation.replace(&[b"ZREMRANGEBYRANK", key, &first, &last]);
+    }
     context.data.record_elements(db, key, || ElementChange::RemovedMembers(members));
     context.reply.integer(removed as i64);
     Ok(())

@@ -30,17 +30,18 @@ pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
     refuse_more_than(context, 8)?;
     let id = starting_id(context.arg(4), last_id.unwrap_or_default())?;
     let limits_of_new = new_limits(context, key);
-    let created = context.data.edit_or_create(db, key, |stream: &mut Stream, _| {
+    let (created, read) = context.data.edit_or_create(db, key, |stream: &mut Stream, _| {
         if let Some(limits) = limits_of_new {
             stream.edit_producers(|producers| producers.set_limits(limits));
         }
         let read = options.entries_read.flatten().map(|read| read.min(stream.entries_added));
-        stream.add_group(name, Group::starting_after(id, read))
+        (stream.add_group(name, Group::starting_after(id, read)), read)
     })?;
     if !created {
         return Err(CommandError::line("BUSYGROUP Consumer Group name already exists"));
     }
     context.data.record_write(db, key, 1, EventClass::Stream, "xgroup-create");
+    options.propagate_lowered_count(context, read);
     context.reply.ok();
     Ok(())
 }
@@ -55,11 +56,13 @@ pub(super) fn setid(context: &mut DataContext<'_>) -> CommandResult {
         b"+" => StreamId::MAX,
         text => starting_id(text, last_id)?,
     };
-    context.data.edit(db, key, |stream: &mut Stream, _| {
+    let read = context.data.edit(db, key, |stream: &mut Stream, _| {
         let read = options.entries_read.flatten().map(|read| read.min(stream.entries_added));
-        stream.edit_group(name, |group| (group.last_id, group.entries_read) = (id, read))
+        stream.edit_group(name, |group| (group.last_id, group.entries_read) = (id, read));
+        read
     })?;
     context.data.record_write(db, key, 1, EventClass::Stream, "xgroup-setid");
+    options.propagate_lowered_count(context, read.flatten());
     context.reply.ok();
     Ok(())
 }
@@ -141,6 +144,17 @@ fn no_key() -> CommandError {
 }
 
 impl GroupOptions {
+    /// Propagates the count of entries that the group has got, if that is lower than ENTRIESREAD. Only Redis 8 lowers the count to
+    /// the number of entries that the stream has had.
+    fn propagate_lowered_count(&self, context: &mut DataContext<'_>, read: Option<u64>) {
+        let Some(read) = read.filter(|_| read != self.entries_read.flatten()) else { return };
+        let read = read.to_string();
+        let mut args: Vec<&[u8]> = context.args.iter().take(5).collect();
+        args.extend(self.makes_stream.then_some(&b"MKSTREAM"[..]));
+        args.extend([b"ENTRIESREAD", read.as_bytes()]);
+        context.data.propagation.replace(&args);
+    }
+
     fn parse(args: Args<'_>, creates: bool) -> Result<GroupOptions, CommandError> {
         let mut options = GroupOptions::default();
         let mut rest = args.reader_at(5);

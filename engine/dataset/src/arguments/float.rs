@@ -27,6 +27,15 @@ pub fn parse_bound(text: &[u8]) -> Option<f64> {
     read(text.trim_ascii_start())
 }
 
+/// Whether `text` is a number or a bound in a spelling that Valkey refuses: hexadecimal, after blanks, or before a zero byte. A
+/// write with such an argument is not propagated as it was sent.
+#[inline]
+pub fn is_unusual_number(text: &[u8]) -> bool {
+    let number = text.strip_prefix(b"(").unwrap_or(text);
+    let is_unusual = |byte: &u8| matches!(byte, b'x' | b'X' | 0) || byte.is_ascii_whitespace();
+    number.iter().any(is_unusual) && parse_bound(number).is_some()
+}
+
 fn read(text: &[u8]) -> Option<f64> {
     if matches!(text, [b'0', b'x' | b'X', ..] | [b'-' | b'+', b'0', b'x' | b'X', ..]) {
         return Float80::parse(text).map(Float80::to_f64);
