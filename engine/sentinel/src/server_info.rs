@@ -28,6 +28,8 @@ pub(crate) struct ServerInfo {
     pub conflicts: Vec<String>,
     /// Replicas that a primary lists, including those that refuse it.
     pub replicas: Vec<Address>,
+    /// Replicas of another make that lack a key of this server, or may lack one.
+    pub excluded_replicas: Vec<Address>,
     pub primary: Option<Address>,
     pub is_linked: bool,
     /// The replica keeps its dataset, because its primary offers another one.
@@ -64,6 +66,7 @@ impl Default for ServerInfo {
             has_lineage: false,
             conflicts: Vec::new(),
             replicas: Vec::new(),
+            excluded_replicas: Vec::new(),
             primary: None,
             is_linked: false,
             refuses_dataset: false,
@@ -118,6 +121,7 @@ impl ServerInfo {
                 "slave_configured_priority" => info.configured_priority = value.parse().ok(),
                 "lineage_epoch" => info.has_lineage = true,
                 _ if is_numbered(name, "slave") => info.replicas.extend(replica(value)),
+                _ if is_numbered(name, "excluded_replica") => info.excluded_replicas.extend(replica(value)),
                 _ if is_numbered(name, "conflict") => {
                     info.replicas.extend(refusing_replica(value));
                     info.conflicts.push(value.to_owned());

@@ -520,7 +520,9 @@ impl Primary {
     /// The addresses of the replicas that have applied the whole stream.
     pub fn caught_up_replicas(&self) -> impl Iterator<Item = &Address> {
         let end = self.history.offset;
-        self.replicas.values().filter(move |replica| replica.has_applied(end)).map(|replica| &replica.address)
+        self.counted_replicas()
+            .filter(move |replica| replica.has_applied(end))
+            .map(|replica| &replica.address)
     }
 
     /// How many replicas have applied everything before `offset`: the reply to WAIT. What was merely sent

@@ -1,5 +1,6 @@
 //! Which replica becomes the primary: the one that the primary itself follows, or else the one with the lowest priority
-//! number, then the one that has received most, then the one with the smallest run id.
+//! number, then the one that has received most, then the one with the smallest run id. A replica that its primary has
+//! excluded for lack of a key comes last.
 //!
 //! A replica is no candidate if its data may be much older than the primary's: if it was already without its primary's
 //! stream for longer than `down-after-milliseconds`, plus one period of INFO, when the primary was heard last. Only an
@@ -40,7 +41,16 @@ impl Group {
         let best = candidates.min_by(|one, other| {
             let key = |server: &Server| {
                 let is_held_back = server.info.configured_priority.is_some();
-                (!self.leads_the_primary(server), is_held_back, priority(server), Reverse(server.info.offset))
+                // Its offset does not show what it lacks, and WAIT may have confirmed those writes at another replica.
+                let is_excluded =
+                    self.servers.values().any(|other| other.info.excluded_replicas.contains(&server.address));
+                (
+                    !self.leads_the_primary(server),
+                    is_excluded,
+                    is_held_back,
+                    priority(server),
+                    Reverse(server.info.offset),
+                )
             };
             key(one).cmp(&key(other)).then_with(|| one.info.run_id.cmp(&other.info.run_id))
         });
