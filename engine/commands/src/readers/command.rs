@@ -2,9 +2,8 @@
 
 use squall_config::server_release::ServerRelease;
 use squall_store::Cursor;
-use squall_store::rdb::UnreadableKey;
 
-use super::Reader;
+use super::{Obstacle, Reader};
 use crate::table::{Argument, Category, Flag, Group};
 use crate::{Command, CommandError, CommandResult, Context, tasks};
 
@@ -31,20 +30,16 @@ fn compatibility(context: &mut Context<'_>) -> CommandResult {
     let (reader, count) = parse(context)?;
     let lacks = reader.lacks();
     let databases = context.engine.data.keyspace.databases();
+    let mut found = reader.obstacles_beside_values(context.engine);
     tasks::start(context, move |task, reply| {
-        let mut found: Vec<UnreadableKey> = Vec::new();
         let (mut db, mut cursor) = (0, Cursor::START);
         while db < databases && found.len() < count {
             let of_slice;
             (cursor, of_slice) = task.with_engine(move |engine| {
                 let mut keys = Vec::new();
                 let next = engine.data.keyspace.db(db).scan(cursor, KEYS_PER_SLICE, |entry| {
-                    let feature = lacks.first_needed_by(entry);
-                    keys.extend(feature.map(|feature| UnreadableKey {
-                        db,
-                        key: entry.key().to_vec(),
-                        feature,
-                    }));
+                    let cause = lacks.first_needed_by(entry).map(|feature| reader.cause(feature));
+                    keys.extend(cause.map(|cause| Obstacle { db, key: entry.key().to_vec(), cause }));
                 });
                 (next, keys)
             });
@@ -57,11 +52,11 @@ fn compatibility(context: &mut Context<'_>) -> CommandResult {
         }
         found.truncate(count);
         reply.array(found.len());
-        for UnreadableKey { db, key, feature } in found {
+        for Obstacle { db, key, cause } in found {
             reply.array(3);
             reply.integer(db as i64);
             reply.bulk(&key);
-            reply.bulk_str(&reader.cause(feature));
+            reply.bulk_str(&cause);
         }
         Ok(())
     })

@@ -7,6 +7,7 @@
 //!
 //! - This file says which features of values each reader has, and in which dialect it gets them.
 //! - `writes` says whether a reader can apply a propagated command.
+//! - `obstacles` finds what else can keep a reader from loading a dataset: a library, or a database.
 //! - `portable` writes a key for readers that are not known, such as those of a log. `large_key` and `document` have the
 //!   commands that build a value.
 //! - `command` is COMPATIBILITY, which lists the keys that a reader cannot load.
@@ -14,6 +15,7 @@
 mod command;
 mod document;
 mod large_key;
+mod obstacles;
 pub mod portable;
 mod writes;
 
@@ -27,6 +29,7 @@ use squall_store::rdb::{Dialect, Feature, Features, VersionSeries};
 
 pub(crate) use self::command::COMMANDS;
 pub use self::large_key::LargeKey;
+pub use self::obstacles::Obstacle;
 pub use self::writes::Verdict;
 
 /// The request whose reply [`Reader::of_hello`] reads. Any user may send it, also while the server loads or has no primary.
@@ -148,6 +151,7 @@ impl Reader {
             Feature::ConsumerActivity => self.version >= Version(7, 2),
             // Redis 8.10 refuses such a file, even one of its own.
             Feature::OverreadGroup => !self.is_redis_since(Version(8, 0)),
+            Feature::NanSamples => self.modules.time_series && self.is_redis_since(Version(8, 6)),
             Feature::Module(ModuleType::Json) => self.modules.json,
             Feature::Module(ModuleType::Suggestions) => self.modules.search,
             Feature::Module(ModuleType::TimeSeries) => self.modules.time_series,
@@ -193,6 +197,7 @@ impl Reader {
             Feature::Array => "arrays",
             Feature::ConsumerActivity => "activity times of consumers",
             Feature::OverreadGroup => "groups that have read more entries than there were",
+            Feature::NanSamples => "time series with NaN",
             Feature::Module(ModuleType::Json) => "module for JSON",
             Feature::Module(ModuleType::Suggestions) => "module for search",
             Feature::Module(ModuleType::TimeSeries) => "module for time series",

@@ -52,10 +52,11 @@ pub fn with_witnesses(entry: &Entry, mut send: impl FnMut(&[&[u8]])) {
                 // No entry has this id.
                 send(&[b"XNACK", key, group, b"SILENT", b"IDS", b"1", b"0-0"]);
             }
-            // Expiry times are set by commands of their own, and no server fails on the other two.
+            // Expiry times are set by commands of their own, no command needs NaN alone, and no server fails on the last two.
             Feature::FieldExpiry
             | Feature::FarFieldExpiry
             | Feature::MemberExpiry
+            | Feature::NanSamples
             | Feature::ConsumerActivity
             | Feature::OverreadGroup => {}
         }

@@ -4,12 +4,14 @@
 //! beforehand. Handlers already propagate their effects in old commands where there are any. What is left are the types and
 //! features that the reader lacks, and the commands of a newer primary that this server passes on.
 
+use std::collections::BTreeSet;
+
 use squall_config::server_release::Version;
 use squall_resp::Args;
 use squall_store::rdb::{Feature, REDIS_FIELD_EXPIRY_MAX};
 use squall_store::{ModuleType, parse_i64};
 
-use super::Reader;
+use super::{NEWEST_REDIS, Reader};
 use crate::table::{CommandLookup, CommandTable, Group, Row};
 
 /// Valkey has all commands of this release of Redis, from which it was forked.
@@ -72,27 +74,56 @@ impl Reader {
     }
 
     fn objection_to_arguments(self, row: &Row, args: Args<'_>) -> Option<String> {
-        let needs_redis_8_2 = |option: &[u8]| {
-            let name = row.full_name.to_ascii_uppercase();
-            let option = option.to_ascii_uppercase();
-            (!self.is_redis_since(Version(8, 2)))
-                .then(|| format!("{self} has no {name} with {}", option.escape_ascii()))
+        let name = row.full_name.as_str();
+        let unless = |is_known: bool, option: &[u8]| {
+            let cause = || {
+                format!(
+                    "{self} has no {} with {}",
+                    name.to_ascii_uppercase(),
+                    option.to_ascii_uppercase().escape_ascii()
+                )
+            };
+            (!is_known).then(cause)
         };
-        match row.full_name.as_str() {
+        let needs_redis = |version: Version, option: &[u8]| unless(self.is_redis_since(version), option);
+        // The first of these keywords among the arguments from `first` on.
+        let find =
+            |first: usize, keywords: &[&str]| args.iter().skip(first).find(|word| is_one_of(word, keywords));
+        match name {
             "bitop" if is_one_of(args.at(1), &["DIFF", "DIFF1", "ANDOR", "ONE"]) => {
-                needs_redis_8_2(args.at(1))
+                needs_redis(Version(8, 2), args.at(1))
             }
             "xadd" | "xtrim" => stream_options(args).find_map(|option| match option {
                 _ if is_one_of(option, &["IDMP", "IDMPAUTO"]) => self.objection_to(Feature::StreamProducers),
-                _ if is_one_of(option, &["KEEPREF", "DELREF", "ACKED"]) => needs_redis_8_2(option),
+                _ if is_one_of(option, &["KEEPREF", "DELREF", "ACKED"]) => needs_redis(Version(8, 2), option),
                 _ => None,
             }),
+            "set" => {
+                let option = find(3, &["IFEQ", "IFNE", "IFDEQ", "IFDNE"])?;
+                let is_of_valkey = is_one_of(option, &["IFEQ"]) && self.is_valkey_since(Version(8, 1));
+                unless(is_of_valkey || self.is_redis_since(Version(8, 4)), option)
+            }
+            "zunionstore" | "zinterstore" => {
+                let options = usize::try_from(parse_i64(args.at(2))?).ok()?.saturating_add(3);
+                needs_redis(Version(8, 8), find(options, &["COUNT"])?)
+            }
+            "geosearchstore" => unless(self.is_valkey_since(Version(9, 0)), find(3, &["BYPOLYGON"])?),
+            "function|load" => self.objection_to_library(args.at(args.len() - 1)),
+            "ts.add" | "ts.madd" | "ts.createrule" => {
+                find(3, &["NAN", "-NAN", "COUNTNAN", "COUNTALL"])?;
+                self.objection_to(Feature::NanSamples)
+            }
+            _ if name.starts_with("json.") && !self.is_redis_since(NEWEST_REDIS) => {
+                newer_part_of_json_write(name, args)
+                    .map(|part| format!("the JSON module of {self} may differ on {part}"))
+            }
             "hpexpireat" if parse_i64(args.at(2))? > REDIS_FIELD_EXPIRY_MAX.0 as i64 => {
                 self.objection_to(Feature::FarFieldExpiry)
             }
-            "restore" | "restore-asking" => {
+            "restore" | "restore-asking" | "function|restore" => {
+                let payload = args.at(if name == "function|restore" { 2 } else { 3 });
                 // A payload ends with its RDB version and a checksum.
-                let &[low, high, ..] = args.at(3).last_chunk::<10>()?;
+                let &[low, high, ..] = payload.last_chunk::<10>()?;
                 let version = u16::from_le_bytes([low, high]);
                 (!self.reads_rdb_version(version))
                     .then(|| format!("{self} reads no payload of RDB version {version}"))
@@ -135,6 +166,24 @@ fn feature_of(row: &Row) -> Option<Feature> {
         (_, "xnack") => Feature::ReleasedEntries,
         _ => return None,
     })
+}
+
+/// The part of a write to a document that earlier JSON modules refuse, or apply to other values than this server does.
+fn newer_part_of_json_write(name: &str, args: Args<'_>) -> Option<&'static str> {
+    let is_mset = name == "json.mset";
+    let paths = args.iter().skip(2).step_by(3).take(if is_mset { usize::MAX } else { 1 });
+    for path in paths {
+        if path.windows(2).any(|text| text == b"[?" || text == b"..") {
+            return Some("paths with a filter or a descent");
+        }
+    }
+    if is_mset {
+        let mut keys = BTreeSet::new();
+        let is_repeated = args.iter().skip(1).step_by(3).any(|key| !keys.insert(key));
+        return is_repeated.then_some("a JSON.MSET that names a key twice");
+    }
+    let has_precision = name == "json.set" && args.iter().skip(4).any(|option| is_one_of(option, &["FPHA"]));
+    has_precision.then_some("FPHA")
 }
 
 /// The keywords of the options of XADD or XTRIM. The fields and values of the entry, which may look the same, are left out.

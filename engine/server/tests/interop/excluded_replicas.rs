@@ -4,7 +4,7 @@
 use squall_resp::Value;
 
 use crate::failover::follow;
-use crate::harness::{Program, Server, eventually, path_text, run};
+use crate::harness::{Program, Server, eventually, free_port, path_text, run};
 
 /// Redis 7.0 has no fields that expire.
 const WRITE_FOR_NEWER_SERVERS: [&str; 8] =
@@ -78,4 +78,64 @@ fn a_replica_that_does_not_say_what_it_is_counts_until_a_write_is_in_doubt() {
     client.done(&["CLIENT", "KILL", "TYPE", "replica"]);
     assert_eq!(acknowledgements(&primary, "0"), 1);
     assert_eq!(primary.info("sync_full"), "2", "only a full sync shows that it has everything");
+}
+
+/// Redis would end if it got this library in a full sync.
+#[test]
+fn a_replica_gets_no_dataset_with_a_library_that_it_cannot_load() {
+    if !Program::Redis.is_installed() {
+        return;
+    }
+    let primary = Server::squall(&[]);
+    let code = "#!lua name=valkeys\nserver.register_function('one', function() return 1 end)";
+    primary.client().done(&["FUNCTION", "LOAD", code]);
+    let listed = primary.client().done(&["COMPATIBILITY", "redis-7.0"]);
+    assert!(format!("{listed:?}").contains("valkeys"), "{listed:?}");
+    let mut replica =
+        Server::start(Program::Redis, &["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+    eventually("the replica waits", || {
+        primary.client().info("excluded_replica0").is_some_and(|text| text.contains("key=valkeys,"))
+    });
+
+    primary.client().done(&["FUNCTION", "DELETE", "valkeys"]);
+    assert_eq!(acknowledgements(&primary, "0"), 1);
+    primary.client().done(&["FUNCTION", "LOAD", code]);
+    assert_eq!(acknowledgements(&primary, "100"), 0);
+    replica.assert_alive();
+}
+
+/// Redis would refuse the SELECT, and apply the write to database 0.
+#[test]
+fn a_replica_in_a_cluster_gets_no_write_to_a_database_that_it_lacks() {
+    if !Program::Redis.is_installed() {
+        return;
+    }
+    let [primary_bus, replica_bus] = [free_port(), free_port()].map(|port| port.to_string());
+    let primary = Server::squall(&[
+        "--cluster-enabled",
+        "yes",
+        "--cluster-port",
+        &primary_bus,
+        "--cluster-databases",
+        "2",
+    ]);
+    let replica =
+        Server::start(Program::Redis, &["--cluster-enabled", "yes", "--cluster-port", &replica_bus]);
+    let mut client = primary.client();
+    client.done(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    let id = client.text(&["CLUSTER", "MYID"]).expect("it has an id");
+    replica.client().done(&["CLUSTER", "MEET", "127.0.0.1", &primary.port().to_string(), &primary_bus]);
+    eventually("it follows", || {
+        !matches!(replica.client().ask(&["CLUSTER", "REPLICATE", &id]), Value::Error(_))
+    });
+    eventually("the cluster serves", || !matches!(client.ask(&["SET", "key", "of 0"]), Value::Error(_)));
+    assert_eq!(client.integer(&["WAIT", "1", "0"]), 1);
+
+    client.done(&["SELECT", "1"]);
+    client.done(&["SET", "key", "of 1"]);
+    assert_eq!(client.integer(&["WAIT", "1", "100"]), 0);
+    eventually("INFO names the key", || primary.info("excluded_replica0").contains("db=1,key=key,"));
+    let mut reader = replica.client();
+    reader.done(&["READONLY"]);
+    assert_eq!(reader.text(&["GET", "key"]).as_deref(), Some("of 0"));
 }

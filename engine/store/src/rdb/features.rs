@@ -12,6 +12,7 @@ use crate::collection::{Collection, ExpiringCollection};
 use crate::entry::{Entry, Value};
 use crate::hash::Hash;
 use crate::listpack::SHORTEST_DISPUTED_TEXT_BYTES;
+use crate::time_series::{Aggregation, Rule, TimeSeries};
 use crate::types::ModuleType;
 
 /// The latest expiry time that the commands of Redis give to a field. Its files can hold later ones.
@@ -28,6 +29,8 @@ pub enum Feature {
     ReleasedEntries,
     Array,
     Module(ModuleType),
+    /// A time series with a sample that is no number, or with a rule that counts such samples.
+    NanSamples,
     /// When a stream's consumer last got an entry. A reader without it gets the stream without that time.
     ConsumerActivity,
     /// A consumer group that has read more entries than its stream has ever had, as XSETID can make it. A reader
@@ -59,7 +62,8 @@ impl Feature {
             Feature::ConsumerActivity,
             Feature::OverreadGroup,
         ];
-        of_core.into_iter().chain(ModuleType::ALL.iter().copied().map(Feature::Module))
+        let modules = ModuleType::ALL.iter().copied().map(Feature::Module);
+        of_core.into_iter().chain(modules).chain([Feature::NanSamples])
     }
 
     const fn bit(self) -> u32 {
@@ -72,7 +76,8 @@ impl Feature {
             Feature::Array => 5,
             Feature::ConsumerActivity => 6,
             Feature::OverreadGroup => 7,
-            Feature::Module(module) => 8 + module as u32,
+            Feature::NanSamples => 8,
+            Feature::Module(module) => 9 + module as u32,
         }
     }
 }
@@ -98,7 +103,10 @@ impl Features {
             ),
             Some(Value::Array(_)) => Features::NONE.with(Feature::Array),
             Some(Value::Module(_)) => match entry.data_type() {
-                crate::DataType::Module(module) => Features::NONE.with(Feature::Module(module)),
+                crate::DataType::Module(module) => {
+                    let has_nan = entry.collection::<TimeSeries>().is_some_and(has_nan_samples);
+                    when(has_nan, Feature::NanSamples).with(Feature::Module(module))
+                }
                 _ => unreachable!("the value is a module's"),
             },
             Some(Value::String(_) | Value::List(_) | Value::ZSet(_)) | None => Features::NONE,
@@ -134,6 +142,11 @@ impl FromIterator<Feature> for Features {
     fn from_iter<I: IntoIterator<Item = Feature>>(features: I) -> Features {
         features.into_iter().fold(Features::NONE, Features::with)
     }
+}
+
+fn has_nan_samples(series: &TimeSeries) -> bool {
+    let counts_them = |rule: &Rule| matches!(rule.aggregation, Aggregation::CountNan | Aggregation::CountAll);
+    series.rules().iter().any(counts_them) || series.samples(0, u64::MAX).any(|sample| sample.value.is_nan())
 }
 
 fn has_far_expiry(hash: &Hash) -> bool {

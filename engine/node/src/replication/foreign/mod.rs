@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::administration::info::InfoFields;
-use squall_commands::readers::{Reader, configured_dialect};
+use squall_commands::readers::{Obstacle, Reader, configured_dialect};
 use squall_commands::{Engine, Session};
 use squall_replication::{DatasetFormat, ReplicaKey, SyncRequest};
 use squall_store::rdb::{Dialect, Feature, Features, UnreadableKey};
@@ -93,9 +93,7 @@ struct Format {
 
 /// Why a replica does not count.
 struct Exclusion {
-    db: usize,
-    key: Vec<u8>,
-    cause: String,
+    obstacle: Obstacle,
     kind: ExclusionKind,
     /// The next full sync begins no earlier.
     retry_at: Mono,
@@ -144,8 +142,7 @@ impl ForeignReplicas {
         engine: &Engine,
         address: &Address,
         kind: ExclusionKind,
-        (db, key): (usize, Vec<u8>),
-        cause: String,
+        obstacle: Obstacle,
     ) -> String {
         let now = engine.data.now.mono;
         let is_repeated = self.exclusions.contains_key(address);
@@ -156,12 +153,19 @@ impl ForeignReplicas {
             let oldest = oldest.map(|(address, _)| address.clone()).expect("there are many");
             self.exclusions.remove(&oldest);
         }
-        let text = format!("the key \"{}\" in database {db}: {cause}", shown(&key));
-        self.exclusions.insert(
-            address.clone(),
-            Exclusion { db, key, cause, kind, retry_at, last_seen: now, is_over: false },
-        );
+        let text =
+            format!("the key \"{}\" in database {}: {}", shown(&obstacle.key), obstacle.db, obstacle.cause);
+        self.exclusions
+            .insert(address.clone(), Exclusion { obstacle, kind, retry_at, last_seen: now, is_over: false });
         text
+    }
+
+    /// Excludes a replica that cannot load the dataset, and returns the reason for the log.
+    fn withhold_dataset(&mut self, engine: &Engine, address: &Address, obstacle: Obstacle) -> String {
+        let what = self.exclude(engine, address, ExclusionKind::Lack, obstacle);
+        format!(
+            "it cannot load {what}. It gets no dataset until such keys are gone, which COMPATIBILITY lists"
+        )
     }
 
     /// Adds a field for each replica that does not count.
@@ -172,7 +176,7 @@ impl ForeignReplicas {
         };
         for (number, (address, exclusion)) in self.exclusions.iter().filter(is_shown).enumerate() {
             let Address { host, port } = address;
-            let Exclusion { db, key, cause, .. } = exclusion;
+            let Obstacle { db, key, cause } = &exclusion.obstacle;
             let state = if exclusion.kind == ExclusionKind::Doubt { "may_lack_key" } else { "lacks_key" };
             let value =
                 format!("ip={host},port={port},state={state},db={db},key={},cause={cause}", shown(key));
@@ -262,7 +266,7 @@ impl Replication {
                     _ => self.identify(engine, effects, key, Err("it has not answered".to_owned())),
                 },
                 &Stage::Held(identity) => {
-                    if sent.is_none() && self.must_wait(engine, key, identity) {
+                    if sent.is_none() && self.must_wait(engine, effects, key, identity) {
                         return Some(now + REVIEW_PERIOD);
                     }
                     let format = self
@@ -272,6 +276,14 @@ impl Replication {
                     self.foreign.replicas.get_mut(&key)?.stage = Stage::Admitted(identity);
                 }
                 &Stage::Admitted(identity) => {
+                    // It may have come while the replica waited for the snapshot to begin.
+                    if let Some(obstacle) = identity.obstacle(engine).filter(|_| sent.is_none()) {
+                        let address = replica.address.clone();
+                        let reason = self.foreign.withhold_dataset(engine, &address, obstacle);
+                        self.primary.disconnect(key, &reason);
+                        self.forget_foreign_replica(engine, effects, key);
+                        return None;
+                    }
                     let reader = StreamReader::starting_at(sent?, self.selected_database(engine));
                     self.foreign.replicas.get_mut(&key)?.stage = Stage::Streaming(identity, Box::new(reader));
                     self.begin_stream(engine, effects, key, identity);
@@ -282,11 +294,27 @@ impl Replication {
     }
 
     /// Whether a full sync of this replica would fail again, or come too soon.
-    fn must_wait(&self, engine: &Engine, key: ReplicaKey, identity: Identity) -> bool {
-        let Some(exclusion) = self.foreign.exclusion_of(&self.foreign.replicas[&key].address) else {
-            return false;
-        };
-        let entry = engine.data.keyspace.db(exclusion.db).lookup(&exclusion.key);
+    fn must_wait(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        key: ReplicaKey,
+        identity: Identity,
+    ) -> bool {
+        let address = self.foreign.replicas[&key].address.clone();
+        if let Some(obstacle) = identity.obstacle(engine) {
+            let is_known = self
+                .foreign
+                .exclusion_of(&address)
+                .is_some_and(|it| it.obstacle.cause == obstacle.cause && !it.obstacle.key.is_empty());
+            if !is_known {
+                let reason = self.foreign.withhold_dataset(engine, &address, obstacle);
+                effects.warning(format!("replica {address} waits: {reason}"));
+            }
+            return true;
+        }
+        let Some(exclusion) = self.foreign.exclusion_of(&address) else { return false };
+        let entry = engine.data.keyspace.db(exclusion.obstacle.db).lookup(&exclusion.obstacle.key);
         let is_unreadable =
             entry.is_some_and(|entry| identity.dialect.lacks.first_needed_by(entry).is_some());
         identity.is_certain && (is_unreadable || engine.data.now.mono < exclusion.retry_at)
@@ -326,11 +354,9 @@ impl Replication {
             else {
                 continue;
             };
-            let (address, cause) = (address.clone(), identity.reader.cause(*feature));
-            let what = self.foreign.exclude(engine, &address, ExclusionKind::Lack, (*db, key.clone()), cause);
-            let reason = format!(
-                "it cannot load {what}. It gets no dataset until such keys are gone, which COMPATIBILITY lists"
-            );
+            let address = address.clone();
+            let obstacle = Obstacle { db: *db, key: key.clone(), cause: identity.reader.cause(*feature) };
+            let reason = self.foreign.withhold_dataset(engine, &address, obstacle);
             self.primary.disconnect(receiver, &reason);
         }
         self.primary.abort_transfer("the dataset has a key that another of its receivers cannot load");
@@ -341,6 +367,11 @@ impl Replication {
 impl Identity {
     fn known(reader: Reader) -> Identity {
         Identity { reader, is_certain: true, dialect: reader.dialect() }
+    }
+
+    /// A library or a database that the replica is certain not to load.
+    fn obstacle(self, engine: &Engine) -> Option<Obstacle> {
+        self.reader.obstacles_beside_values(engine).into_iter().next().filter(|_| self.is_certain)
     }
 
     /// A replica that understands at least what `reader` does. Its dataset has every key.

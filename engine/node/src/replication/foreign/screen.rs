@@ -2,7 +2,7 @@
 //! so the replica never has a part of one.
 
 use bytes::{Buf, Bytes, BytesMut};
-use squall_commands::readers::Verdict;
+use squall_commands::readers::{Obstacle, Verdict};
 use squall_commands::{Engine, database_selected_by};
 use squall_replication::{ReplOffset, ReplicaKey};
 use squall_resp::{Limits, Parsed, RequestParser};
@@ -14,6 +14,8 @@ use crate::slice;
 
 /// A buffer that a long command has enlarged beyond this is given back.
 const KEPT_BYTES_MAX: usize = 4 * slice::BYTES;
+/// The length of a PING with an empty text. Each write is longer.
+const PADDING_BYTES_MIN: usize = 20;
 
 pub(super) struct StreamReader {
     parser: RequestParser,
@@ -69,25 +71,25 @@ impl Replication {
             let name = args.get(0).unwrap_or_default();
             stream.is_in_transaction |= name.eq_ignore_ascii_case(b"multi");
             stream.is_in_transaction &= !name.eq_ignore_ascii_case(b"exec");
-            let verdict = if args.is_empty() { Verdict::Applies } else { identity.reader.judge(args) };
-            stream.db = if args.is_empty() {
-                stream.db
-            } else {
-                database_selected_by(&engine.data, args).unwrap_or(stream.db)
-            };
+            let selected = database_selected_by(&engine.data, args);
+            stream.db = selected.unwrap_or(stream.db);
+            let verdict =
+                match selected.and_then(|db| identity.reader.objection_to_database(&engine.config, db)) {
+                    Some(cause) => Verdict::Fails { key: None, cause },
+                    None if args.is_empty() => Verdict::Applies,
+                    None => identity.reader.judge(args),
+                };
             match verdict {
-                Verdict::Dispensable if identity.is_certain => {
-                    if let Some(padding) = padding_of(consumed) {
-                        self.primary.substitute(key, stream.parsed, padding);
-                    }
+                Verdict::Dispensable if identity.is_certain && consumed >= PADDING_BYTES_MIN => {
+                    self.primary.substitute(key, stream.parsed, padding_of(consumed));
                 }
                 // An unknown command makes the replica skip its whole transaction.
                 Verdict::Dispensable if stream.is_in_transaction && !stream.is_doubted => {
                     let cause = format!("{} has no command {}", identity.reader, name.escape_ascii());
-                    failure = Some(((stream.db, Vec::new()), cause));
+                    failure = Some(Obstacle { db: stream.db, key: Vec::new(), cause });
                 }
                 Verdict::Fails { key, cause } if !stream.is_doubted => {
-                    failure = Some(((stream.db, key.unwrap_or_default()), cause))
+                    failure = Some(Obstacle { db: stream.db, key: key.unwrap_or_default(), cause });
                 }
                 Verdict::Applies | Verdict::Dispensable | Verdict::Fails { .. } => {}
             }
@@ -105,15 +107,15 @@ impl Replication {
             stream.input = BytesMut::new();
         }
         let has_more = stream.end() < stream_end;
-        let Some((place, cause)) = failure else { return has_more };
+        let Some(obstacle) = failure else { return has_more };
         let address = replica.address.clone();
         if identity.is_certain {
-            let what = self.foreign.exclude(engine, &address, ExclusionKind::Lack, place, cause);
+            let what = self.foreign.exclude(engine, &address, ExclusionKind::Lack, obstacle);
             self.primary.disconnect(key, &format!("it cannot apply a write to {what}. It needs a full sync"));
             self.forget_foreign_replica(engine, effects, key);
             return false;
         }
-        let what = self.foreign.exclude(engine, &address, ExclusionKind::Doubt, place, cause);
+        let what = self.foreign.exclude(engine, &address, ExclusionKind::Doubt, obstacle);
         effects.warning(format!(
             "replica {address} may skip a write to {what}. WAIT and min-replicas-to-write leave it out until its next full \
              sync. If it is a later release, name it with compatible-with, and send CLIENT KILL TYPE replica"
@@ -124,10 +126,14 @@ impl Replication {
 }
 
 /// Commands without effect that have `len` bytes in all. The replica's offset has to advance as this server's does.
-fn padding_of(len: usize) -> Option<Bytes> {
+fn padding_of(len: usize) -> Bytes {
     const PING: &str = "*1\r\n$4\r\nPING\r\n";
+    const DBSIZE: &str = "*1\r\n$6\r\nDBSIZE\r\n";
     const PING_WITH_TEXT: &str = "*2\r\n$4\r\nPING\r\n";
-    let with_text_of = |len: usize| {
+    let last_command_of = |len: usize| {
+        if len == DBSIZE.len() {
+            return Some(DBSIZE.to_owned());
+        }
         // The text is framed by `$`, its length and two line ends.
         let rest = len.checked_sub(PING_WITH_TEXT.len() + 5)?;
         let text_len =
@@ -135,9 +141,9 @@ fn padding_of(len: usize) -> Option<Bytes> {
         Some(format!("{PING_WITH_TEXT}${text_len}\r\n{}\r\n", "-".repeat(text_len)))
     };
     // A length at which the text's own length gains a digit needs a second command.
-    let padding =
-        with_text_of(len).or_else(|| Some(PING.to_owned() + &with_text_of(len.checked_sub(PING.len())?)?));
-    padding.map(Bytes::from)
+    let padding = last_command_of(len)
+        .or_else(|| Some(PING.to_owned() + &last_command_of(len.checked_sub(PING.len())?)?));
+    Bytes::from(padding.expect("each length from the least one on has a padding"))
 }
 
 #[cfg(test)]
@@ -146,15 +152,14 @@ mod tests {
 
     use super::*;
 
-    /// No command that is replaced has fewer than 31 bytes: it has a name, a subcommand and an argument.
     #[test]
     fn padding_has_the_length_of_any_command() {
-        for len in 31..12_000 {
-            let padding = padding_of(len).unwrap_or_else(|| panic!("none for {len}"));
+        for len in PADDING_BYTES_MIN..12_000 {
+            let padding = padding_of(len);
             assert_eq!(padding.len(), len);
             let mut encoded = BytesMut::new();
             for_each_command(&padding, |command| {
-                assert_eq!(command[0], b"PING");
+                assert!(matches!(command[0], b"PING" | b"DBSIZE"));
                 squall_resp::encode_command(&mut encoded, command.iter().copied());
             });
             assert_eq!(encoded, padding);
