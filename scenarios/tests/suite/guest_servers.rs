@@ -50,6 +50,18 @@ fn the_lag_of_real_servers_is_the_latency_of_their_link() {
 }
 
 #[test]
+fn a_real_replica_that_returns_empty_has_lagged_while_it_was_down() {
+    if !has(REDIS) {
+        return;
+    }
+    let loss = "[[clients]]\nwork.write_to = ['a']\n[faults]\nduration = '5s'\n\
+                [[fault]]\nat = '1s'\nfor = '3s'\nfault = 'power-loss'\nnode = 'b'\nempty_disk = true\n";
+    let report = run(&format!("{REPLICA}{loss}"), &["redis-server"], "");
+    let seconds = report["measures"]["peak-lag"].as_f64().unwrap_or_default();
+    assert!((2.9..10.0).contains(&seconds), "{seconds} s");
+}
+
+#[test]
 fn a_write_lags_while_its_real_replica_is_disconnected() {
     if !has(REDIS) {
         return;

@@ -58,7 +58,8 @@ impl Lag {
         let mut lag = Lag { peak_at_most: sampled.is_some().then_some(Nanos::ZERO), ..Lag::default() };
         // For each node, its previous step. Only a node that was a replica then has been waiting for writes.
         let mut last: BTreeMap<&str, (&Track, u64)> = BTreeMap::new();
-        for track in tracks {
+        // A real replica that starts empty makes up a replication ID of its own. It still lacks what it lacked before.
+        for track in tracks.iter().filter(|track| streams.0.contains_key(track.replid.as_str())) {
             for step in &track.steps {
                 let before = last.insert(&track.node, (track, step.offset));
                 if let Some(before) =
@@ -103,7 +104,12 @@ impl Lag {
             self.add_wait(*write, step);
             self.of_writes.extend(self.peak_at_most.is_none().then(|| step.latest.since(write.latest)));
         }
-        // When an ended process stopped waiting is unknown.
+        // A replica that returns to the same history has lacked all that was written while it was down.
+        let has_returned = before.start != track.start && applied.is_some();
+        if let Some(stream) = streams.0.get(track.replid.as_str()).filter(|_| has_returned) {
+            self.peak_bytes = self.peak_bytes.max(stream.offset_at(step.earliest).saturating_sub(from));
+        }
+        // When an ended process stopped waiting for another history is unknown.
         let waited = streams.0.get(before.replid.as_str()).filter(|_| before.start == track.start);
         if let Some(stream) = waited {
             self.peak_bytes = self.peak_bytes.max(stream.offset_at(step.earliest).saturating_sub(from));

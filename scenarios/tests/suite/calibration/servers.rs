@@ -23,6 +23,12 @@ pub(super) fn of_replication() -> Vec<Calibration> {
             .within("lag-p99", millis(70..=70))
             .within("peak-lag", millis(70..=70))
             .within("peak-lag-bytes", APPEND_BYTES..=APPEND_BYTES + SELECT_BYTES + PING_BYTES),
+        // The replica is down for twenty writes of a kilobyte, and needs up to a second to connect again.
+        lasting(5)
+            .with_replica()
+            .client("w", "kind = 'appends', rate = 10, value = '1000', write_to = ['a']")
+            .fault(1_000, 2_000, "crash", "node = 'b'")
+            .within("peak-lag-bytes", 19 * APPEND_BYTES..=32 * APPEND_BYTES),
         // The primary acknowledges alone for a second. The client's next request after that is sent on 20 ms later.
         lasting(4)
             .with_replica()
