@@ -56,6 +56,7 @@ mod suite_verdicts;
 mod summaries;
 mod swarms;
 mod test_suites;
+mod threads_of_programs;
 mod tidy;
 mod transactions;
 mod user_programs;

@@ -3,7 +3,7 @@
 //!
 //! A **service** is a set of machines that can serve in each other's place. A **lane** holds one program's
 //! attempts at one service. Lanes are judged separately, so that a healthy shard does not hide another's
-//! outage.
+//! outage. For the same reason, a thread or loop that fails to the end gets a lane of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,8 @@ use super::calls::{Calls, add_operation, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
 use crate::observed_run::ObservedProgram;
 use crate::outage::{Outage, longest_outage};
+use crate::traffic::activity::REPETITIONS_MIN;
+use crate::traffic::routines::routine_name;
 use crate::traffic::{Access, Command, HTTP, shown};
 
 const CONCLUSION: &str = "Unless an error says otherwise, time beyond the fault or the failover is the \
@@ -73,13 +75,15 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
         attempts.sort_by_key(|attempt| attempt.from);
         findings.programs[number].never_served = never_served(calls, number, &attempts);
         attempts.retain(|attempt| attempt.to >= calls.record.begin && services.contains_key(attempt.peer));
-        let lanes = grouped(attempts, |attempt| &services[attempt.peer]);
+        let mut lanes = Vec::from_iter(grouped(attempts, |attempt| &services[attempt.peer]).into_values());
+        let hidden = Vec::from_iter(lanes.iter().flat_map(|lane| hidden_lanes(calls, program, lane)));
+        lanes.extend(hidden);
         let mut longest_explained = Nanos::ZERO;
         let mut has_unended = false;
         for (measure, what, only_writes) in
             [("longest-outage", "was not served", false), ("longest-write-outage", "could not write", true)]
         {
-            let outages: Vec<_> = lanes.values().filter_map(|lane| outage(lane, only_writes)).collect();
+            let outages: Vec<_> = lanes.iter().filter_map(|lane| outage(lane, only_writes)).collect();
             let last = outages.iter().find_map(|(_, lane)| Some((unended(calls, lane)?, lane)));
             if let Some((last, lane)) = last.filter(|_| !has_unended && has_run_to_its_end) {
                 longest_explained = longest_explained.max(last.length());
@@ -97,6 +101,49 @@ pub(super) fn check(calls: &Calls<'_>, findings: &mut Findings) {
             }
         }
     }
+}
+
+/// The parts of a service's lane that fail to the end, while other work of the program is served:
+///
+/// - the open requests of one connection, as of a thread without a timeout;
+/// - the last requests of one loop, if they all go to a former primary or get no reply.
+///
+/// A program that ends by itself has evidently not waited for such requests.
+fn hidden_lanes<'a>(
+    calls: &Calls<'_>,
+    program: &ObservedProgram<'_>,
+    lane: &[Attempt<'a>],
+) -> Vec<Vec<Attempt<'a>>> {
+    if !program.is_background || unended(calls, lane).is_some() {
+        return Vec::new();
+    }
+    let traffic = program.traffic;
+    let mut by_connection: BTreeMap<usize, Vec<Attempt<'a>>> = BTreeMap::new();
+    let mut by_loop: BTreeMap<Vec<u8>, Vec<Attempt<'a>>> = BTreeMap::new();
+    for attempt in lane {
+        let Kind::Command(position) = attempt.kind else { continue };
+        let command = &traffic.commands[position];
+        if !attempt.is_served && traffic.is_open_request(command, program.ended) {
+            by_connection.entry(command.connection).or_default().push(*attempt);
+        }
+        let name = routine_name(command).filter(|_| command.access.uses_keys_or_channels());
+        let Some(name) = name else { continue };
+        // Other errors may be the program's own, as when a script rejects a request.
+        let is_misdirected =
+            command.answered.is_none() || command.error().is_some_and(|error| error.contains("READONLY"));
+        if !attempt.is_served && is_misdirected {
+            by_loop.entry(name).or_default().push(*attempt);
+        } else {
+            by_loop.remove(&name);
+        }
+    }
+    // A command that has failed for some seconds, and was then given up, is no loop that still runs.
+    let is_running = |failures: &Vec<Attempt<'_>>| {
+        failures.len() >= REPETITIONS_MIN
+            && failures.last().is_some_and(|last| program.ended.since(last.to) < UNENDED_FROM)
+    };
+    let parts = by_connection.into_values().chain(by_loop.into_values().filter(is_running));
+    parts.filter(|part| unended(calls, part).is_some()).collect()
 }
 
 /// The failure message for a background program that has tried the nodes and was never served, as with a

@@ -159,14 +159,18 @@ impl Comparison<'_, '_> {
     }
 }
 
-/// Whether a routine still waits for its last reply, or has dialed in the second half of its silence. Such a
-/// routine has not ended, but has an outage.
+/// Whether a routine still waits for its last reply, or its program has dialed in vain in the second half of the
+/// silence. Such a routine has not ended, but has an outage. If other work of the program is served meanwhile, the
+/// dials are no outage, and so they explain nothing.
 fn is_still_trying(program: &ObservedProgram<'_>, routine: &Activity) -> bool {
     let traffic = program.traffic;
     let last = &traffic.commands[routine.command];
     let waits = last.answered.is_none() && traffic.abandoned(last).is_none_or(|at| at >= program.ended);
     let halfway = routine.until + Nanos(program.ended.since(routine.until).0 / 2);
-    waits || traffic.failed_dials.last().is_some_and(|dial| dial.begun > halfway)
+    let is_dialing = traffic.failed_dials.last().is_some_and(|dial| dial.begun > halfway);
+    let mut recent = traffic.commands.iter().rev().take_while(|command| command.sent > halfway);
+    let is_served = recent.any(|command| command.access.uses_keys_or_channels() && command.is_acknowledged());
+    waits || is_dialing && !is_served
 }
 
 /// Whether a routine works under a lock for which its program is still asking:

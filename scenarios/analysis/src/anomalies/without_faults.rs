@@ -61,8 +61,9 @@ pub(super) struct Activities<'a> {
 impl<'a> Activities<'a> {
     pub(super) fn of(scenario: &Scenario, record: &'a ObservedRun<'a>) -> Activities<'a> {
         let programs = record.programs.iter();
-        let by_program =
-            programs.map(|program| program.traffic.activities(scenario, program.ended)).collect();
+        let by_program = programs
+            .map(|program| program.traffic.activities(scenario, record.first_trouble, program.ended))
+            .collect();
         Activities { record, by_program }
     }
 

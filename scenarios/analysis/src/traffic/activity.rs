@@ -12,7 +12,7 @@ pub const SLACK: Nanos = Nanos::from_secs(2);
 /// The longest delay that counts as latency rather than as a failure.
 pub(super) const DELAY_MAX: Nanos = Nanos::from_secs(1);
 /// The fewest non-blocking requests that count as a loop.
-pub(super) const REPETITIONS_MIN: usize = 3;
+pub(crate) const REPETITIONS_MIN: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Role {

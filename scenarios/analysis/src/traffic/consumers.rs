@@ -13,8 +13,14 @@ use super::activity::{Activity, DELAY_MAX, REPETITIONS_MIN, Role, shape};
 use super::{Command, Connection, Traffic};
 
 /// The queues and channels of the program's last process, without those that it uses only in passing.
-pub(super) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Vec<Activity> {
-    let mut survey = Survey { traffic, scenario, now, found: BTreeMap::new(), stuck: BTreeMap::new() };
+pub(super) fn consumers(
+    traffic: &Traffic,
+    scenario: &Scenario,
+    trouble: Option<Mono>,
+    now: Mono,
+) -> Vec<Activity> {
+    let mut survey =
+        Survey { traffic, scenario, trouble, now, found: BTreeMap::new(), stuck: BTreeMap::new() };
     // Replies come in order, so a connection is stuck at its first unanswered command. A blocking command
     // that the server has never read is not waiting for data, and is overdue from the start.
     for command in traffic.commands.iter().filter(|command| command.answered.is_none()) {
@@ -60,6 +66,8 @@ pub(super) fn consumers(traffic: &Traffic, scenario: &Scenario, now: Mono) -> Ve
 struct Survey<'a> {
     traffic: &'a Traffic,
     scenario: &'a Scenario,
+    /// The time of the first fault or order.
+    trouble: Option<Mono>,
     now: Mono,
     found: BTreeMap<(Role, Bytes), Activity>,
     /// For each connection with an unanswered command, the time since which the reply is due. `None` if the
@@ -139,9 +147,10 @@ impl Survey<'_> {
         let failure =
             delays.chain(connection.broken).chain(connection.peer_closed).filter(|at| *at <= end).min();
         // A node that is left out of the recovery gets no more work. A program that still waits there hears
-        // nothing, however healthy its connection looks.
+        // nothing, however healthy its connection looks. In the run without faults, that node works like any other.
         let is_forsaken = self.scenario.recovery.without.contains(&connection.peer) && end == self.now;
-        failure.or(is_forsaken.then_some(command.sent)).map_or((end, false), |at| (at, true))
+        let forsaken_since = self.trouble.filter(|_| is_forsaken).map(|at| at.max(command.sent).min(end));
+        failure.or(forsaken_since).map_or((end, false), |at| (at, true))
     }
 
     /// Records that the program listened from the sending of `command` until `until`.

@@ -30,7 +30,7 @@ mod command;
 pub mod connection_log;
 mod consumers;
 pub(crate) mod queues;
-mod routines;
+pub(crate) mod routines;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -169,12 +169,13 @@ pub(crate) struct Subscription {
 
 impl Traffic {
     /// The activities of the program's last process. They are known only from a complete record of a
-    /// simulated run: in a truncated record, each activity would seem to stop where the record does.
-    pub fn activities(&self, scenario: &Scenario, now: Mono) -> Vec<Activity> {
+    /// simulated run: in a truncated record, each activity would seem to stop where the record does. `trouble` is the
+    /// time of the run's first fault or order.
+    pub fn activities(&self, scenario: &Scenario, trouble: Option<Mono>, now: Mono) -> Vec<Activity> {
         if self.full_since.is_some() || self.starts.is_empty() {
             return Vec::new();
         }
-        [consumers::consumers(self, scenario, now), routines::routines(self, now)].concat()
+        [consumers::consumers(self, scenario, trouble, now), routines::routines(self, now)].concat()
     }
 
     /// Records the beginning of a dial. The dial counts as failed until it succeeds, because no end is
@@ -239,13 +240,26 @@ impl Traffic {
         end.map(|end| end.max(command.sent))
     }
 
-    /// Whether a command after the last answered one is overdue, on a connection that the program believes to
-    /// be working.
-    pub fn lacks_last_reply(&self, now: Mono) -> bool {
+    /// Whether the program's last process still waits at `now` for the reply to a command that accesses data, and that
+    /// may not block for ever.
+    pub(crate) fn is_open_request(&self, command: &Command, now: Mono) -> bool {
+        command.answered.is_none()
+            && command.access.uses_keys_or_channels()
+            && command.due().is_some()
+            && self.full_since.is_none()
+            && self.starts.last().is_some_and(|started| *started <= command.sent)
+            && self.connections[command.connection].unreadable.is_none()
+            && self.abandoned(command).is_none_or(|at| at >= now)
+    }
+
+    /// Whether a reply is overdue on a connection that the program believes to be working. An open request always
+    /// counts, since other threads may be served meanwhile. A handshake or a PING counts only if no later command was
+    /// answered, because libraries leave those behind when they turn to another server.
+    pub fn lacks_a_reply(&self, now: Mono) -> bool {
         let last = self.commands.iter().rev().take_while(|it| it.answered.is_none());
-        last.filter(|it| self.abandoned(it).is_none())
-            .filter_map(Command::due)
-            .any(|due| now.since(due) >= DELAY_MAX)
+        let open = self.commands.iter().filter(|it| self.is_open_request(it, now));
+        let awaited = last.filter(|it| self.abandoned(it).is_none()).chain(open);
+        awaited.filter_map(Command::due).any(|due| now.since(due) >= DELAY_MAX)
     }
 
     /// The commands of the transaction to which a command belongs, or else that command alone.

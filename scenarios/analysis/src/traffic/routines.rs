@@ -83,7 +83,7 @@ pub(super) fn routines(traffic: &Traffic, now: Mono) -> Vec<Activity> {
 
 /// The name that all repetitions of a routine share. `None` for the commands by which a program subscribes or
 /// takes jobs, because those are activities of their own.
-fn routine_name(command: &Command) -> Option<Vec<u8>> {
+pub(crate) fn routine_name(command: &Command) -> Option<Vec<u8>> {
     if command.name.ends_with("subscribe") || !command.polled_queues().is_empty() {
         return None;
     }

@@ -46,7 +46,7 @@ pub trait Guest {
     fn result(&self) -> ProgramRun;
 }
 
-/// Lets the run go on while a service lacks its last reply, or has not resumed an activity since the faults began at
+/// Lets the run go on while a service lacks a reply, or has not resumed an activity since the faults began at
 /// `trouble`. It may only be backing off, or waiting for its timeout. The run also waits for claimed jobs to be finished.
 pub(crate) async fn await_services(
     world: &impl Testbed,
@@ -62,8 +62,8 @@ pub(crate) async fn await_services(
     let is_behind = |guest: &Rc<dyn Guest>| {
         let traffic = guest.traffic();
         let traffic = traffic.borrow();
-        traffic.lacks_last_reply(world.now())
-            || traffic.activities(scenario, world.now()).iter().any(has_stopped)
+        traffic.lacks_a_reply(world.now())
+            || traffic.activities(scenario, trouble, world.now()).iter().any(has_stopped)
     };
     let has_open_claims = || {
         let shared: Vec<SharedTraffic> = guests.iter().map(|guest| guest.traffic()).collect();
