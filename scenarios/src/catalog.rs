@@ -410,6 +410,14 @@ pub struct LoadedScenario {
     pub recording: Option<Recording>,
 }
 
+impl GeneratedScenario {
+    /// A swarm expects the same of all its seeds, also of those whose links or faults leave a checker nothing to judge.
+    /// Its summary counts these seeds for each measure.
+    fn scenario_for(&self, seed: u64) -> Scenario {
+        Scenario { allow_unjudged: true, ..(self.draw)(seed) }
+    }
+}
+
 impl LoadedScenario {
     /// A scenario for each variant; empty if the file has none.
     pub fn variants(&self) -> Result<Vec<LoadedScenario>, ScenarioError> {
@@ -570,7 +578,7 @@ impl Source {
                     && !additions.binaries.is_empty()
                 {
                     // Real servers get none of the draws that need Squall's simulated ones.
-                    found.scenario = (generated.draw)(seed);
+                    found.scenario = generated.scenario_for(seed);
                     let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.operator.retain(|step| !step.get_ref().order.needs_simulated_disk());
@@ -583,7 +591,7 @@ impl Source {
                 found.with(additions, rehearsal, seed).expect("the additions have been checked").with_date()
             }
             Source::Generated(generated) => {
-                let mut scenario = (generated.draw)(seed);
+                let mut scenario = generated.scenario_for(seed);
                 add_shared_draws(seed, &mut scenario);
                 LoadedScenario {
                     name: generated.name.to_owned(),

@@ -14,6 +14,8 @@ pub enum Amount {
     Never,
     /// The run cannot tell, for example because its data could not be read at the end.
     Unknown,
+    /// The checker has found nothing, but it could not have: the run gave it no case, or none that it can decide.
+    NotJudged,
 }
 
 /// The unit of a measure's values.
@@ -35,6 +37,10 @@ impl Amount {
             (Amount::Time(one), Amount::Time(other)) => Amount::Time(one.max(other)),
             // An event that only one group has seen has that group's value.
             (Amount::Never, known) | (known, Amount::Never) => known,
+            // What one group has suffered stands, but its zero says nothing about the other group.
+            (Amount::NotJudged, other) | (other, Amount::NotJudged) if other != Amount::Unknown => {
+                if other.number() > Some(0) { other } else { Amount::NotJudged }
+            }
             _ => Amount::Unknown,
         }
     }
@@ -48,8 +54,14 @@ impl Amount {
                 format!("1 {}", singular.trim_end())
             }
             Amount::Count(count) => format!("{count} {what}"),
+            Amount::NotJudged => format!("{what} not judged"),
             _ => format!("an unknown number of {what}"),
         }
+    }
+
+    /// Tells whether a checker has found anything, or may have in data that could not be read.
+    pub fn is_suspect(self) -> bool {
+        !matches!(self, Amount::Count(0) | Amount::NotJudged)
     }
 
     pub fn to_json(self) -> serde_json::Value {
@@ -64,7 +76,7 @@ impl Amount {
         match self {
             Amount::Count(number) | Amount::Bytes(number) => Some(number),
             Amount::Time(time) => Some(time.0),
-            Amount::Never | Amount::Unknown => None,
+            Amount::Never | Amount::Unknown | Amount::NotJudged => None,
         }
     }
 
@@ -110,6 +122,7 @@ impl fmt::Display for Amount {
             Amount::Time(time) => write!(f, "{}", Seconds(*time)),
             Amount::Never => f.write_str("never"),
             Amount::Unknown => f.write_str("unknown"),
+            Amount::NotJudged => f.write_str("not judged"),
         }
     }
 }

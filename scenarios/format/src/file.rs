@@ -55,6 +55,10 @@ pub struct Scenario {
     /// The share of the programs' traffic, in percent, that the checkers must be able to judge where the verdict depends on
     /// it. Below that, a run, a hunt or a study is inconclusive. Default: 80.
     pub min_judged: Option<u8>,
+    /// A run may pass although it could not judge a measure of the simulated clients on which its verdict depends. The
+    /// summary still names that measure. The swarms set this, because they check each measure in the seeds that allow it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unjudged: bool,
     /// Whose timing and behaviour the servers and sentinels have. Default: `squall`.
     pub compatible: Option<Compatible>,
     /// Makes the nodes a group, which elects its primary and loses no acknowledged write; in a cluster, each shard.

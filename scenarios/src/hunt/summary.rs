@@ -35,7 +35,9 @@ pub struct HuntSummary {
     pub not_judged: BTreeMap<String, Occurrences>,
     /// How much they could judge of what the hunt looks for, in all seeds together.
     pub tallies: Tallies,
-    /// The share of that, and of the seeds, without which the hunt is inconclusive. It is in percent.
+    /// For each measure of the simulated clients that the hunt depends on: the seeds that could judge it, and the others.
+    pub seeds_by_measure: BTreeMap<&'static str, Tally>,
+    /// The share of all that, and of the seeds, without which the hunt is inconclusive. It is in percent.
     pub min_judged: u8,
     /// The seeds in which a replica became a primary.
     pub failovers: u64,
@@ -132,6 +134,11 @@ impl HuntSummary {
             self.inconclusive.add(seed, text);
         }
         result.tallies.iter().for_each(|(question, tally)| self.tallies.add(question, tally));
+        for (measure, doubt) in &result.decisive_measures {
+            let seeds = self.seeds_by_measure.entry(measure).or_default();
+            seeds.judged += u64::from(doubt.is_none());
+            seeds.unjudged += u64::from(doubt.is_some());
+        }
         let kinds: BTreeMap<String, &String> =
             result.not_judged.iter().map(|text| (kind_of(text), text)).collect();
         for (kind, text) in kinds {
@@ -187,6 +194,10 @@ impl HuntSummary {
         }
         // Once a kind of harm has been found, the cases that stay in doubt cannot make it seem absent.
         let is_found = |measure| self.harm.contains_key(measure);
+        let mut open = self.seeds_by_measure.iter().filter(|(measure, _)| !is_found(**measure));
+        if let Some((measure, seeds)) = open.find(|(_, seeds)| seeds.is_below(self.min_judged)) {
+            return Some(too_little_judged(*seeds, &format!("seeds for `{measure}`"), self.min_judged));
+        }
         let open = self.tallies.iter().filter(|(question, _)| !question.measure().is_some_and(is_found));
         shortfall(open, self.min_judged)
     }

@@ -5,6 +5,8 @@ use squall_analysis::anomalies::Tallies;
 use squall_driver::Probe;
 use squall_guest::HaltKind;
 use squall_runner::comparison::Remedy;
+use squall_runner::measures::MEASURES;
+use squall_runner::measures::basis::Basis;
 use squall_runner::run::replay::Replayed;
 use squall_scenario_format::amount::Amount;
 
@@ -28,6 +30,10 @@ impl Report {
                 (node.clone(), rows.collect())
             })
             .collect();
+        let bases = MEASURES.iter().filter_map(|measure| {
+            let basis = self.measures.reading(measure.name).basis?;
+            (basis != Basis::default()).then(|| (measure.name, basis.to_json()))
+        });
         let probes: Vec<&str> = self.probes.iter().map(Probe::name).collect();
         let mut report = json!({
             "scenario": self.name,
@@ -41,6 +47,7 @@ impl Report {
             "proofs": self.failures.iter().map(Failure::first_of_proof).collect::<Vec<_>>(),
             "not_tested": self.untested,
             "measures": measures,
+            "taken_from": bases.collect::<Value>(),
             "probes": probes,
             "marks": probes,
             "unfinished_orders": self.unfinished_orders,

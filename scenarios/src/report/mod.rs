@@ -47,7 +47,7 @@ use squall_sim::{Fault, OpId, Operation, Run, Span};
 use coverage::Coverage;
 use squall_runner::comparison::{Comparison, Remedy};
 use squall_runner::measures::harm::{Harm, list_harm};
-use squall_runner::measures::judged_share::{decisive_tallies, shortfall};
+use squall_runner::measures::judged_share::why_inconclusive;
 use squall_runner::measures::lag::Lag;
 use squall_runner::measures::{LAG_MEASURES, MEASURES, Measures, lack_of_program, measure_by_name};
 use squall_runner::nodes::binary::ServerProgram;
@@ -120,6 +120,8 @@ pub struct Report {
     pub(crate) compatible: Option<Compatible>,
     has_nodes: bool,
     lag: Option<LagTable>,
+    /// The measures that are in doubt, each row with their names and the reason.
+    doubts: Vec<String>,
     /// The scenario has expectations about lag, and only samples of it exist.
     has_open_lag_expectations: bool,
     transactions: Option<TransactionFindings>,
@@ -229,9 +231,8 @@ impl Report {
             && is_served
             && !untested::has_false_start(scenario, record);
         // A failure stands whatever else could not be judged. A pass does not.
-        let decisive = decisive_tallies(scenario, &measures, scenario.strict);
         if failures.is_empty()
-            && let Some(text) = shortfall(decisive.iter(), scenario.min_judged_percent())
+            && let Some(text) = why_inconclusive(scenario, &measures)
         {
             nothing_tested = Some(NothingTested::TooLittleJudged);
             failures.push(Failure::without_proof(text));
@@ -262,6 +263,7 @@ impl Report {
                 .as_ref()
                 .and_then(|found| TransactionFindings::new(record, found)),
             history: None,
+            doubts: remarks::doubts(scenario, &measures),
             measures,
             probes: record.probes,
             coverage: Coverage::of(record),
@@ -551,15 +553,19 @@ fn unmet_expectations(scenario: &Scenario, measures: &Measures) -> Vec<Failure> 
         }
         let (amount, proof) = measures.bounded_by(scenario, expectation);
         let whose = program.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
-        // An amount that is no number breaks every bound.
-        let is_below = |least: &u64| amount.number().is_none_or(|number| number < *least);
-        let is_above = |most: &u64| amount.number().is_none_or(|number| number > *most);
+        // A value in doubt is a lower bound, so it can refute only a maximum. The rest is inconclusive.
+        let is_in_doubt =
+            program.is_none() && amount != Amount::Unknown && measures.reading(measure).doubt().is_some();
+        // Otherwise an amount that is no number breaks every bound.
+        let is_below = |least: &u64| !is_in_doubt && amount.number().is_none_or(|number| number < *least);
+        let is_above = |most: &u64| amount.number().map_or(!is_in_doubt, |number| number > *most);
+        let or_more = if is_in_doubt { " or more" } else { "" };
         let broken_minimum = at_least.as_ref().map(bound).filter(is_below);
         let broken_maximum = at_most.as_ref().map(bound).filter(is_above);
         let rule = known.rule.map(|rule| format!(" ({rule})")).unwrap_or_default();
         for (limit, bound) in [("least", broken_minimum), ("most", broken_maximum)] {
             let Some(bound) = bound.map(|bound| known.unit.amount(bound)) else { continue };
-            let text = format!("{measure}{whose} is {amount}; at {limit} {bound} expected{rule}");
+            let text = format!("{measure}{whose} is {amount}{or_more}; at {limit} {bound} expected{rule}");
             unmet.push(Failure::new(text, proof.clone()));
         }
     }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use squall_runner::measures::MEASURES;
+use squall_runner::measures::{MEASURES, Measures};
 use squall_scenario_format::amount::Amount;
+use squall_scenario_format::file::Scenario;
 
 use super::Report;
 use super::programs::is_outage;
@@ -37,7 +38,7 @@ impl Report {
             MEASURES.iter().filter(|it| it.is_anomaly && self.measures.applies_without_programs(it.name))
         {
             let amount = self.measures.without_programs(measure.name);
-            if amount != Amount::Count(0) {
+            if amount.is_suspect() {
                 let what = measure.harm.map_or_else(|| measure.name.replace('-', " "), str::to_owned);
                 told.insert(measure.name, format!("the simulated clients had {}", amount.of(&what)));
             }
@@ -56,9 +57,22 @@ impl Report {
             .flat_map(|program| program.not_judged.iter().map(|text| format!("{}: {text}", program.machine)))
     }
 
+    /// The acknowledged writes that `lost-writes` says nothing about, if it counts others.
+    pub(crate) fn unfollowed_writes(&self) -> Option<String> {
+        let tally = self.measures.reading("lost-writes").basis?.tally;
+        (tally.unjudged > 0).then(|| {
+            format!(
+                "{} of {} acknowledged writes: `lost-writes` follows only appends and increments",
+                tally.unjudged,
+                tally.total()
+            )
+        })
+    }
+
     /// What the scenario demands, but this run cannot show.
     pub(super) fn unjudged_expectations(&self) -> Vec<String> {
-        let mut parts = self.measures.unjudged_liveness.clone();
+        let mut parts = [&self.doubts[..], &self.measures.unjudged_clients].concat();
+        parts.extend(self.unfollowed_writes());
         if !self.unjudged_probes.is_empty() {
             let probes = self.unjudged_probes.join(", ");
             parts.push(format!("whether a node reached {probes}, which real processes do not report"));
@@ -68,4 +82,17 @@ impl Report {
         }
         parts
     }
+}
+
+/// The measures without a value, and the expected ones that have only a lower bound. Those with one reason share a row.
+pub(super) fn doubts(scenario: &Scenario, measures: &Measures) -> Vec<String> {
+    let mut names_by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for measure in MEASURES {
+        let reading = measures.reading(measure.name);
+        let is_named = reading.amount == Amount::NotJudged || scenario.expects(measure.name);
+        if let Some(reason) = reading.doubt().filter(|_| is_named) {
+            names_by_reason.entry(reason.to_owned()).or_default().push(measure.name);
+        }
+    }
+    names_by_reason.iter().map(|(reason, names)| format!("{}, because {reason}", names.join(", "))).collect()
 }

@@ -95,12 +95,12 @@ impl fmt::Display for Report {
 }
 
 impl Report {
-    /// The latency of each phase in which operations were served.
+    /// The latency of each phase that had operations.
     fn latency_row(&self) -> Option<(&'static str, String)> {
         let phase = |phase: &str, name: &str| {
-            let quantile = |q: &str| self.measures.get(&format!("latency-{q}-{phase}"));
+            let quantile = |q: &str| self.measures.reading(&format!("latency-{q}-{phase}"));
             let (half, most) = (quantile("p50"), quantile("p99"));
-            half.number().is_some().then(|| format!("{name}{half}, p99 {most}"))
+            half.amount.number().is_some().then(|| format!("{name}{half}, p99 {most}"))
         };
         let has_faults = ["during", "after"].iter().any(|name| phase(name, "").is_some());
         let before = phase("before", if has_faults { "before the faults p50 " } else { "p50 " });
@@ -112,12 +112,14 @@ impl Report {
     fn liveness_row(&self) -> Option<(&'static str, String)> {
         let get = |name| self.measures.without_programs(name);
         let unjudged = get("unjudged-replies").number()?;
-        let mut text = format!(
-            "{} of {} replies late or missing, {unjudged} more not judged; {}",
-            get("late-replies"),
-            self.operations - unjudged,
-            get("needless-elections").of("needless elections"),
-        );
+        let replies = match get("late-replies") {
+            Amount::NotJudged => "replies not judged".to_owned(),
+            late => {
+                let judged = self.operations - unjudged;
+                format!("{late} of {judged} replies late or missing, {unjudged} more not judged")
+            }
+        };
+        let mut text = format!("{replies}; {}", get("needless-elections").of("needless elections"));
         let overload = get("overload-after-trigger");
         if overload.number() > Some(0) {
             let _ = write!(text, "; overloaded for {overload} after the trigger");
@@ -170,6 +172,10 @@ impl Report {
     fn workload_rows(&self) -> Vec<(&'static str, String)> {
         let get = |name| self.measures.without_programs(name);
         let any = |name: &str| self.measures.without_programs(name).number().is_some_and(|number| number > 0);
+        let counted = |name, what: &str| match get(name) {
+            Amount::NotJudged => format!("{name} not judged"),
+            amount => format!("{amount} {what}"),
+        };
         let mut rows = Vec::new();
 
         let mut writes = match get("lost-writes") {
@@ -180,7 +186,16 @@ impl Report {
                 "{} acknowledged; how many are lost is unknown, as the data could not be read at the end",
                 get("acknowledged-writes")
             ),
-            lost => format!("{} acknowledged, {lost} lost", get("acknowledged-writes")),
+            Amount::NotJudged => format!("{} acknowledged; losses not judged", get("acknowledged-writes")),
+            lost => {
+                let tally = self.measures.reading("lost-writes").basis.unwrap_or_default().tally;
+                let part = if tally.unjudged > 0 {
+                    format!(" {} of them judged,", tally.judged)
+                } else {
+                    String::new()
+                };
+                format!("{} acknowledged,{part} {lost} lost", get("acknowledged-writes"))
+            }
         };
         if let Some((first, last)) = self.measures.lost_between {
             let _ = write!(writes, ", acknowledged from {} to {}", Seconds(first), Seconds(last));
@@ -188,9 +203,13 @@ impl Report {
         }
         rows.push(("writes", writes));
         let (refused, unknown) = (get("refused-operations"), get("unknown-operations"));
-        rows.push(("unserved", format!("{refused} operations refused, {unknown} of unknown outcome")));
+        let mut unserved = format!("{refused} operations refused, {unknown} of unknown outcome");
+        if any("unsent-operations") {
+            let _ = write!(unserved, ", {} never sent", get("unsent-operations"));
+        }
+        rows.push(("unserved", unserved));
         if any("reads") {
-            let mut reads = format!("{}, {} stale", get("reads"), get("stale-reads"));
+            let mut reads = format!("{}, {}", get("reads"), counted("stale-reads", "stale"));
             if any("stale-reads") {
                 let _ = write!(reads, ", the stalest by {}", get("stalest-read"));
             }
@@ -198,7 +217,7 @@ impl Report {
         }
         for (label, counts) in COUNTED {
             let counts = counts.iter().filter(|(name, _)| self.measures.applies_without_programs(name));
-            let parts: Vec<String> = counts.map(|(name, what)| format!("{} {what}", get(name))).collect();
+            let parts: Vec<String> = counts.map(|(name, what)| counted(name, what)).collect();
             rows.extend((!parts.is_empty()).then(|| (*label, parts.join(", "))));
         }
         rows

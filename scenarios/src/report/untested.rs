@@ -24,7 +24,7 @@ pub enum NothingTested {
     NoTraffic,
     /// The load got nothing but errors of HTTP, or no response.
     EveryRequestFailed,
-    /// The checkers could not judge enough of the traffic on which the verdict depends.
+    /// The checkers could not judge enough of what the verdict depends on.
     TooLittleJudged,
     /// The nodes have not recovered, and the server of `never_worse_than` could not show whether its own do.
     NotCompared,

@@ -27,6 +27,8 @@ pub struct VariantRow<'a> {
     pub figures: &'a SeedFigures,
     pub runs: usize,
     pub passed: usize,
+    /// The runs that have neither passed nor failed.
+    pub inconclusive: usize,
 }
 
 impl VariantRow<'_> {
@@ -43,22 +45,31 @@ impl VariantRow<'_> {
 
     /// The cell in the column `expectations`.
     fn verdict(&self) -> String {
-        match self.runs - self.passed {
+        let (verdict, runs) = match self.runs - self.passed - self.inconclusive {
+            0 => ("INCONCLUSIVE", self.inconclusive),
+            failed => ("FAILED", failed),
+        };
+        match runs {
             0 if self.variant.scenario.expectations.is_empty() => "none".to_owned(),
             0 => "met".to_owned(),
-            failed if failed == self.runs => "FAILED".to_owned(),
-            failed => format!("FAILED in {failed} of {}", self.runs),
+            all if all == self.runs => verdict.to_owned(),
+            some => format!("{verdict} in {some} of {}", self.runs),
         }
     }
 
     /// The median. Harm shows its worst seed as well, since a median of zero would hide it.
     fn cell(&self, measure: &Measure) -> String {
         let values = self.figures.values(measure.name);
-        match spread(values) {
+        let cell = match spread(values) {
             _ if values.is_empty() => "-".to_owned(),
             Some([_, median, most]) if values.iter().all(|value| value.number().is_some()) => {
-                let total =
-                    measure.total.filter(|_| most != Amount::Count(0)).and_then(|name| self.median(name));
+                let totals = spread(self.figures.totals(measure.name));
+                // A zero stands alone only if it holds for all operations.
+                let is_shown = |total: &Amount| {
+                    most != Amount::Count(0)
+                        || Some(*total) != measure.total.and_then(|name| self.median(name))
+                };
+                let total = totals.map(|[_, total, _]| total).filter(is_shown);
                 let total = total.map(|total| format!(" of {total}")).unwrap_or_default();
                 match measure.harm.is_some() && most != median {
                     true => format!("{median}{total} (up to {most})"),
@@ -66,14 +77,15 @@ impl VariantRow<'_> {
                 }
             }
             _ => median_and_range(values),
-        }
+        };
+        if self.figures.has_lower_bounds(measure.name) { cell + " or more" } else { cell }
     }
 
     fn median(&self, measure: &str) -> Option<Amount> {
         spread(self.figures.values(measure)).map(|[_, median, _]| median)
     }
 
-    /// An unknown amount counts as harm, so that a variant is never recommended for what could not be measured.
+    /// An amount that is unknown or not judged counts as harm, so that no variant is recommended for it.
     fn is_harmed(&self, measure: &Measure) -> bool {
         measure.harm.is_some()
             && self.figures.values(measure.name).iter().any(|value| *value != Amount::Count(0))
@@ -83,13 +95,19 @@ impl VariantRow<'_> {
 impl VariantTable<'_> {
     /// What the workloads can suffer, the times of a failover, and whatever else the file expects.
     fn measures(&self) -> Vec<&'static Measure> {
+        // Time in a client's own queue is no outage, so without these a small pool would seem to cure any overload.
+        const OF_OPEN_LOOPS: [&str; 4] =
+            ["unsent-operations", "latency-p99-before", "latency-p99-during", "latency-p99-after"];
         let mut measures: Vec<&Measure> = Vec::new();
         for scenario in self.rows.iter().map(|row| &row.variant.scenario) {
             let expected = scenario
                 .expectations
                 .iter()
                 .filter_map(|expected| measure_by_name(&expected.get_ref().measure));
-            for measure in key_measures(scenario).chain(expected) {
+            let has_open_loop = scenario.clients.iter().any(|group| group.get_ref().work.in_flight > 1);
+            let of_open_loops =
+                OF_OPEN_LOOPS.into_iter().filter(|_| has_open_loop).filter_map(measure_by_name);
+            for measure in key_measures(scenario).chain(of_open_loops).chain(expected) {
                 if measures.iter().all(|known| known.name != measure.name) {
                     measures.push(measure);
                 }
@@ -115,7 +133,12 @@ impl VariantTable<'_> {
         let safe: Vec<&VariantRow<'_>> = self.rows.iter().filter(is_safe).collect();
         let best = safe.iter().min_by_key(|row| row.median("longest-outage").and_then(Amount::number));
         let Some((best, first)) = best.zip(self.rows.first()) else {
-            return "Every variant does harm, or fails, in some seed.".to_owned();
+            let is_in_doubt = |row: &VariantRow<'_>| {
+                let mut values = measures.iter().flat_map(|measure| row.figures.values(measure.name));
+                row.inconclusive > 0 || values.any(|value| *value == Amount::NotJudged)
+            };
+            let doubt = if self.rows.iter().any(is_in_doubt) { " or could not be judged," } else { "" };
+            return format!("Every variant does harm, or fails,{doubt} in some seed.");
         };
         if safe.len() == self.rows.len() {
             return "No variant does harm or fails in these seeds.".to_owned();

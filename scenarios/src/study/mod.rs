@@ -26,7 +26,7 @@ use std::path::Path;
 use squall_analysis::anomalies::Tally;
 use squall_clock::Nanos;
 use squall_cluster_sim::gossip_cost::ClusterSetup;
-use squall_runner::measures::judged_share::{concerns, shortfall, too_little_judged};
+use squall_runner::measures::judged_share::{concerns, in_doubt, shortfall, too_little_judged};
 use squall_runner::measures::statistics::Estimate;
 use squall_runner::run::detail::Detail;
 use squall_runner::run::simulation::RunOptions;
@@ -152,6 +152,9 @@ impl StudyOutcome {
     /// Why the run has no value for this outcome, if the checkers could not judge enough of the cases behind it.
     fn doubt(&self, report: &Report, min_judged: u8) -> Option<String> {
         let Extraction::Measure(name) = self.of else { return None };
+        if let Some(doubt) = report.measures.reading(name).doubt() {
+            return Some(in_doubt(name, doubt));
+        }
         let tallies = report.measures.findings.tallies.iter();
         shortfall(tallies.filter(|(question, _)| concerns(*question, name)), min_judged)
     }
@@ -183,6 +186,8 @@ pub(crate) struct StudyRun {
     failures: Vec<String>,
     /// Why the run lacks values although it has not failed.
     doubt: Option<String>,
+    /// The acknowledged writes that its value of `lost-writes` leaves out.
+    unfollowed_writes: Option<String>,
     /// Whether it was a run of a user's file in which no fault began and no order was carried out.
     lacks_faults: bool,
 }
@@ -230,8 +235,16 @@ pub fn conduct(
 impl StudyPlan {
     fn play(&self, sweep: usize, point: usize, seed: u64) -> StudyRun {
         let values = vec![None; self.outcomes.len()];
-        let mut run =
-            StudyRun { sweep, point, seed, values, failures: Vec::new(), doubt: None, lacks_faults: false };
+        let mut run = StudyRun {
+            sweep,
+            point,
+            seed,
+            values,
+            failures: Vec::new(),
+            doubt: None,
+            unfollowed_writes: None,
+            lacks_faults: false,
+        };
         let experiment = &self.sweeps[sweep].points[point].experiment;
         let outcome = match experiment.run_once(&self.name, seed) {
             Ok(outcome) => outcome,
@@ -250,6 +263,9 @@ impl StudyPlan {
                 return run;
             }
             run.lacks_faults = matches!(experiment, Experiment::File(_)) && !report.coverage.has_trouble;
+            let shows_losses =
+                self.outcomes.iter().any(|it| matches!(it.of, Extraction::Measure("lost-writes")));
+            run.unfollowed_writes = report.unfollowed_writes().filter(|_| shows_losses);
         }
         for (value, measured) in run.values.iter_mut().zip(&self.outcomes) {
             match outcome.report().and_then(|report| measured.doubt(report, self.min_judged)) {
@@ -322,11 +338,15 @@ impl StudyResults {
                 format!("faults: {without_faults} of {total} runs had none; --random-faults draws some");
             gaps.push(("not tested", text));
         }
-        let doubts: Vec<_> = self.runs.iter().filter_map(|run| Some((run, run.doubt.as_ref()?))).collect();
-        if let Some((run, doubt)) = doubts.first() {
-            let text =
-                format!("in {} of {total} runs, such as {}: {doubt}", doubts.len(), self.plan.label(run));
-            gaps.push(("not judged", text));
+        let parts: [fn(&StudyRun) -> &Option<String>; 2] = [|run| &run.doubt, |run| &run.unfollowed_writes];
+        for part in parts {
+            let doubts: Vec<_> =
+                self.runs.iter().filter_map(|run| Some((run, part(run).as_ref()?))).collect();
+            if let Some((run, doubt)) = doubts.first() {
+                let text =
+                    format!("in {} of {total} runs, such as {}: {doubt}", doubts.len(), self.plan.label(run));
+                gaps.push(("not judged", text));
+            }
         }
         gaps
     }

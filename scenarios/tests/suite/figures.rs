@@ -54,7 +54,8 @@ fn every_figure_is_that_of_the_trace() {
         ("recovery", millis(4)),
         ("latency-p50-before", millis(2)),
         ("latency-p99-before", millis(4)),
-        ("latency-p99-during", Amount::Never),
+        // Op 11 has timed out, so this is a lower bound.
+        ("latency-p99-during", millis(300)),
         ("latency-p50-after", millis(2)),
         // Nobody took the place of a primary.
         ("failover", Amount::Never),

@@ -1,6 +1,6 @@
 //! Impatient clients in every set-up, and the checker of liveness.
 
-use squall_scenarios::{Report, RunOptions, Scenario, SquallRules, play};
+use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
 
 use crate::told::plays;
 
@@ -129,7 +129,7 @@ fn a_run_says_why_its_liveness_is_not_judged() {
         &["in_flight = 5".to_owned()],
     );
     assert_eq!(value(&report, "unjudged-replies"), report.operations as f64);
-    assert!(report.to_string().contains("not judged liveness, because links"), "{report}");
+    assert!(report.to_string().contains("not judged late-replies, because links"), "{report}");
 }
 
 #[test]
@@ -183,7 +183,9 @@ fn replies_behind_a_blocking_command_are_not_judged() {
         let workloads =
             [format!("kind = 'appends', preceded_by = [{words}]"), "kind = 'counters'".to_owned()];
         let report = played(&format!("{SINGLE}\nfaults.duration = '1s'"), &workloads);
-        assert_eq!(value(&report, "late-replies"), 0.0, "{report}");
+        // A pause holds up the other client too, so no reply is left to judge.
+        let late = if words.contains("PAUSE") { Amount::NotJudged } else { Amount::Count(0) };
+        assert_eq!(report.measures.get("late-replies"), late, "{report}");
         assert_eq!(report.to_string().contains("preceded_by"), blocks, "{report}");
     }
 }

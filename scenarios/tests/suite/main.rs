@@ -59,6 +59,7 @@ mod test_suites;
 mod threads_of_programs;
 mod tidy;
 mod transactions;
+mod unjudged_measures;
 mod user_programs;
 mod verdicts;
 mod workloads;

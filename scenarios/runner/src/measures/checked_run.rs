@@ -19,12 +19,14 @@ use squall_sim::checkers::{
 };
 use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
+use crate::measures::basis::Basis;
 use crate::measures::cluster_checks::ClusterChecks;
 use crate::measures::lag::Lag;
 use crate::measures::latency::PhaseLatencies;
 use crate::measures::liveness::Liveness;
 use crate::measures::losses::Losses;
 use crate::measures::statistics::quantile;
+use crate::measures::unsent::Unsent;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::site_state::SiteState;
 use crate::run::run_record::RunRecord;
@@ -33,7 +35,7 @@ use crate::run::run_record::RunRecord;
 pub(crate) const LINKS_RECOVER_WITHIN: Nanos = Nanos::from_secs(2);
 
 pub(crate) struct CheckedRun<'a> {
-    scenario: &'a Scenario,
+    pub(super) scenario: &'a Scenario,
     pub(crate) record: &'a RunRecord,
     /// The final data; empty if it could not be read.
     pub(super) final_data: FinalData,
@@ -85,7 +87,8 @@ results! {
     outage(run): Option<Outage> = outage_among(run, |_| true);
     write_outage(run): Option<Outage> = outage_among(run, |operation| operation.action != Action::Read);
     lag(run): Lag = Lag::of(run.record);
-    latencies(run): PhaseLatencies = PhaseLatencies::of(run.record);
+    latencies(run): PhaseLatencies = PhaseLatencies::of(run.record, run.unsent());
+    unsent(run): Unsent = Unsent::of(run.scenario, run.record);
     changes(run): SampleChanges = SampleChanges::between_samples(&run.record.samples, run.record.begin);
     impossible_offsets(run): Vec<ImpossibleOffset> = impossible_offsets(&positions(&run.record.samples));
     memory(run): MemoryReport = check_memory(&run.record.memory);
@@ -132,6 +135,10 @@ impl<'a> CheckedRun<'a> {
     /// A figure of liveness, which is unknown in a scenario whose liveness is not judged.
     pub(crate) fn of_liveness(&self, figure: fn(&Liveness) -> Amount) -> Amount {
         self.liveness().as_ref().map_or(Amount::Unknown, figure)
+    }
+
+    pub(super) fn basis_of_liveness(&self, basis: fn(&Liveness) -> &Basis) -> Basis {
+        self.liveness().as_ref().map(basis).cloned().unwrap_or_default()
     }
 
     pub(crate) fn denied(&self) -> Vec<OpId> {

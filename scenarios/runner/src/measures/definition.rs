@@ -6,6 +6,7 @@ use squall_scenario_format::measure_table::MeasureRules;
 use squall_scenario_format::programs::PROGRAM;
 use squall_sim::OpId;
 
+use super::basis::Basis;
 use super::checked_run::CheckedRun;
 use super::harms_in;
 use super::subject::Subject;
@@ -37,6 +38,8 @@ pub struct Measure {
     /// For invariants, which are zero in every correct run: the message for a violation.
     pub must_be_zero: Option<&'static str>,
     pub(super) compute: fn(&CheckedRun<'_>) -> Amount,
+    /// The cases of the simulated clients from which the value is taken. It gets the measure's subject.
+    pub(super) basis: Option<fn(&CheckedRun<'_>, Subject) -> Basis>,
     /// The operations that prove the value, the most important first.
     pub(super) proof: fn(&CheckedRun<'_>) -> Vec<OpId>,
 }
@@ -61,6 +64,7 @@ pub(super) const fn measure(
         needs_final_state: false,
         must_be_zero: None,
         compute,
+        basis: None,
         proof: |_| Vec::new(),
     }
 }
@@ -107,10 +111,14 @@ impl Measure {
         Measure { needs_final_state: true, ..self }
     }
 
+    pub fn is_only_for_programs(&self) -> bool {
+        matches!(self.subject, Subject::Programs)
+    }
+
     /// Whether a bound can only be meant for the program that `--exec` will add.
     pub(crate) fn awaits_program(&self, scenario: &Scenario, program: Option<&str>) -> bool {
         let is_for_nobody_else =
-            matches!(self.subject, Subject::Programs) || scenario.clients.is_empty() && !self.is_in(scenario);
+            self.is_only_for_programs() || scenario.clients.is_empty() && !self.is_in(scenario);
         self.covers_programs
             && scenario.programs.is_empty()
             && program.map_or(is_for_nobody_else, |name| name == PROGRAM)
@@ -126,6 +134,10 @@ impl Measure {
 
     pub(super) const fn counted(self, rule: &'static str) -> Measure {
         Measure { rule: Some(rule), ..self }
+    }
+
+    pub(super) const fn taken_from(self, basis: fn(&CheckedRun<'_>, Subject) -> Basis) -> Measure {
+        Measure { basis: Some(basis), ..self }
     }
 
     pub(super) const fn with_proof(self, proof: fn(&CheckedRun<'_>) -> Vec<OpId>) -> Measure {

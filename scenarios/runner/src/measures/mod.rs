@@ -2,6 +2,7 @@
 //! table.
 
 mod allowances;
+pub mod basis;
 pub(crate) mod checked_run;
 pub mod cluster_checks;
 mod definition;
@@ -17,6 +18,7 @@ pub(crate) mod losses;
 mod managed_checks;
 pub mod statistics;
 pub mod subject;
+mod unsent;
 mod values;
 
 use squall_analysis::outage::Outage;
@@ -48,7 +50,7 @@ pub(crate) const SILENT_CONSUMERS: &str = "silent-consumers";
 /// A value fails a run if it breaks an `[[expect]]`. Without one, a value above zero does so if its row says
 /// `must_be_zero`, or if it says `finding` and the scenario is strict. `harm` and `anomaly` only decide what reports
 /// and hunts mention. The fields of [`Measure`] explain the other methods, and `Report::new` has the further causes of
-/// a failure.
+/// a failure. A checker that can be left without cases names them with `taken_from`; see [`basis`].
 pub const MEASURES: &[Measure] = &[
     measure("acknowledged-writes", "writes that a node acknowledged", |run| {
         run.operations(|operation| operation.is_write() && operation.is_acknowledged())
@@ -66,6 +68,12 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.ids(|operation| matches!(operation.outcome, Outcome::Unknown(_))))
     .of(Subject::CLIENTS),
+    measure(
+        "unsent-operations",
+        "operations that were due, but still waited in their client at the end",
+        |run| count(run.unsent().count()),
+    )
+    .of(Subject::OpenLoops),
     measure("lost-writes", "acknowledged appends and increments that are missing at the end", |run| {
         count(run.lost().count)
     })
@@ -74,7 +82,8 @@ pub const MEASURES: &[Measure] = &[
     .and_of_programs()
     .at_the_end()
     .harm("writes lost")
-    .out_of("acknowledged-writes"),
+    .out_of("acknowledged-writes")
+    .taken_from(basis::kept_writes),
     measure(
         "lost-window",
         "the time between the acknowledgements of the first and the last lost write",
@@ -86,7 +95,8 @@ pub const MEASURES: &[Measure] = &[
     })
     .of(Subject::KEPT_WRITES)
     .and_of_programs()
-    .at_the_end(),
+    .at_the_end()
+    .taken_from(basis::kept_writes),
     measure(
         "oldest-lost-write",
         "the longest time for which a lost write had been acknowledged before anything went wrong",
@@ -96,7 +106,8 @@ pub const MEASURES: &[Measure] = &[
     .counted("from the acknowledgement to the next fault or forced change of the primary")
     .with_proof(|run| run.lost().oldest.iter().map(|(_, write)| *write).collect())
     .of(Subject::KEPT_WRITES)
-    .at_the_end(),
+    .at_the_end()
+    .taken_from(basis::kept_writes),
     measure(
         "resurrected-writes",
         "writes that are present although they were refused, or more often than sent",
@@ -124,7 +135,8 @@ pub const MEASURES: &[Measure] = &[
     .of(Subject::REGISTER_READS)
     .and_of_programs()
     .harm("stale reads")
-    .out_of("reads"),
+    .out_of("reads")
+    .taken_from(basis::reads),
     measure("stalest-read", "the age of the stalest read: the time since its value was overwritten", |run| {
         Amount::Time(run.reads().oldest())
     })
@@ -135,7 +147,8 @@ pub const MEASURES: &[Measure] = &[
         stale.into_iter().map(|(id, _)| id).collect()
     })
     .of(Subject::REGISTER_READS)
-    .and_of_programs(),
+    .and_of_programs()
+    .taken_from(basis::reads),
     measure(
         "withdrawn-reads",
         "reads of counters that showed increments which were taken back later",
@@ -143,7 +156,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.withdrawn_reads().clone())
     .anomaly()
-    .of(Subject::COUNTER_READS),
+    .of(Subject::COUNTER_READS)
+    .taken_from(basis::reads),
     measure(
         "non-monotonic-reads",
         "reads that returned an older value than an earlier read of the same client",
@@ -152,7 +166,8 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| run.sessions().non_monotonic.clone())
     .formerly("backward-reads")
     .anomaly()
-    .of(Subject::REGISTER_READS),
+    .of(Subject::REGISTER_READS)
+    .taken_from(basis::reads),
     measure(
         "read-your-writes-violations",
         "reads that returned an older value than the same client had written",
@@ -161,7 +176,8 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| run.sessions().missing_own_write.clone())
     .formerly("blind-reads")
     .anomaly()
-    .of(Subject::REGISTER_READS),
+    .of(Subject::REGISTER_READS)
+    .taken_from(basis::reads),
     measure(
         "atomicity-violations",
         "half-applied transactions or scripts, seen by a read or left at the end",
@@ -179,7 +195,8 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| transactions_of(&run.transactions().cycles))
     .of(Subject::LIST_TRANSACTIONS)
     .harm("dependency cycles")
-    .finding(),
+    .finding()
+    .taken_from(basis::operations),
     measure(
         "transaction-anomalies",
         "aborted, intermediate, inconsistent and incompatible reads of lists, and doubled or lost appends",
@@ -189,7 +206,8 @@ pub const MEASURES: &[Measure] = &[
     .of(Subject::LIST_TRANSACTIONS)
     .at_the_end()
     .harm("violations of isolation or durability")
-    .finding(),
+    .finding()
+    .taken_from(basis::operations),
     measure("acknowledged-jobs", "elements that queues and streams accepted", |run| {
         run.operations(|operation| is_job(operation) && operation.is_acknowledged())
     })
@@ -211,14 +229,16 @@ pub const MEASURES: &[Measure] = &[
     .at_the_end()
     .harm("jobs lost")
     .finding()
-    .out_of("acknowledged-jobs"),
+    .out_of("acknowledged-jobs")
+    .taken_from(basis::jobs),
     measure("repeated-deliveries", "elements that were popped more often than they were put", |run| {
         count(run.deliveries().repeated.len() as u64)
     })
     .with_proof(|run| run.deliveries().repeated.clone())
     .of(Subject::POPS)
     .and_of_programs()
-    .harm("jobs popped twice"),
+    .harm("jobs popped twice")
+    .taken_from(basis::requests_for_jobs),
     measure(
         "repeated-claims",
         "elements that were claimed again after another client had claimed them",
@@ -226,7 +246,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .of(Subject::CLAIMS)
     .and_of_programs()
-    .harm("jobs claimed twice"),
+    .harm("jobs claimed twice")
+    .taken_from(basis::requests_for_jobs),
     measure("received-messages", "messages that subscribers received", |run| count(run.pubsub().received))
         .formerly("heard-messages")
         .of(Subject::CHANNELS),
@@ -251,14 +272,16 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.pubsub().missed.clone())
     .of(Subject::CHANNELS)
-    .harm("messages missed"),
+    .harm("messages missed")
+    .taken_from(basis::messages),
     measure(
         "missed-after-recovery",
         "those of them that were published when the nodes had recovered",
         |run| count(run.missed_after_recovery().len() as u64),
     )
     .with_proof(|run| run.missed_after_recovery())
-    .of(Subject::CHANNELS),
+    .of(Subject::CHANNELS)
+    .taken_from(basis::messages),
     measure("denied-operations", "operations that got NOPERM or WRONGPASS", |run| {
         count(run.denied().len() as u64)
     })
@@ -286,14 +309,16 @@ pub const MEASURES: &[Measure] = &[
     .of(Subject::LOCKS)
     .and_of_programs()
     .harm("locks held twice")
-    .finding(),
+    .finding()
+    .taken_from(basis::acquisitions),
     measure("longest-lock-overlap", "the longest time that two clients held one lock", |run| {
         Amount::Time(run.lock_overlaps().iter().map(|shared| shared.length).max().unwrap_or_default())
     })
     .in_time()
     .formerly("longest-shared-lock")
     .of(Subject::LOCKS)
-    .and_of_programs(),
+    .and_of_programs()
+    .taken_from(basis::acquisitions),
     measure("fenced-writes", "writes of a lock's holder that the resource refused for their token", |run| {
         count(run.fencing().fenced.len() as u64)
     })
@@ -306,7 +331,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.fencing().violations.clone())
     .of(Subject::TOKENS)
-    .harm("holders not fenced"),
+    .harm("holders not fenced")
+    .taken_from(basis::acquisitions),
     measure("admitted-requests", "requests that a rate limiter admitted", |run| {
         count(run.rate_limits().admitted)
     })
@@ -316,7 +342,8 @@ pub const MEASURES: &[Measure] = &[
     })
     .with_proof(|run| run.rate_limits().excess.clone())
     .of(Subject::LIMITS)
-    .harm("requests over the limit"),
+    .harm("requests over the limit")
+    .taken_from(basis::acquisitions),
     measure("non-linearizable-keys", "registers and counters whose history is not linearizable", |run| {
         match run.keys(|verdict| matches!(verdict, Linearizability::Violated { .. })) {
             // An undecided key may hide a violation, so it must not pass for none.
@@ -327,7 +354,8 @@ pub const MEASURES: &[Measure] = &[
     .with_proof(|run| run.linearizability().values().filter_map(first_unexplained).collect())
     .formerly("violated-keys")
     .anomaly()
-    .of(Subject::VALUES),
+    .of(Subject::VALUES)
+    .taken_from(basis::operations),
     measure("undecided-keys", "registers and counters whose history took too long to check", |run| {
         run.keys(is_undecided)
     })
@@ -359,7 +387,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.reordered_requests().clone())
     .anomaly()
-    .of(Subject::Pipelines),
+    .of(Subject::Pipelines)
+    .taken_from(basis::operations),
     measure(
         "overtaken-writes",
         "appends that a client of the proxy gave up, and that took effect after its later ones",
@@ -367,7 +396,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .with_proof(|run| run.liveness().iter().flat_map(|found| found.overtaken_writes.clone()).collect())
     .anomaly()
-    .of(Subject::AppendsAtProxy),
+    .of(Subject::AppendsAtProxy)
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.abandoned_writes)),
     measure(
         "late-replies",
         "operations whose reply came late or never, although no fault was active",
@@ -376,7 +406,8 @@ pub const MEASURES: &[Measure] = &[
     .counted("time in which a node was computing does not count")
     .with_proof(|run| run.liveness().iter().flat_map(|found| found.late_replies.clone()).collect())
     .of(Subject::Liveness)
-    .harm("replies late or missing"),
+    .harm("replies late or missing")
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.replies)),
     measure("unjudged-replies", "operations that had no bound for their reply, as during a fault", |run| {
         run.of_liveness(|found| count(found.unjudged_replies))
     })
@@ -390,29 +421,34 @@ pub const MEASURES: &[Measure] = &[
         let signals = run.liveness().iter().filter_map(|found| found.signals.as_ref());
         signals.flat_map(|signals| signals.hidden_outages.clone()).collect()
     })
-    .of(Subject::Liveness),
+    .of(Subject::Liveness)
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.health)),
     measure("unjudged-outages", "the same where the network or slowness may have been the cause", |run| {
         run.of_liveness(|found| found.of_signals(|signals| signals.unjudged_outages))
     })
-    .of(Subject::Liveness),
+    .of(Subject::Liveness)
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.health)),
     measure(
         "false-alarms",
         "times that a server reported trouble for 5 s, although its clients were served",
         |run| run.of_liveness(|found| found.of_signals(|signals| signals.false_alarms)),
     )
-    .of(Subject::Liveness),
+    .of(Subject::Liveness)
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.health)),
     measure("needless-elections", "replicas that became primaries without a fault or an order", |run| {
         run.of_liveness(|found| count(found.needless_elections))
     })
     .of(Subject::Liveness)
-    .harm("needless elections"),
+    .harm("needless elections")
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.roles)),
     measure(
         "overload-after-trigger",
         "how long the nodes stayed overloaded after the last fault or spike",
         |run| run.of_liveness(|found| Amount::Time(found.overload_after_trigger)),
     )
     .in_time()
-    .of(Subject::Liveness),
+    .of(Subject::Liveness)
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.overload)),
     measure(
         "metastable-failures",
         "1 if that overload never ended, under a load that the nodes had carried before",
@@ -420,7 +456,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .of(Subject::Liveness)
     .harm("metastable failures")
-    .finding(),
+    .finding()
+    .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.overload)),
     of_programs("possibly-lost-writes", "acknowledged writes of programs whose fate could not be followed")
         .harm("writes possibly lost"),
     of_programs("doubled-writes", "writes of programs that a retry applied a second time")
@@ -504,27 +541,33 @@ pub const MEASURES: &[Measure] = &[
     measure("latency-p50-before", "the median latency of operations before the first fault", |run| {
         latency(&run.latencies().before, 0.5)
     })
-    .in_time(),
+    .in_time()
+    .taken_from(|run, _| run.latencies().before.basis(0.5)),
     measure("latency-p99-before", "the 99th percentile of latency before the first fault", |run| {
         latency(&run.latencies().before, 0.99)
     })
-    .in_time(),
+    .in_time()
+    .taken_from(|run, _| run.latencies().before.basis(0.99)),
     measure("latency-p50-during", "the median latency until the last fault ended", |run| {
         latency(&run.latencies().during, 0.5)
     })
-    .in_time(),
+    .in_time()
+    .taken_from(|run, _| run.latencies().during.basis(0.5)),
     measure("latency-p99-during", "the 99th percentile of latency until the last fault ended", |run| {
         latency(&run.latencies().during, 0.99)
     })
-    .in_time(),
+    .in_time()
+    .taken_from(|run, _| run.latencies().during.basis(0.99)),
     measure("latency-p50-after", "the median latency after the last fault", |run| {
         latency(&run.latencies().after, 0.5)
     })
-    .in_time(),
+    .in_time()
+    .taken_from(|run, _| run.latencies().after.basis(0.5)),
     measure("latency-p99-after", "the 99th percentile of latency after the last fault", |run| {
         latency(&run.latencies().after, 0.99)
     })
-    .in_time(),
+    .in_time()
+    .taken_from(|run, _| run.latencies().after.basis(0.99)),
     measure("unfinished-orders", "orders that no node accepted, and those behind them", |run| {
         count(run.record.unfinished_orders.len() as u64)
     }),
@@ -631,7 +674,8 @@ pub const MEASURES: &[Measure] = &[
     )
     .of(Subject::QUERIES)
     .harm("query results wrong")
-    .with_proof(|run| run.ids(has_wrong_result)),
+    .with_proof(|run| run.ids(has_wrong_result))
+    .taken_from(basis::operations),
     measure("conflicts", "the most writes at one node that met another site's write", |run| {
         count(run.most_of_sites(|site| site.conflicts))
     })
@@ -705,7 +749,7 @@ fn is_refused(operation: &Operation) -> bool {
     matches!(operation.outcome, Outcome::Refused(_)) && !operation.is_served()
 }
 
-/// `Never` if no operation was served in that phase.
+/// `Never` if that phase had no operation, or only refused ones.
 fn latency(phase: &Latencies, q: f64) -> Amount {
     time_or_never(phase.quantile(q))
 }

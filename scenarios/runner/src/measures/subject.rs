@@ -19,6 +19,8 @@ pub enum Subject {
     Users,
     /// Clients with several operations on one connection.
     Pipelines,
+    /// Clients whose operations are due at fixed times, however slow the server is.
+    OpenLoops,
     /// Clients of the proxy whose key shows the order of their writes.
     AppendsAtProxy,
     /// Nodes whose work takes time, or impatient clients.
@@ -73,18 +75,28 @@ impl Subject {
 
     /// Whether the nodes or the simulated clients have it.
     pub fn is_in(self, scenario: &Scenario) -> bool {
-        let mut works = scenario.clients.iter().map(|group| &group.get_ref().work);
         match self {
             Subject::Anything => true,
             Subject::Programs => false,
             Subject::Sites => !scenario.sites.is_empty(),
             Subject::Cluster => scenario.cluster.is_some(),
-            Subject::Users => works.any(|work| work.own_user),
-            Subject::Pipelines => works.any(|work| work.is_pipelined()),
-            Subject::AppendsAtProxy => works.any(appends_at_proxy),
             Subject::Liveness => super::liveness::is_judged(scenario),
-            Subject::Work(fits) => works.any(|work| fits(work.kind)),
-            Subject::Reads(fits) => works.any(|work| fits(work.kind) && work.reads > 0.0),
+            _ => scenario.clients.iter().any(|group| self.is_about(&group.get_ref().work)),
+        }
+    }
+
+    /// Whether clients with this work give a scenario the subject.
+    pub(super) fn is_about(self, work: &WorkSpec) -> bool {
+        match self {
+            Subject::Anything | Subject::Programs | Subject::Sites | Subject::Cluster | Subject::Liveness => {
+                false
+            }
+            Subject::Users => work.own_user,
+            Subject::Pipelines => work.is_pipelined(),
+            Subject::OpenLoops => work.in_flight > 1 || work.open,
+            Subject::AppendsAtProxy => appends_at_proxy(work),
+            Subject::Work(fits) => fits(work.kind),
+            Subject::Reads(fits) => fits(work.kind) && work.reads > 0.0,
         }
     }
 
@@ -105,6 +117,7 @@ impl Subject {
             Subject::Sites => "a [[site]]".to_owned(),
             Subject::Users => "clients with `own_user`".to_owned(),
             Subject::Pipelines => "clients with `in_flight` and without `pool`".to_owned(),
+            Subject::OpenLoops => "clients with `in_flight` or `open`".to_owned(),
             Subject::AppendsAtProxy => {
                 "clients of appends or lists with `proxy` and without `in_flight`".to_owned()
             }

@@ -10,6 +10,7 @@ use squall_scenario_format::file::{Bound, Expectation, Scenario};
 use squall_sim::checkers::{Divergence, ImpossibleOffset, StaleReads, TransactionReport};
 use squall_sim::{Action, Answer, OpId, Outcome};
 
+use super::basis::Reading;
 use super::definition::machines_called;
 use super::{MEASURES, Measure, SILENT_CONSUMERS, allowances, measure_by_name};
 use crate::excuses::{Excuse, Excuses};
@@ -22,7 +23,7 @@ use crate::run::run_record::RunRecord;
 #[derive(Clone, Debug)]
 pub struct Measures {
     /// Of the nodes and the simulated clients.
-    amounts: BTreeMap<&'static str, Amount>,
+    readings: BTreeMap<&'static str, Reading>,
     proofs: BTreeMap<&'static str, Vec<OpId>>,
     /// The measures whose subject the scenario has.
     applicable: Vec<&'static str>,
@@ -30,8 +31,8 @@ pub struct Measures {
     pub lost_between: Option<(Nanos, Nanos)>,
     pub outage: Option<Outage>,
     pub lag: Lag,
-    /// The questions of liveness that the run leaves open.
-    pub unjudged_liveness: Vec<String>,
+    /// The clients whose replies were not judged, each with the reason.
+    pub unjudged_clients: Vec<String>,
     /// Where the servers' health contradicted what their clients got.
     pub health_findings: Vec<String>,
     /// `None` unless a measure has needed the checker of transactions.
@@ -62,7 +63,11 @@ impl Measures {
         let can_change = |measure: &Measure| measure.harm.is_none() || !record.never_began();
         let applicable = MEASURES.iter().filter(|it| it.subject.is_in(scenario) && can_change(it));
         let wanted = || MEASURES.iter().filter(is_wanted);
-        let amounts = wanted().map(|measure| (measure.name, (measure.compute)(&run))).collect();
+        let read = |measure: &Measure| {
+            let basis = measure.basis.filter(|_| measure.subject.is_in(scenario) && !record.never_began());
+            Reading::new((measure.compute)(&run), basis.map(|basis| basis(&run, measure.subject)))
+        };
+        let readings = wanted().map(|measure| (measure.name, read(measure))).collect();
         let proofs = wanted().map(|measure| (measure.name, (measure.proof)(&run))).collect();
         let since = |at: Mono| at.since(record.begin);
         let findings = anomalies::find(scenario, &record.observed());
@@ -76,9 +81,9 @@ impl Measures {
         excuses.grant(Excuse::Backpressure, liveness.held_writes);
         excuses.grant(Excuse::StalledNode, liveness.elections_after_stalls);
         Measures {
-            unjudged_liveness: liveness.not_judged,
+            unjudged_clients: liveness.unjudged_clients,
             health_findings: liveness.signals.map(|signals| signals.findings).unwrap_or_default(),
-            amounts,
+            readings,
             proofs,
             findings,
             excuses,
@@ -109,6 +114,12 @@ impl Measures {
     pub fn get(&self, name: &str) -> Amount {
         // `Never` leaves the other amount as it is.
         self.without_programs(name).together(self.of_programs(name, |_| true).unwrap_or(Amount::Never))
+    }
+
+    /// The value of a measure, with the cases of the simulated clients from which it was taken.
+    pub fn reading(&self, name: &str) -> Reading {
+        let basis = self.readings.get(name).and_then(|reading| reading.basis.clone());
+        Reading { amount: self.get(name), basis }
     }
 
     /// `None` if the measure is not about programs, or there are none.
@@ -167,7 +178,7 @@ impl Measures {
     }
 
     pub fn without_programs(&self, name: &str) -> Amount {
-        self.amounts.get(name).copied().unwrap_or(Amount::Unknown)
+        self.readings.get(name).map_or(Amount::Unknown, |reading| reading.amount)
     }
 
     /// Whether anything in the scenario can change the measure.
@@ -183,11 +194,8 @@ impl Measures {
     /// The harm that applications have suffered, or may have: `640 writes lost`.
     pub fn harms(&self) -> Vec<String> {
         let applicable = MEASURES.iter().filter(|measure| self.applies(measure.name));
-        let told = applicable.filter_map(|measure| match (self.get(measure.name), measure.harm?) {
-            (Amount::Count(0), _) => None,
-            (amount, what) => Some(amount.of(what)),
-        });
-        told.collect()
+        let amounts = applicable.filter_map(|measure| Some((self.get(measure.name), measure.harm?)));
+        amounts.filter(|(amount, _)| amount.is_suspect()).map(|(amount, what)| amount.of(what)).collect()
     }
 
     /// The operations that prove the value.

@@ -43,6 +43,8 @@ pub struct RunRecord {
     pub recovered: Option<Mono>,
     /// When all nodes agreed and had caught up, for the first time after the last fault.
     pub(crate) agreed: Option<Mono>,
+    /// When the clients were told to begin no further operation.
+    pub(crate) told_to_stop: Mono,
     /// When the clients stopped, or the wait for them was given up.
     pub stopped: Mono,
     pub history: Vec<Operation>,

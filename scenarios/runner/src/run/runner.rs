@@ -327,6 +327,7 @@ impl<W: Testbed> Runner<W> {
         if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
         }
+        record.told_to_stop = self.world.now();
         record.stopped = self.stop_clients().await?;
         if let Some(time) = drain_time {
             self.world.sleep(time).await;

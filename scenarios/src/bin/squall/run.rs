@@ -346,6 +346,7 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
         figures: &runs.figures,
         runs: runs.ended.len(),
         passed: runs.ended.iter().filter(|run| run.passed()).count(),
+        inconclusive: runs.ended.iter().filter(|run| run.tested_nothing).count(),
     });
     let table = VariantTable { file, seeds: series.seeds, rows: rows.collect() };
     let failed: Vec<&FinishedRun> =
@@ -359,8 +360,9 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
             }
         }
         for run in failed {
+            let label = if run.tested_nothing { "in doubt" } else { "failed" };
             print_text(&format!(
-                "  failed     {}\n  replay     {}\n",
+                "  {label:<10} {}\n  replay     {}\n",
                 run.failures.join("; "),
                 run.replay_command()
             ));

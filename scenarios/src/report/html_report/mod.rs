@@ -8,7 +8,6 @@ use squall_clock::Mono;
 use squall_runner::measures::MEASURES;
 use squall_runner::run::program::ProgramRun;
 use squall_runner::run::run_record::RunRecord;
-use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_sim::page::{OperationTable, TimelineView, render};
 use squall_sim::{OpId, Run};
@@ -91,7 +90,9 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
     data["inputs"] = json!(report.inputs);
     data["inconclusive"] = json!(report.is_inconclusive());
     let untested: String = report.untested.iter().map(|part| format!("Not tested: {part}. ")).collect();
-    data["story"] = json!(untested + &report.story);
+    let unjudged: String =
+        report.unjudged_expectations().iter().map(|part| format!("Not judged: {part}. ")).collect();
+    data["story"] = json!(untested + &unjudged + &report.story);
     data["harms"] = json!(report.measures.harms());
     data["programs"] = report.programs_of_page();
     data["anomalies"] = report.anomalies_json();
@@ -108,11 +109,11 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
         .iter()
         .filter(|measure| report.measures.applies(measure.name))
         .map(|measure| {
-            let amount = report.measures.get(measure.name);
+            let reading = report.measures.reading(measure.name);
             json!({
-                "name": measure.name, "amount": amount.to_string(), "meaning": measure.meaning,
+                "name": measure.name, "amount": reading.to_string(), "meaning": measure.meaning,
                 "is_of_clients": report.operations > 0 && report.measures.applies_without_programs(measure.name),
-                "harm": measure.harm, "is_bad": measure.harm.is_some() && amount != Amount::Count(0),
+                "harm": measure.harm, "is_bad": measure.harm.is_some() && reading.amount.is_suspect(),
             })
         })
         .collect();

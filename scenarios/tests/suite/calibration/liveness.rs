@@ -11,6 +11,16 @@ const STREAM: &str = "kind = 'appends', rate = 10, in_flight = 20, timeout = '30
 pub(super) fn all() -> Vec<Calibration> {
     vec![
         lasting(3).alone().client("w", STREAM).tampered(withhold_replies).exactly("late-replies", 2),
+        // Forty operations are due in four batches. The link to the node is so slow that only the first one is sent.
+        lasting(1)
+            .alone()
+            .client(
+                "w",
+                "kind = 'appends', rate = 100, in_flight = 10, batch = 10, until = '400ms', timeout = '9s'",
+            )
+            .client("probe", "kind = 'appends', rate = 10")
+            .fault(0, 1_000, "link", "from = ['w1'], to = ['a'], change.latency = '3s'")
+            .exactly("unsent-operations", 30),
         // The pause begins after ten operations, and the run ends before the node has had its time to settle.
         lasting(2)
             .alone()

@@ -33,10 +33,14 @@ pub(super) struct Disturbances {
 
 /// Why no time of the run has a bound for replies, if that is so.
 pub(super) fn why_never_calm(scenario: &Scenario, record: &RunRecord) -> Option<&'static str> {
+    let loss = has_lossy_links(scenario).then_some("links that lose segments can delay a reply for any time");
+    why_work_is_unknown(scenario, record).or(loss)
+}
+
+/// Why the record does not tell when the nodes were at work, if that is so.
+pub(super) fn why_work_is_unknown(scenario: &Scenario, record: &RunRecord) -> Option<&'static str> {
     if record.is_in_real_time {
         Some("the times at which real processes were busy are not known")
-    } else if has_lossy_links(scenario) {
-        Some("links that lose segments can delay a reply for any time")
     } else if scenario.clients.iter().any(|group| stops_the_server(&group.get_ref().work.preceded_by)) {
         Some("the command of a preceded_by stops the server")
     } else {

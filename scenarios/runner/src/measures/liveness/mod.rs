@@ -17,6 +17,7 @@ use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_sim::OpId;
 
+use crate::measures::basis::Basis;
 use crate::run::run_record::RunRecord;
 
 const MEASURE_NAMES: [&str; 9] = [
@@ -49,8 +50,19 @@ pub(crate) struct Liveness {
     pub(crate) is_metastable: bool,
     /// `None` unless all servers were simulated, since only those are asked for their health.
     pub(crate) signals: Option<health::Signals>,
-    /// The questions that the run leaves open, each with its reason.
-    pub(crate) not_judged: Vec<String>,
+    /// The clients whose replies were not judged, each with the reason.
+    pub(crate) unjudged_clients: Vec<String>,
+    pub(crate) bases: Bases,
+}
+
+/// What each finding was taken from.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Bases {
+    pub(crate) replies: Basis,
+    pub(crate) abandoned_writes: Basis,
+    pub(crate) roles: Basis,
+    pub(crate) overload: Basis,
+    pub(crate) health: Basis,
 }
 
 /// Whether liveness is judged. It is not in files that use none of the settings for load, whose verdicts thus stay as
@@ -68,23 +80,36 @@ impl Liveness {
         }
         let mut found = Liveness::default();
         let is_simulated = !record.is_in_real_time && record.guests.servers.is_empty();
+        let nodes = scenario.nodes.len() as u64;
+        found.bases.health = match is_simulated {
+            true => Basis::new("servers", nodes, 0),
+            false => Basis::new("servers", 0, 0).in_doubt("real servers are not asked for their health"),
+        };
+        match calm::why_work_is_unknown(scenario, record) {
+            Some(reason) => found.bases.overload = Basis::new(overload::CASES, 0, 0).in_doubt(reason),
+            None => overload::judge(scenario, record, &mut found),
+        }
         if let Some(reason) = calm::why_never_calm(scenario, record) {
             found.signals = is_simulated.then(|| health::judge(scenario, record, None));
             found.unjudged_replies = record.history.len() as u64;
-            found.not_judged.push(format!("liveness, because {reason}"));
+            found.bases.replies = Basis::new(replies::CASES, 0, found.unjudged_replies).in_doubt(reason);
+            found.bases.abandoned_writes = Basis::new(replies::CASES, 0, 0).in_doubt(reason);
+            if elections::are_possible(scenario, record) {
+                found.bases.roles = Basis::new(elections::CASES, 0, 0).in_doubt(reason);
+            }
             return Some(found);
         }
         let disturbances = calm::Disturbances::of(scenario, record);
         found.signals = is_simulated.then(|| health::judge(scenario, record, Some(&disturbances)));
         replies::judge(scenario, record, &disturbances, &mut found);
         found.overtaken_writes = replies::overtaken_writes(scenario, record);
+        found.bases.abandoned_writes = Basis::new(replies::CASES, record.history.len() as u64, 0);
         elections::judge(scenario, record, &disturbances, &mut found);
-        overload::judge(scenario, record, &mut found);
         Some(found)
     }
 
-    /// A figure of the servers' health signals, which is unknown if these were not sampled.
+    /// A figure of the servers' health signals, which has no value if these were not sampled.
     pub(crate) fn of_signals(&self, figure: fn(&health::Signals) -> u64) -> Amount {
-        self.signals.as_ref().map_or(Amount::Unknown, |signals| Amount::Count(figure(signals)))
+        self.signals.as_ref().map_or(Amount::NotJudged, |signals| Amount::Count(figure(signals)))
     }
 }

@@ -8,13 +8,18 @@ use std::ops::Range;
 
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::Scenario;
+use squall_sim::{Action, Operation};
 
 use super::Liveness;
+use crate::measures::basis::Basis;
 use crate::run::run_record::RunRecord;
+
+/// All triggers of a run count as one.
+pub(super) const CASES: &str = "triggers";
 
 /// Overload is judged in windows of this length.
 const WINDOW: Nanos = Nanos::from_millis(500);
-/// A node that computes for this share of a window is saturated.
+/// A node or a link that needs this share of a window for its work is saturated.
 const SATURATED: f64 = 0.9;
 /// An overload is never called metastable before it has outlasted its trigger by this time.
 const OBSERVED_MIN: Nanos = Nanos::from_secs(5);
@@ -23,6 +28,11 @@ const OBSERVED_MIN: Nanos = Nanos::from_secs(5);
 struct SteadyLoad<'a> {
     record: &'a RunRecord,
     operations: Vec<(Mono, bool)>,
+    /// The operations of those among them that do not wait for replies. Only such clients can keep a link full.
+    impatient: Vec<&'a Operation>,
+    /// For each limited link from one machine to another: the start of each of these operations, and the time that the link
+    /// needs for all its attempts.
+    transfers: BTreeMap<(&'a str, &'a str), Vec<(Mono, Nanos)>>,
     /// When the load ended.
     end: Mono,
 }
@@ -30,6 +40,12 @@ struct SteadyLoad<'a> {
 pub(super) fn judge(scenario: &Scenario, record: &RunRecord, found: &mut Liveness) {
     let Some(trigger) = trigger(scenario, record) else { return };
     let load = SteadyLoad::of(scenario, record, trigger.end);
+    found.bases.overload = match load.ends_in_timeouts(trigger.end) {
+        true => Basis::new(CASES, 0, 0).in_doubt(
+            "most operations still timed out at the end, although no core or link was seen to be full",
+        ),
+        false => Basis::new(CASES, 1, 0),
+    };
     let window_count = load.end.since(trigger.end).0 / WINDOW.0;
     let start_of = |number: u64| trigger.end + Nanos(number * WINDOW.0);
     let is_overloaded = |number: &u64| load.is_overloaded(start_of(*number)..start_of(number + 1));
@@ -48,14 +64,29 @@ pub(super) fn judge(scenario: &Scenario, record: &RunRecord, found: &mut Livenes
     });
     let doubt =
         if has_more_load || load.within(before.clone()).is_empty() || load.utilisation(before) >= SATURATED {
-            "the set-up had not carried that load before the trigger"
+            "the set-up is overloaded at the end, but had not carried that load before the trigger"
         } else if found.overload_after_trigger < OBSERVED_MIN + load.time_to_drain(trigger) {
-            "the run ended too soon after the trigger"
+            "the set-up is overloaded at the end, but the load ended too soon after the trigger"
         } else {
             found.is_metastable = true;
+            found.bases.overload = Basis::new(CASES, 1, 0);
             return;
         };
-    found.not_judged.push(format!("whether the overload at the end is metastable, because {doubt}"));
+    found.bases.overload = Basis::new(CASES, 0, 1).in_doubt(doubt);
+}
+
+/// The bandwidth between two machines in bytes a second, if it is limited.
+fn bandwidth(scenario: &Scenario, one: &str, other: &str) -> Option<u64> {
+    let is_in =
+        |zone: &str, machine: &str| scenario.zone(zone).unwrap_or_default().iter().any(|it| it == machine);
+    let mut link = scenario.links.clone();
+    for route in scenario.routes.iter().map(toml::Spanned::get_ref) {
+        let [left, right] = &route.between;
+        if is_in(left, one) && is_in(right, other) || is_in(left, other) && is_in(right, one) {
+            link.change(&route.link);
+        }
+    }
+    link.bandwidth.map(|rate| rate.bytes_per_second)
 }
 
 /// The time from the start of the first trigger to the end of the last.
@@ -69,25 +100,53 @@ fn trigger(scenario: &Scenario, record: &RunRecord) -> Option<Range<Mono>> {
 
 impl<'a> SteadyLoad<'a> {
     fn of(scenario: &Scenario, record: &'a RunRecord, trigger_end: Mono) -> SteadyLoad<'a> {
-        let mut load =
-            SteadyLoad { record, operations: Vec::new(), end: record.recovered.unwrap_or(record.stopped) };
-        let mut timeouts = BTreeMap::new();
+        let end = record.recovered.unwrap_or(record.stopped);
+        let mut load = SteadyLoad {
+            record,
+            operations: Vec::new(),
+            impatient: Vec::new(),
+            transfers: BTreeMap::new(),
+            end,
+        };
+        let mut workloads = BTreeMap::new();
         for group in scenario.clients.iter().map(toml::Spanned::get_ref) {
             let until = group.work.until.map_or(record.stopped, |until| record.begin + until.0);
             // Steady clients are those that outlast the trigger. Once the first of them stops, the load is a lighter
             // one.
             if until > trigger_end {
                 load.end = load.end.min(until);
-                timeouts.extend(group.machine_names().map(|name| (name, group.work.timeout.0)));
+                workloads.extend(group.machine_names().map(|name| (name, &group.work)));
             }
         }
+        let mut bandwidths = BTreeMap::new();
         for operation in &record.history {
-            let Some(timeout) = timeouts.get(&operation.client) else { continue };
-            let is_timely = operation.is_served() && record.latency_of(operation) <= Some(*timeout);
+            let Some(work) = workloads.get(&operation.client) else { continue };
+            let is_timely = operation.is_served() && record.latency_of(operation) <= Some(work.timeout.0);
             load.operations.push((operation.invoked, is_timely));
+            if work.in_flight == 1 {
+                continue;
+            }
+            load.impatient.push(operation);
+            let (client, node) = (operation.client.as_str(), operation.node.as_str());
+            // The value of a read travels with its reply.
+            let link = if operation.action == Action::Read { (node, client) } else { (client, node) };
+            if let Some(rate) = *bandwidths.entry(link).or_insert_with(|| bandwidth(scenario, client, node)) {
+                let bytes = work.value.0 * u64::from(operation.sends);
+                let transfer = Nanos((bytes as f64 * 1e9 / rate as f64) as u64);
+                load.transfers.entry(link).or_default().push((operation.invoked, transfer));
+            }
         }
         load.operations.sort_unstable();
+        load.transfers.values_mut().for_each(|transfers| transfers.sort_unstable());
         load
+    }
+
+    /// Whether most operations of the impatient clients time out in the last seconds of the load, long after the trigger.
+    fn ends_in_timeouts(&self, trigger_end: Mono) -> bool {
+        let is_among_last = |at: Mono| at < self.end && self.end.since(at) <= OBSERVED_MIN;
+        let last = self.impatient.iter().filter(|operation| is_among_last(operation.invoked));
+        let timeouts = last.clone().filter(|operation| operation.has_timed_out()).count();
+        self.end.since(trigger_end) >= OBSERVED_MIN && 2 * timeouts > last.count()
     }
 
     fn within(&self, window: Range<Mono>) -> &[(Mono, bool)] {
@@ -95,18 +154,23 @@ impl<'a> SteadyLoad<'a> {
         self.operations.get(position(window.start)..position(window.end)).unwrap_or_default()
     }
 
-    /// Whether a node is saturated, and at most half of the operations are served in time. Both are needed: clients
-    /// that fail at idle nodes suffer an outage, and a saturated node that serves them in time is only busy.
+    /// Whether a node or a link is saturated, and at most half of the operations are served in time. Both are needed:
+    /// clients that fail at idle nodes suffer an outage, and a saturated node that serves them in time is only busy.
     fn is_overloaded(&self, window: Range<Mono>) -> bool {
         let operations = self.within(window.clone());
         let timely = operations.iter().filter(|(_, is_timely)| *is_timely).count();
         2 * timely <= operations.len() && self.utilisation(window) >= SATURATED
     }
 
-    /// The share of `window` in which the busiest node was computing.
+    /// The share of `window` that the busiest node or link needed for its work.
     fn utilisation(&self, window: Range<Mono>) -> f64 {
         let log = &self.record.busy;
-        let busiest = log.nodes().map(|node| log.busy_time(node, window.clone())).max().unwrap_or_default();
+        let of_nodes = log.nodes().map(|node| log.busy_time(node, window.clone()));
+        let of_links = self.transfers.values().map(|transfers| {
+            let rest = &transfers[transfers.partition_point(|(start, _)| *start < window.start)..];
+            Nanos(rest.iter().take_while(|(start, _)| *start < window.end).map(|(_, time)| time.0).sum())
+        });
+        let busiest = of_nodes.chain(of_links).max().unwrap_or_default();
         busiest.0 as f64 / window.end.since(window.start).0.max(1) as f64
     }
 
@@ -116,7 +180,7 @@ impl<'a> SteadyLoad<'a> {
         let before = self.record.begin..trigger.start;
         let utilisation = self.utilisation(before.clone());
         let busy_before = utilisation * before.end.since(before.start).0 as f64;
-        // The mean computing time of an operation. The steady load goes on taking its share of the core, so only the
+        // The mean time that an operation takes of the core or link. The steady load keeps its share, so only the
         // rest works off the queue.
         let cost = busy_before / self.within(before).len() as f64;
         let queued =

@@ -21,8 +21,11 @@ use super::Liveness;
 use super::calm::{Disturbances, delays_in_transit};
 use super::commands::may_block;
 use super::periods::Periods;
+use crate::measures::basis::Basis;
 use crate::measures::subject::appends_at_proxy;
 use crate::run::run_record::RunRecord;
+
+pub(super) const CASES: &str = "operations";
 
 /// The allowance for one tick of a server's timer, which is 100 ms at the default `hz`, and 20 ms for healthy disks,
 /// whose sync takes half a millisecond.
@@ -59,7 +62,7 @@ pub(super) fn judge(
         blocking_clients.extend(group.machine_names());
         let name = &group.name;
         found
-            .not_judged
+            .unjudged_clients
             .push(format!("late replies to the clients `{name}`, because their preceded_by may block"));
     }
     let busy = Periods::union(record.computing_periods().cloned());
@@ -115,10 +118,13 @@ pub(super) fn judge(
             found.unjudged_replies += 1;
         }
     }
-    let has_others = record.history.iter().any(|operation| !blocking_clients.contains(&operation.client));
-    if has_others && found.unjudged_replies == record.history.len() as u64 {
-        found.not_judged.push("late replies, because no operation fell into a calm time".to_owned());
-    }
+    let unjudged = found.unjudged_replies + found.early_timeouts as u64;
+    let reason = match found.early_timeouts {
+        0 => "no operation that has a bound fell into a calm time",
+        _ => "the clients gave up before any reply was overdue",
+    };
+    let judged = (record.history.len() as u64).saturating_sub(unjudged);
+    found.bases.replies = Basis::new(CASES, judged, unjudged).in_doubt_if_empty(reason);
 }
 
 /// The appends that a client of the proxy gave up, and that took effect after one that it began later. The later one must
