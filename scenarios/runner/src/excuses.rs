@@ -84,7 +84,9 @@ impl Excuse {
                 ("stalled-node", "elections after a node was busy for longer than its set-up tolerates")
             }
             Excuse::MemorySlack => ("memory-slack", "samples of memory at most 256 kB above a limit"),
-            Excuse::PingInFlight => ("ping-in-flight", "replicas that were one PING behind at the end"),
+            Excuse::PingInFlight => {
+                ("ping-in-flight", "replicas whose offset only PINGs kept from their primary's at the end")
+            }
             Excuse::UnfaithfulDisk => {
                 ("unfaithful-disk", "processes on a damaged or lying disk, which are compared with no others")
             }

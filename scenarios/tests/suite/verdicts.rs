@@ -52,6 +52,28 @@ fn what_could_not_be_read_is_unknown_and_fails() {
     assert!(report.failures[1].text.starts_with("lost-window is unknown"), "{report}");
 }
 
+/// A heartbeat is always on its way over such links, so the offsets are never equal.
+#[test]
+fn a_group_on_slow_links_is_compared_while_its_offsets_move() {
+    let group = "group = true\nnode = [{ name = 'a' }, { name = 'b' }, { name = 'c' }]\nclients = [{}]\n\
+                 faults.duration = '2s'\nlinks.latency = '80ms'\n";
+    let healthy = played(group);
+    assert!(healthy.passed() && healthy.to_string().contains("ping-in-flight"), "{healthy}");
+}
+
+#[test]
+fn a_replica_whose_offset_keeps_moving_still_has_to_hold_the_data_of_its_primary() {
+    let distant = "node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }]\n\
+                   server = { repl-diskless-sync-delay = 0, repl-ping-replica-period = 1, replica-read-only = false }\n\
+                   zone = [{ name = 'x', machines = ['a'] }, { name = 'y', machines = ['b'] }]\n\
+                   route = [{ between = ['x', 'y'], link.latency = '1500ms' }]\n\
+                   faults.duration = '2s'\nobserve.digest_every = '1h'\n";
+    assert!(played(distant).passed());
+    let own_write = "operator = [{ at = '1s', do = 'send', node = 'b', words = ['SET', 'own', '1'] }]";
+    let report = played(&format!("{distant}{own_write}"));
+    assert!(report.failures[0].text.starts_with("a and b hold different data"), "{report}");
+}
+
 /// 100 kb a second pile up for 5 s, and the link has 25 kb a second to spare.
 #[test]
 fn recovery_lasts_until_the_replica_has_caught_up() {

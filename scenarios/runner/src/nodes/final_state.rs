@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_analysis::datasets::PING_BYTES;
+use squall_clock::Nanos;
 use squall_resp::Value;
 use squall_scenario_format::file::{Scenario, Setting};
 use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView};
@@ -15,9 +16,14 @@ use squall_sim::{
 use crate::excuses::{Excuse, Excuses};
 use crate::nodes::contents::{Contents, ReplicaDifference};
 use crate::nodes::convergence::{disagreement, nodes_to_agree};
-use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, client, query_states};
+use crate::nodes::node_client::{NodeClient, POLL_INTERVAL, READ_TIMEOUT, client, query_roles, query_states};
 use crate::nodes::node_state::{NodeInspector, NodeState, reply_text};
 use crate::nodes::sites::{check_at_rest, compare_clusters};
+
+/// A primary is *restless* if its offset rises in each of this many seconds, although all clients have stopped.
+const RESTLESS_SECONDS: usize = 3;
+/// The replica of a restless primary gets this time to reach an offset that its primary had.
+const FOLLOW_TIMEOUT: Nanos = Nanos::from_secs(10);
 
 /// Data, digests and views after all nodes have converged.
 pub(crate) struct FinalState {
@@ -33,14 +39,15 @@ pub(crate) struct FinalState {
 
 impl FinalState {
     /// Fails if the nodes have not converged yet: they disagree, or a replica's offset differs from its primary's.
-    /// With `allows_ping`, it may differ by one PING: a lasting lag can keep one in flight at every look.
+    /// `is_overdue` says that equal offsets have been awaited for long. Then they may differ for two reasons: a permanent
+    /// fault keeps one PING in flight at every look, or the primary is restless; see [`digests_in_motion`].
     /// With `compares_keys`, each replica is also compared with its primary key by key.
     /// `resent_settings` are the parameters with their values, as in redis.conf, that may have been set late.
     pub(crate) async fn read(
         host: &impl TestbedHost,
         scenario: &Scenario,
         history: &History,
-        allows_ping: bool,
+        is_overdue: bool,
         compares_keys: bool,
         resent_settings: &[String],
     ) -> Result<FinalState, String> {
@@ -48,27 +55,34 @@ impl FinalState {
         let wanted = nodes_to_agree(scenario);
         let mut nodes = NodeClient::for_all(host, scenario, READ_TIMEOUT);
         nodes.retain(|node| wanted.contains(&node.node));
+        let allows_ping = is_overdue && scenario.fault_phase.permanent;
+        let restless = if is_overdue { restless_primaries(host, &mut nodes).await } else { BTreeSet::new() };
         // Digests of large datasets are expensive, so the states are compared first.
         let states = query_states(&mut nodes).await;
         if let Some(reason) = disagreement(scenario, &states) {
             return Err(reason);
         }
-        let offsets = states.iter().map(|(name, state)| (name.clone(), (state.replid.clone(), state.offset)));
-        check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        if restless.is_empty() {
+            let offsets =
+                states.iter().map(|(name, state)| (name.clone(), (state.replid.clone(), state.offset)));
+            check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
+        }
         check_at_rest(scenario, &states)?;
         let late_settings = check_parameters(scenario, &mut nodes, resent_settings).await?;
+        let mut excuses = Excuses::default();
         let mut datasets = Vec::new();
         // A server with shards has no one offset. Its sampler compares the digests of each shard.
         let has_replicas = states.iter().any(|(_, state)| !state.is_primary);
-        for node in nodes.iter_mut().filter(|_| has_replicas || !scenario.has_shards()) {
-            let name = node.node.clone();
-            let sample = node.dataset(&name).await;
-            datasets.push(sample.ok_or_else(|| format!("{name} does not return its digest"))?);
+        if has_replicas && !restless.is_empty() {
+            datasets = digests_in_motion(host, &mut nodes, &restless, &mut excuses).await?;
+        } else if has_replicas || !scenario.has_shards() {
+            for node in &mut nodes {
+                datasets.push(digest(node).await?);
+            }
         }
         let offsets =
             datasets.iter().map(|sample| (sample.node.clone(), (sample.replid.clone(), sample.offset)));
         check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
-        let mut excuses = Excuses::default();
         let mut differences = Vec::new();
         if compares_keys && scenario.sites.is_empty() {
             differences = compare_replicas(host, scenario, &states, &datasets, &mut excuses).await?;
@@ -156,6 +170,77 @@ async fn check_parameters<H: TestbedHost>(
         }
     }
     Ok(late_settings)
+}
+
+async fn digest<H: TestbedHost>(node: &mut NodeClient<H>) -> Result<DatasetSample, String> {
+    let name = node.node.clone();
+    node.dataset(&name).await.ok_or_else(|| format!("{name} does not return its digest"))
+}
+
+/// The primaries whose offset never stands still, as in a group, whose heartbeats are part of the stream. On slow links
+/// their replicas are never seen at the same offset. Those of any other primary have to be, or a replica that miscounts
+/// its offset would pass for one that lags.
+async fn restless_primaries<H: TestbedHost>(host: &H, nodes: &mut [NodeClient<H>]) -> BTreeSet<String> {
+    let mut restless = query_roles(nodes).await;
+    restless.retain(|(_, state)| state.is_primary);
+    for _ in 0..RESTLESS_SECONDS {
+        if restless.is_empty() {
+            break;
+        }
+        host.world().sleep(Nanos::from_secs(1)).await;
+        let mut later = query_roles(nodes).await;
+        later.retain(|(node, state)| {
+            restless.iter().any(|(name, earlier)| name == node && earlier.offset < state.offset)
+        });
+        restless = later;
+    }
+    restless.into_iter().map(|(name, _)| name).collect()
+}
+
+/// The digests of all nodes, while some offsets keep moving.
+///
+/// Each restless primary is read before and after its replicas. If its data is the same both times, it was the same at each
+/// offset in between. A replica at such an offset has to hold that data, so its digest gets the primary's first offset.
+async fn digests_in_motion<H: TestbedHost>(
+    host: &H,
+    nodes: &mut [NodeClient<H>],
+    restless: &BTreeSet<String>,
+    excuses: &mut Excuses,
+) -> Result<Vec<DatasetSample>, String> {
+    let mut originals = Vec::new();
+    for node in nodes.iter_mut().filter(|node| restless.contains(&node.node)) {
+        originals.push(digest(node).await?);
+    }
+    let is_behind = |state: NodeState| {
+        originals.iter().any(|original| state.replid == original.replid && state.offset < original.offset)
+    };
+    let deadline = host.world().now() + FOLLOW_TIMEOUT;
+    let mut datasets = Vec::new();
+    for node in nodes.iter_mut() {
+        if let Some(original) = originals.iter().find(|original| original.node == node.node) {
+            datasets.push(original.clone());
+            continue;
+        }
+        while host.world().now() < deadline && node.role().await.is_some_and(is_behind) {
+            host.world().sleep(POLL_INTERVAL).await;
+        }
+        datasets.push(digest(node).await?);
+    }
+    for (node, first) in nodes.iter_mut().filter(|node| restless.contains(&node.node)).zip(&originals) {
+        let last = digest(node).await?;
+        if last.replid != first.replid || last.digest != first.digest {
+            return Err(format!("{} still writes", first.node));
+        }
+        // A replica at any other offset keeps it, and so fails the caller's check.
+        let unchanged = first.offset + 1..=last.offset;
+        for sample in
+            datasets.iter_mut().filter(|it| it.replid == first.replid && unchanged.contains(&it.offset))
+        {
+            sample.offset = first.offset;
+            excuses.grant(Excuse::PingInFlight, 1);
+        }
+    }
+    Ok(datasets)
 }
 
 /// Raises each offset to the end of its history: digests are compared at equal offsets, and a PING changes no data.

@@ -696,12 +696,11 @@ impl<W: Testbed> Runner<W> {
             let orders = Rc::clone(&orders);
             async move {
                 loop {
-                    let is_late = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
-                    // On a link that stays slow, a PING may always be on its way. A replica may lack it only after
-                    // half of the time has brought no exact match.
-                    let allows_ping = scenario.fault_phase.permanent && is_late;
+                    // On a slow link, a PING may always be on its way. The offsets may differ only after half of the time
+                    // has brought no exact match.
+                    let is_overdue = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
                     let resent = resent_settings(&scenario, &orders.borrow());
-                    match FinalState::read(&host, &scenario, &history, allows_ping, compares_keys, &resent)
+                    match FinalState::read(&host, &scenario, &history, is_overdue, compares_keys, &resent)
                         .await
                     {
                         Ok(state) => return Ok(state),
