@@ -18,6 +18,7 @@
 pub mod artefacts;
 pub mod coverage;
 pub(crate) mod html_report;
+pub mod ignored_settings;
 pub(crate) mod inputs;
 pub mod jepsen;
 pub(crate) mod json;

@@ -10,6 +10,8 @@ use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 
+use super::ignored_settings::ignored_settings;
+
 /// The lowest statuses of HTTP that blame the request, and the server.
 const FIRST_CLIENT_ERROR: u16 = 400;
 const FIRST_SERVER_ERROR: u16 = 500;
@@ -244,6 +246,9 @@ fn untimed_machines(scenario: &Scenario) -> Option<String> {
 /// The parts of the set-up about which the run says nothing, each in a sentence.
 pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> Vec<String> {
     let mut parts = Vec::from_iter(untimed_machines(scenario));
+    if !record.is_in_real_time {
+        parts.extend(ignored_settings(scenario));
+    }
     if scenario.is_managed() && record.parts.is_empty() {
         parts.push(
             "the steps of the cluster: their copies and moves are seen only in simulated nodes".to_owned(),

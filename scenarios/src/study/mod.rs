@@ -19,6 +19,7 @@ mod questions;
 mod staleness;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
@@ -64,6 +65,8 @@ pub struct StudyPlan {
     /// In the study of a file: the parameters beside the first, and their values at each point.
     others: (Vec<String>, Vec<Vec<String>>),
     pub(crate) outcomes: Vec<StudyOutcome>,
+    /// The settings of any point that its servers ignore, each in a sentence.
+    ignored_settings: BTreeSet<String>,
     /// The share in percent that has to be judged: of the cases behind each value, and of the runs.
     min_judged: u8,
 }
@@ -78,6 +81,7 @@ impl Study {
             sweeps: (self.sweeps)(),
             others: Default::default(),
             outcomes: self.outcomes.to_vec(),
+            ignored_settings: BTreeSet::new(),
             min_judged: Scenario::default().min_judged_percent(),
         }
     }
@@ -330,7 +334,8 @@ impl Outcome {
 impl StudyResults {
     /// What limits the meaning of the figures, each with its label: `not tested` or `not judged`.
     pub fn gaps(&self) -> Vec<(&'static str, String)> {
-        let mut gaps = Vec::new();
+        let mut gaps =
+            Vec::from_iter(self.plan.ignored_settings.iter().map(|text| ("not tested", text.clone())));
         let total = self.runs.len();
         let without_faults = self.runs.iter().filter(|run| run.lacks_faults).count();
         if without_faults > 0 {

@@ -17,6 +17,7 @@ use toml::{Table, Value};
 
 use super::{Experiment, Extraction, Point, StudyOutcome, StudyPlan, Sweep};
 use crate::catalog::{LoadedScenario, Source};
+use crate::report::ignored_settings::ignored_settings;
 
 /// A parameter and its values: `links.latency=1ms,10ms`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -128,6 +129,7 @@ pub fn plan_of_file(
         sweeps: vec![sweep],
         others: (others.iter().map(|other| other.place.clone()).collect(), other_values),
         outcomes: outcomes(measures, &scenarios)?,
+        ignored_settings: scenarios.iter().flat_map(ignored_settings).collect(),
         min_judged: scenarios[0].min_judged_percent(),
     })
 }

@@ -85,6 +85,30 @@ fn a_study_has_no_value_for_what_was_not_judged() {
 }
 
 #[test]
+fn every_result_names_a_setting_without_effect() {
+    let plain = "[[clients]]\n[faults]\nduration = '1s'\n";
+    let set = format!("{plain}[server]\nrepl-rdb-channel = true");
+    let varied = format!("{plain}[variant.off]\n[variant.on]\nserver.repl-rdb-channel = true");
+    let study = |vary| vec!["study", "./scenario.toml", "--seeds", "1", "--vary", vary];
+    for (file, arguments, is_named) in [
+        (&set[..], vec!["run", "scenario.toml"], true),
+        (&set, vec!["run", "scenario.toml", "--seeds", "1..2"], true),
+        (&set, vec!["hunt", "scenario.toml", "--seeds", "1"], true),
+        (&varied, vec!["run", "scenario.toml"], true),
+        (plain, study("server.repl-rdb-channel=no,yes"), true),
+        (plain, study("server.repl-timeout=10,20"), false),
+    ] {
+        let said = text(&squall(project(file), &arguments));
+        assert_eq!(
+            said.contains("not tested repl-rdb-channel: it has no effect"),
+            is_named,
+            "{arguments:?}\n{said}"
+        );
+        assert_eq!(said.contains("no effect"), is_named, "{said}");
+    }
+}
+
+#[test]
 fn a_study_has_no_value_for_a_program_that_cannot_start() {
     if !has("true") {
         return;

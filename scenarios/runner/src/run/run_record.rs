@@ -54,7 +54,7 @@ pub struct RunRecord {
     /// What the simulated servers have said of their health.
     pub health: Vec<HealthPeriod>,
     /// The run had real processes on this computer's clock, instead of a simulated world.
-    pub(crate) is_in_real_time: bool,
+    pub is_in_real_time: bool,
     /// The commands of the operations of `list-append`.
     pub transactions: BTreeMap<OpId, Vec<ListAccess>>,
     /// The clients of `proxy-port`. The node of such an operation may only have forwarded it.

@@ -1,7 +1,7 @@
 //! `squall run`: the full report of one run, one line per scenario for many runs, the table of a file's variants,
 //! and the files for CI.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,6 +17,7 @@ use squall_scenarios::catalog::{BUILTIN_SCENARIOS, LoadedScenario, Source, find_
 use squall_scenarios::report::artefacts::{
     FinishedRun, prepare_output, save_run, write_history, write_junit, write_page,
 };
+use squall_scenarios::report::ignored_settings::ignored_settings;
 use squall_scenarios::report::jepsen::clients_left_out;
 use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
 use squall_scenarios::{
@@ -321,7 +322,7 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
                 played.outcome.iter().for_each(|report| runs.add(&shown, report, series.detail(arguments)));
             }
             if runs.seen == seed_counts[scenario] && series.whole.is_none() {
-                summarise(source.name(), runs, arguments);
+                summarise(source, runs, arguments);
             }
         }
         done += 1;
@@ -353,6 +354,7 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
         runs.iter().filter_map(|runs| runs.ended.iter().find(|run| !run.passed())).collect();
     if !(arguments.json || arguments.quiet && failed.is_empty()) {
         print_text(&table.to_string());
+        print_ignored_settings(&series.sources);
         for (variant, runs) in series.sources.iter().zip(runs) {
             let rows = format!("{}{}", runs.comparisons, runs.excuses);
             if !rows.is_empty() {
@@ -372,6 +374,16 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
     std::fs::write(path, table.to_page()).map_err(|error| format!("{}: {error}", path.display()))
 }
 
+/// Names the settings of the user's files that have no effect. They are the same in all seeds.
+fn print_ignored_settings(sources: &[Source]) {
+    let files = sources.iter().filter(|source| source.own_file().is_some());
+    let rows: BTreeSet<String> =
+        files.flat_map(|source| ignored_settings(&source.scenario_for(1).scenario)).collect();
+    for row in rows {
+        print_text(&format!("  not tested {row}\n"));
+    }
+}
+
 /// Prints the result of one of many seeds: as JSON, or only if it failed.
 fn report_seed(shown: &str, run: &FinishedRun, played: &SeedRun, arguments: &RunArguments) {
     match &played.outcome {
@@ -385,7 +397,8 @@ fn report_seed(shown: &str, run: &FinishedRun, played: &SeedRun, arguments: &Run
 }
 
 /// Summarises all seeds of one scenario.
-fn summarise(name: &str, runs: &ScenarioRuns, arguments: &RunArguments) {
+fn summarise(source: &Source, runs: &ScenarioRuns, arguments: &RunArguments) {
+    let name = source.name();
     let ended = &runs.ended;
     let passed = ended.iter().filter(|run| run.passed()).count();
     if arguments.json || arguments.quiet && passed == ended.len() {
@@ -397,6 +410,7 @@ fn summarise(name: &str, runs: &ScenarioRuns, arguments: &RunArguments) {
         ended.len(),
         runs.figures.worst_harms()
     ));
+    print_ignored_settings(std::slice::from_ref(source));
     for run in ended.iter().filter(|run| !run.passed()).take(10) {
         print_text(&format!("  replay     {}\n", run.replay_command()));
     }
