@@ -25,6 +25,9 @@ const LEGEND_ROW: u32 = 20;
 const LABEL_LETTER: f64 = 7.5;
 /// The width of the plot itself, for the room that labels have.
 const PLOT_WIDTH: f64 = 540.0;
+/// The least room for the labels and the title of the vertical axis, and what the title and the ticks take of it.
+const Y_AREA_MIN: f64 = 64.0;
+const Y_TITLE: f64 = 26.0;
 /// Series of categories stand beside each other, so that equal values do not hide one another.
 const SERIES_STEP: f64 = 0.09;
 
@@ -41,7 +44,7 @@ pub(super) fn draw(results: &StudyResults, sweep: usize, outcome: usize) -> Resu
     let curves = curves_of(results, sweep, outcome);
     let mut svg = String::new();
     {
-        let whole = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
+        let whole = SVGBackend::with_string(&mut svg, (width_of(parameter), SIZE.1)).into_drawing_area();
         whole.fill(&WHITE).map_err(|error| error.to_string())?;
         let area = draw_legend(&whole, &curves).map_err(|error| error.to_string())?;
         let tried: Vec<f64> = curves.iter().flat_map(|curve| &curve.points).map(|(x, _)| *x).collect();
@@ -104,16 +107,30 @@ fn draw_mark<'a>(area: &Area<'a>, at: (i32, i32), number: usize) -> Result<(), D
     }
 }
 
-/// The values that were tried, without those whose labels would overlap.
+fn label_width(label: &str) -> f64 {
+    label.chars().count() as f64 * LABEL_LETTER + 6.0
+}
+
+/// A reader cannot infer the name of a category from its neighbours, so the figure grows until all names have room.
+fn width_of(parameter: &Sweep) -> u32 {
+    let widest = parameter.categories.iter().map(|name| label_width(name)).fold(0.0, f64::max);
+    let lacking = widest * parameter.categories.len() as f64 - PLOT_WIDTH;
+    SIZE.0 + lacking.max(0.0) as u32
+}
+
+/// The values that were tried, without the numbers whose labels would overlap.
 fn marks_with_room(parameter: &Sweep, tried: &[f64], left: f64, right: f64) -> Vec<f64> {
     let mut values = tried.to_vec();
     values.sort_by(f64::total_cmp);
     values.dedup();
+    if !parameter.categories.is_empty() {
+        return values;
+    }
     let place = |value: f64| match parameter.is_logarithmic {
         true => (value.ln() - left.ln()) / (right.ln() - left.ln()).max(1e-9) * PLOT_WIDTH,
         false => (value - left) / (right - left).max(1e-9) * PLOT_WIDTH,
     };
-    let width = |value: f64| parameter.value_at(value).chars().count() as f64 * LABEL_LETTER + 6.0;
+    let width = |value: f64| label_width(&parameter.value_at(value));
     let mut marks: Vec<f64> = Vec::new();
     for value in values {
         let is_free = |last: &f64| place(value) - place(*last) >= (width(value) + width(*last)) / 2.0;
@@ -171,12 +188,13 @@ impl Ranged for Scale {
 fn plot<'a>(area: &Area<'a>, x: Scale, axes: &Axes<'_>, curves: &[Curve<'_>]) -> Result<(), DrawError<'a>> {
     let (top, step) = axes.top;
     let marks = (0..).map(|number| f64::from(number) * step).take_while(|mark| *mark <= top).collect();
+    let decimals = (-step.log10().floor()).max(0.0) as usize;
+    let y_area = (Y_TITLE + label_width(&format!("{top:.decimals$}"))).max(Y_AREA_MIN);
     let mut chart = ChartBuilder::on(area)
         .margin(14)
         .x_label_area_size(46)
-        .y_label_area_size(64)
+        .y_label_area_size(y_area as u32)
         .build_cartesian_2d(x, Scale { range: 0.0..top, is_logarithmic: false, marks })?;
-    let decimals = (-step.log10().floor()).max(0.0) as usize;
     chart
         .configure_mesh()
         .disable_x_mesh()

@@ -9,7 +9,7 @@ use squall_runner::rules::SquallRules;
 use squall_scenario_format::amount::Unit;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::measure_table::MeasureRules;
-use squall_scenario_format::programs::Additions;
+use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenario_format::scenario_error::closest_name;
 use squall_scenario_format::variants::chosen_entry;
 use squall_sim::{Rate, Size, Span};
@@ -42,6 +42,15 @@ impl FromStr for Variation {
             return Err(refuse());
         }
         Ok(Variation { place: place.trim().to_owned(), values })
+    }
+}
+
+impl Variation {
+    /// The option of `squall study`, after a space, as a shell needs it.
+    fn option(&self) -> String {
+        let needs_quotes = self.values.iter().chain([&self.place]).any(|part| shell_word(part) != *part);
+        let text = self.to_string();
+        format!(" --vary {}", if needs_quotes { shell_word(&text) } else { text })
     }
 }
 
@@ -117,7 +126,7 @@ pub fn plan_of_file(
 
         points,
     };
-    let vary: String = variations.iter().map(|variation| format!(" --vary {variation}")).collect();
+    let vary: String = variations.iter().map(Variation::option).collect();
     let measure =
         if measures.is_empty() { String::new() } else { format!(" --measure {}", measures.join(",")) };
     let title = &found.scenario.title;
@@ -125,7 +134,7 @@ pub fn plan_of_file(
         name: found.name.clone(),
         title: if title.is_empty() { found.name.clone() } else { title.clone() },
         method: format!("{}\nThe expectations of the file are not judged.", found.scenario.about.trim()),
-        command: format!("squall study {}{vary}{measure}{}", found.name, additions.options()),
+        command: format!("squall study {}{vary}{measure}{}", shell_word(&found.name), additions.options()),
         sweeps: vec![sweep],
         others: (others.iter().map(|other| other.place.clone()).collect(), other_values),
         outcomes: outcomes(measures, &scenarios)?,

@@ -148,3 +148,27 @@ fn a_study_says_that_it_had_no_faults_or_draws_some() {
     assert!(drawn.contains('±') && !drawn.contains("had none") && !drawn.contains(" 0 ± 0"), "{drawn}");
     assert!(read(&folder, "drawn/index.html").contains("--random-faults"));
 }
+
+#[test]
+fn the_page_of_a_study_quotes_its_command_and_labels_every_value() {
+    let folder = project("[[clients]]\n[faults]\nduration = '1s'");
+    let values = ["1024", "2048", "4096", "8192"].map(|size| format!("replica {size}mb 1024mb 600"));
+    let vary = format!("server.client-output-buffer-limit={}", values.join(","));
+    let study = [
+        "study",
+        "./scenario.toml",
+        "--vary",
+        &vary,
+        "--seeds",
+        "1",
+        "--measure",
+        "recovery",
+        "--out",
+        "out",
+    ];
+    assert!(squall(&folder, &study).status.success());
+    let page = read(&folder, "out/index.html");
+    assert!(page.contains(&format!("--vary '{vary}' --measure")), "{page}");
+    let figure = read(&folder, "out/server-client-output-buffer-limit-recovery.svg");
+    assert!(values.iter().all(|value| figure.contains(value)), "{figure}");
+}
