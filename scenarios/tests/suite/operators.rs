@@ -74,3 +74,13 @@ fn a_replica_that_was_away_when_a_slot_was_closed_does_not_keep_it_open() {
     let report = played(text, RunOptions::default().seed);
     assert!(report.passed(), "{report}");
 }
+
+#[test]
+fn a_failed_recovery_names_the_node_that_pools_have_filled() {
+    let report = played(
+        "node = [{ name = 'a' }]\nserver.maxclients = 10\nfaults.duration = '1s'\nrecovery.within = '2s'\n\
+         clients = [{ work = { rate = 100, in_flight = 20, batch = 20, pool = true } }]",
+        1,
+    );
+    assert!(report.failures[0].text.contains("a has reached `maxclients`"), "{report}");
+}

@@ -13,6 +13,7 @@ use futures_util::future::LocalBoxFuture;
 use rand_chacha::rand_core::Rng;
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
+use squall_resp::Value;
 use squall_scenario_format::file::{ClusterFormation, NodeSpec, Order, Route, Scenario};
 use squall_scenario_format::programs::PROGRAM;
 use squall_scenario_format::sentinel_group::SentinelGroup;
@@ -586,12 +587,37 @@ impl<W: Testbed> Runner<W> {
             self.trace_node_tables().await;
         }
         let reason = self.disagreement.borrow_mut().take();
+        let full_node = if reason.is_some() { self.node_at_maxclients().await } else { None };
         let reason = reason.unwrap_or_else(|| {
             let place = if self.scenario.sites.is_empty() { "" } else { " at one of the sites" };
             format!("no write was acknowledged{place}")
         });
         let seconds = self.scenario.recovery.within.0.as_secs();
-        format!("the nodes did not agree again within {seconds} s: {reason}")
+        let hint = full_node
+            .map(|node| format!("; {node} has reached `maxclients`, which locks the observer out too"));
+        format!("the nodes did not agree again within {seconds} s: {reason}{}", hint.unwrap_or_default())
+    }
+
+    /// The first node that refuses a new connection because it has too many.
+    async fn node_at_maxclients(&self) -> Option<String> {
+        let scenario = Rc::clone(&self.scenario);
+        run_on_machine(&self.world, self.observer, move |host| {
+            let nodes = clients_of_observer(&host, &scenario);
+            async move {
+                for NodeClient { node, mut client, .. } in nodes {
+                    let answer = match client.call(&[b"PING"]).await {
+                        Ok(Value::Error(message)) => message,
+                        Ok(_) => continue,
+                        Err(error) => error.to_string(),
+                    };
+                    if answer.contains("max number of clients") {
+                        return Some(node);
+                    }
+                }
+                None
+            }
+        })
+        .await
     }
 
     /// Writes each node's CLUSTER NODES to the trace, to explain why the cluster did not recover.
