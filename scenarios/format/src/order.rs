@@ -102,7 +102,8 @@ pub enum Order {
         /// The slot.
         slot: u16,
     },
-    /// Sends several commands in one transaction.
+    /// Sends several commands in one transaction. It is sent again after a second without a reply, or after 20 s if work
+    /// takes time.
     Transaction {
         /// The node.
         node: String,

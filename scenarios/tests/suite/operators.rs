@@ -84,3 +84,21 @@ fn a_failed_recovery_names_the_node_that_pools_have_filled() {
     );
     assert!(report.failures[0].text.contains("a has reached `maxclients`"), "{report}");
 }
+
+/// A write takes 200 ms, so the transaction takes twice the operator's usual timeout.
+#[test]
+fn a_slow_transaction_is_executed_once() {
+    let commands = ["['INCR', 'n']"; 10].join(", ");
+    // The script fails unless the counter has this value, and its order then stays unfinished.
+    let report = played(
+        &format!(
+            "node = [{{ name = 'a' }}]\nchange_cost = '200ms'\nfaults.duration = '8s'\nrecovery.within = '5s'\n\
+             [[operator]]\nat = '1s'\ndo = 'transaction'\nnode = 'a'\ncommands = [{commands}]\n\
+             [[operator]]\nat = '6s'\ndo = 'send'\nnode = 'a'\n\
+             words = ['EVAL', 'assert(redis.call(\"GET\", \"n\") == \"10\")', '0']\n\
+             [[expect]]\nmeasure = 'unfinished-orders'\nat_most = 0"
+        ),
+        1,
+    );
+    assert!(report.passed(), "{report}");
+}

@@ -16,8 +16,8 @@ use crate::nodes::binary::ServerProgram;
 use crate::nodes::convergence::disagreement;
 use crate::nodes::invariants::InvariantLog;
 use crate::nodes::node_client::{
-    NodeClient, POLL_INTERVAL, RETRY_AFTER, TIMEOUT, client, next_poll, query_roles, send_to_until_accepted,
-    send_until_accepted,
+    NodeClient, POLL_INTERVAL, READ_TIMEOUT, RETRY_AFTER, TIMEOUT, client, next_poll, query_roles,
+    send_to_until_accepted, send_until_accepted,
 };
 use crate::nodes::node_state::{NodeState, reply_text};
 use crate::nodes::roles::RoleDirectory;
@@ -168,7 +168,10 @@ impl<H: TestbedHost> Operator<H> {
                 let commands = commands.iter().map(Vec::as_slice);
                 let all: Vec<&[String]> =
                     [&first[..]].into_iter().chain(commands).chain([&last[..]]).collect();
-                send_until_accepted(host, node, &all, *deadline).await
+                // A node that is slow to reply is still executing the transaction, and would execute each repetition too.
+                let timeout = if self.has_slow_nodes() { READ_TIMEOUT } else { TIMEOUT };
+                let address = host.world().address_of(node);
+                send_to_until_accepted(host, node, address, timeout, &all, *deadline).await
             }
             Order::Stop { node, failover } => {
                 self.at_machine(order, node, async |room, node| room.stop(node, *failover).await).await
@@ -221,6 +224,12 @@ impl<H: TestbedHost> Operator<H> {
             }
             Order::Settle => self.settle().await,
         }
+    }
+
+    /// Whether the work of any node takes simulated time.
+    fn has_slow_nodes(&self) -> bool {
+        let mut nodes = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
+        self.scenario.change_cost.is_some() || nodes.any(|node| self.scenario.cpu_speed_of(node).is_some())
     }
 
     /// Does the work of an order at the machine of a node, and notes the outcome in the trace.
