@@ -85,6 +85,30 @@ fn a_study_has_no_value_for_what_was_not_judged() {
 }
 
 #[test]
+fn every_result_names_a_setting_without_effect() {
+    let plain = "[[clients]]\n[faults]\nduration = '1s'\n";
+    let set = format!("{plain}[server]\nrepl-rdb-channel = true");
+    let varied = format!("{plain}[variant.off]\n[variant.on]\nserver.repl-rdb-channel = true");
+    let study = |vary| vec!["study", "./scenario.toml", "--seeds", "1", "--vary", vary];
+    for (file, arguments, is_named) in [
+        (&set[..], vec!["run", "scenario.toml"], true),
+        (&set, vec!["run", "scenario.toml", "--seeds", "1..2"], true),
+        (&set, vec!["hunt", "scenario.toml", "--seeds", "1"], true),
+        (&varied, vec!["run", "scenario.toml"], true),
+        (plain, study("server.repl-rdb-channel=no,yes"), true),
+        (plain, study("server.repl-timeout=10,20"), false),
+    ] {
+        let said = text(&squall(project(file), &arguments));
+        assert_eq!(
+            said.contains("not tested repl-rdb-channel: it has no effect"),
+            is_named,
+            "{arguments:?}\n{said}"
+        );
+        assert_eq!(said.contains("no effect"), is_named, "{said}");
+    }
+}
+
+#[test]
 fn a_study_has_no_value_for_a_program_that_cannot_start() {
     if !has("true") {
         return;
@@ -123,4 +147,28 @@ fn a_study_says_that_it_had_no_faults_or_draws_some() {
     let drawn = text(&squall(&folder, &[&study[..], &["--out", "drawn", "--random-faults"]].concat()));
     assert!(drawn.contains('±') && !drawn.contains("had none") && !drawn.contains(" 0 ± 0"), "{drawn}");
     assert!(read(&folder, "drawn/index.html").contains("--random-faults"));
+}
+
+#[test]
+fn the_page_of_a_study_quotes_its_command_and_labels_every_value() {
+    let folder = project("[[clients]]\n[faults]\nduration = '1s'");
+    let values = ["1024", "2048", "4096", "8192"].map(|size| format!("replica {size}mb 1024mb 600"));
+    let vary = format!("server.client-output-buffer-limit={}", values.join(","));
+    let study = [
+        "study",
+        "./scenario.toml",
+        "--vary",
+        &vary,
+        "--seeds",
+        "1",
+        "--measure",
+        "recovery",
+        "--out",
+        "out",
+    ];
+    assert!(squall(&folder, &study).status.success());
+    let page = read(&folder, "out/index.html");
+    assert!(page.contains(&format!("--vary '{vary}' --measure")), "{page}");
+    let figure = read(&folder, "out/server-client-output-buffer-limit-recovery.svg");
+    assert!(values.iter().all(|value| figure.contains(value)), "{figure}");
 }

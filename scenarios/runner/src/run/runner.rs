@@ -13,6 +13,7 @@ use futures_util::future::LocalBoxFuture;
 use rand_chacha::rand_core::Rng;
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
+use squall_resp::Value;
 use squall_scenario_format::file::{ClusterFormation, NodeSpec, Order, Route, Scenario};
 use squall_scenario_format::programs::PROGRAM;
 use squall_scenario_format::sentinel_group::SentinelGroup;
@@ -327,6 +328,7 @@ impl<W: Testbed> Runner<W> {
         if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
         }
+        record.told_to_stop = self.world.now();
         record.stopped = self.stop_clients().await?;
         if let Some(time) = drain_time {
             self.world.sleep(time).await;
@@ -585,12 +587,37 @@ impl<W: Testbed> Runner<W> {
             self.trace_node_tables().await;
         }
         let reason = self.disagreement.borrow_mut().take();
+        let full_node = if reason.is_some() { self.node_at_maxclients().await } else { None };
         let reason = reason.unwrap_or_else(|| {
             let place = if self.scenario.sites.is_empty() { "" } else { " at one of the sites" };
             format!("no write was acknowledged{place}")
         });
         let seconds = self.scenario.recovery.within.0.as_secs();
-        format!("the nodes did not agree again within {seconds} s: {reason}")
+        let hint = full_node
+            .map(|node| format!("; {node} has reached `maxclients`, which locks the observer out too"));
+        format!("the nodes did not agree again within {seconds} s: {reason}{}", hint.unwrap_or_default())
+    }
+
+    /// The first node that refuses a new connection because it has too many.
+    async fn node_at_maxclients(&self) -> Option<String> {
+        let scenario = Rc::clone(&self.scenario);
+        run_on_machine(&self.world, self.observer, move |host| {
+            let nodes = clients_of_observer(&host, &scenario);
+            async move {
+                for NodeClient { node, mut client, .. } in nodes {
+                    let answer = match client.call(&[b"PING"]).await {
+                        Ok(Value::Error(message)) => message,
+                        Ok(_) => continue,
+                        Err(error) => error.to_string(),
+                    };
+                    if answer.contains("max number of clients") {
+                        return Some(node);
+                    }
+                }
+                None
+            }
+        })
+        .await
     }
 
     /// Writes each node's CLUSTER NODES to the trace, to explain why the cluster did not recover.
@@ -695,12 +722,11 @@ impl<W: Testbed> Runner<W> {
             let orders = Rc::clone(&orders);
             async move {
                 loop {
-                    let is_late = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
-                    // On a link that stays slow, a PING may always be on its way. A replica may lack it only after
-                    // half of the time has brought no exact match.
-                    let allows_ping = scenario.fault_phase.permanent && is_late;
+                    // On a slow link, a PING may always be on its way. The offsets may differ only after half of the time
+                    // has brought no exact match.
+                    let is_overdue = host.world().now() + Nanos(CATCH_UP_TIMEOUT.0 / 2) >= deadline;
                     let resent = resent_settings(&scenario, &orders.borrow());
-                    match FinalState::read(&host, &scenario, &history, allows_ping, compares_keys, &resent)
+                    match FinalState::read(&host, &scenario, &history, is_overdue, compares_keys, &resent)
                         .await
                     {
                         Ok(state) => return Ok(state),
