@@ -33,7 +33,8 @@ impl Report<'_> {
                 cases.push(case);
             }
         }
-        render_named(&cases)
+        // Besides control characters, which the renderer replaces, XML forbids only these two in Rust's strings.
+        render_named(&cases).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
     }
 
     /// It is an error if the suite was inconclusive, so that CI does not show only passed and skipped cases.

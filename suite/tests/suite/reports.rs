@@ -48,6 +48,14 @@ fn the_users_text_stays_text_in_commands_and_markup() {
 }
 
 #[test]
+fn the_junit_file_has_no_character_that_xml_forbids() {
+    let outcome = Outcome { findings: vec![finding("a\u{0}b\u{fffe}c\u{ffff}")], ..Outcome::default() };
+    let junit = report(&outcome, &[]).to_junit();
+    assert!(junit.contains("b\u{fffd}c\u{fffd}"), "{junit}");
+    assert!(!junit.contains(['\u{0}', '\u{fffe}', '\u{ffff}']), "{junit}");
+}
+
+#[test]
 fn an_inconclusive_suite_is_an_error_in_junit_and_passes_no_rule() {
     let outcome = Outcome { inconclusive: Some("no test has run".to_owned()), ..Outcome::default() };
     assert_eq!(outcome.status(), Status::Inconclusive);
