@@ -11,6 +11,8 @@ PATH=/usr/bin:/bin:$PATH
 # The path becomes a part of NODE_OPTIONS and PATH, in which spaces and colons are separators.
 parent=$(cd "${TMPDIR:-/tmp}" && pwd -P)
 case $parent in '' | *[!A-Za-z0-9_./+-]*) parent=$(cd /tmp && pwd -P) ;; esac
+# The command's TMPDIR lies in the workspace, and the path of a Unix socket in it may have only about 100 bytes.
+if [ "${#parent}" -gt 32 ] && [ -w /tmp ]; then parent=$(cd /tmp && pwd -P); fi
 workspace=$(mktemp -d "$parent/squall.XXXXXX") || exit
 mkdir "$workspace/plugins" "$workspace/bin" "$workspace/tmp"
 : > "$workspace/plugins/groups"
