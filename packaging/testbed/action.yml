@@ -37,6 +37,10 @@ runs:
         SQUALL_RELEASE: ${{ inputs.version }}
         SQUALL_FILES: ${{ inputs.files }}
       run: |
+        if [ "$(uname -s)" != Linux ]; then
+          echo "::error::This action needs a Linux runner. On macOS, install Squall's wheel or npm package instead."
+          exit 1
+        fi
         # The runner has the whole repository at .../_actions/OWNER/NAME/REF. The `github` context names another action
         # where this one is nested, and a commit where it is pinned.
         SQUALL_RELEASE=${SQUALL_RELEASE:-$(sed -n 's/^version = "\(.*\)"$/\1/p' "$GITHUB_ACTION_PATH/../../Cargo.toml")}
