@@ -2,7 +2,7 @@
 // Instruments the modules that Node.js loads itself, and has each run of `squall test` evaluate them anew, as jest does in
 // its sandbox. Otherwise the state of a module, such as a client or a cache, would pass from one run to the next.
 //
-// This file handles CommonJS. `squall_module_hooks.mjs` handles ES modules, in the thread of their loader.
+// This file handles CommonJS. `squall_module_hooks.cjs` handles ES modules.
 
 const fs = require('fs');
 const Module = require('module');
@@ -10,23 +10,31 @@ const path = require('path');
 const { pathToFileURL } = require('url');
 const { MessageChannel } = require('worker_threads');
 const { TOOL } = require('./squall_isolation.cjs');
+const { makeHooks } = require('./squall_module_hooks.cjs');
 
 const MODULE_SYNTAX = /^\s*(import\s*[\s{*'"]|export\s)/m;
-const { register } = Module;
+const { register, registerHooks } = Module;
+// Hooks in the main thread see what those in the loader's thread have compiled, but not the other way round. So the plugin
+// has to use the former wherever a compiler may. Before these releases, the two kinds do not work together.
+const FIRST_WITH_MAIN_THREAD_HOOKS = { 22: '22.22.3', 23: '24', 24: '24.11.1', 25: '25.1.0' };
+const HAS_MAIN_THREAD_HOOKS = Boolean(registerHooks) && isAtLeast(FIRST_WITH_MAIN_THREAD_HOOKS[parseInt(process.versions.node, 10)]);
+
+function isAtLeast(version = '0') {
+  return process.versions.node.localeCompare(version, 'en', { numeric: true }) >= 0;
+}
 
 /** The hooks for ES modules. Those that are registered last see what the others have compiled. */
 class ModuleHooks {
-  /** The modules of `patches` get a text appended if they contain another: each entry has `path`, `contains` and `text`. */
+  /** The modules of `patches` get a text appended if they contain another: each entry has `folders`, `contains` and `text`. */
   constructor(settings, { testFiles = [], replacements = {}, patches = [] }) {
     // The hooks append this number to each URL, since Node.js evaluates a URL only once.
     this.generation = new Int32Array(new SharedArrayBuffer(4));
     const { port1, port2 } = new MessageChannel();
     this.port = port1;
-    const data = { folders: settings.sources, root: process.cwd(), generation: this.generation, port: port2 };
-    register(pathToFileURL(path.join(__dirname, 'squall_module_hooks.mjs')), {
-      data: { ...data, testFiles, replacements, patches },
-      transferList: [port2],
-    });
+    const project = { folders: settings.sources, root: process.cwd(), testFiles };
+    const data = { ...project, replacements, patches, generation: this.generation, port: port2 };
+    if (HAS_MAIN_THREAD_HOOKS) registerHooks(makeHooks(data));
+    else register(pathToFileURL(path.join(__dirname, 'squall_loader_thread.mjs')), { data, transferList: [port2] });
   }
 }
 
@@ -42,11 +50,24 @@ class Modules {
     const { _compile: compile, load } = Module.prototype;
     Module.prototype._compile = function (code, file, ...rest) {
       if (modules.isKept(file)) return compile.call(this, code, file, ...rest);
-      return compile.call(this, modules.change(this, code, file, rest[0]), file, ...rest);
+      const changed = modules.sources.change(file, code);
+      if (!modules.isEsModule(code, file, rest[0])) {
+        return compile.call(this, modules.keepCompiled(this, code, changed, file), file, ...rest);
+      }
+      // An import is the better way for a file that the plugin loads itself, since it allows `await` at the top level.
+      if (file === modules.entry) throw Object.assign(new Error(`${file} is an ES module`), { code: 'ERR_REQUIRE_ESM' });
+      if (HAS_MAIN_THREAD_HOOKS && modules.hooks) return modules.requireAnew(this, file, compile);
+      modules.sources.keptModules.add(modules.sources.nameOf(file));
+      return compile.call(this, changed, file, ...rest);
     };
     const started = new WeakSet();
+    // The file that each request has loaded. A compiler's hooks may resolve a request without `_resolveFilename`.
+    const requested = new Map();
+    let pendingRequest;
     Module.prototype.load = function (file) {
       started.add(this);
+      if (pendingRequest) requested.set(pendingRequest, file);
+      pendingRequest = undefined;
       if (!modules.compiled.has(file)) return load.call(this, file);
       this.filename = file;
       this.paths = Module._nodeModulePaths(path.dirname(file));
@@ -66,9 +87,15 @@ class Modules {
     // remembers the request from an earlier run, it takes that for a circular dependency. Without a parent it does not.
     const loadByName = Module._load;
     Module._load = function (request, parent, ...rest) {
-      const cached = Module._cache[resolved.get(`${parent?.filename}\0${request}`)];
+      const key = `${parent?.path}\0${request}`;
+      const cached = Module._cache[requested.get(key)];
       const isPlaceholder = cached && !cached.loaded && !started.has(cached);
-      return isPlaceholder ? loadByName.call(this, cached.filename) : loadByName.call(this, request, parent, ...rest);
+      pendingRequest = key;
+      try {
+        return isPlaceholder ? loadByName.call(this, cached.filename) : loadByName.call(this, request, parent, ...rest);
+      } finally {
+        pendingRequest = undefined;
+      }
     };
   }
 
@@ -77,6 +104,7 @@ class Modules {
     this.sources.port = hooks.port;
     // A setup file that registers its compiler in each run would pile them up.
     Module.register = () => {};
+    if (HAS_MAIN_THREAD_HOOKS) Module.registerHooks = () => ({ deregister() {} });
     Module.syncBuiltinESMExports();
   }
 
@@ -85,15 +113,22 @@ class Modules {
     return TOOL.test(file) || file.endsWith('.node') || path.dirname(file) === __dirname;
   }
 
-  change(module, code, file, format) {
-    const changed = this.sources.change(file, code);
+  isEsModule(code, file, format) {
+    if (format?.startsWith('module')) return true;
     const isLibrary = this.sources.roleOf(file) === 'library';
-    const isModule =
-      format === 'module' || (isLibrary ? MODULE_SYNTAX.test(code) : this.sources.files.get(file).record.isModule);
-    // `require` would load the imports of an ES module without the hooks, and only once.
-    if (isModule && file === this.entry)
-      throw Object.assign(new Error(`${file} is an ES module`), { code: 'ERR_REQUIRE_ESM' });
-    if (isModule) return changed;
+    return isLibrary ? MODULE_SYNTAX.test(code) : this.sources.files.get(file).record.isModule;
+  }
+
+  /** `require` evaluates an ES module only once. So each run requires a new module, which imports it through the hooks. */
+  requireAnew(module, file, compile) {
+    const importer = new Module(`${file}.${this.hooks.generation[0]}.mjs`);
+    compile.call(importer, `export * as all from ${JSON.stringify(pathToFileURL(file))};`, importer.id, 'module');
+    module.exports = exportsForRequire(importer.exports.all);
+  }
+
+  /** The code to compile for a module in CommonJS. */
+  keepCompiled(module, code, changed, file) {
+    const isLibrary = this.sources.roleOf(file) === 'library';
     this.compiled.set(file, isLibrary ? '' : code);
     if (!isLibrary) return changed;
     // Compiling the libraries again would be most of a run, so each is compiled to a function that is kept.
@@ -126,6 +161,14 @@ class Modules {
     }
     return import(pathToFileURL(file));
   }
+}
+
+/** What Node.js gives to `require` for an ES module. Compiled code finds a default export by `__esModule`. */
+function exportsForRequire(namespace) {
+  if ('module.exports' in namespace) return namespace['module.exports'];
+  if (!('default' in namespace) || '__esModule' in namespace) return namespace;
+  const getters = Object.keys(namespace).map((name) => [name, { enumerable: true, get: () => namespace[name] }]);
+  return Object.defineProperties({ __proto__: null, __esModule: true }, Object.fromEntries(getters));
 }
 
 function isInModulePackage(file) {

@@ -107,7 +107,7 @@ class Execution {
     if (![...this.kept].some((path) => path.startsWith(block.path))) return undefined;
     const own = {
       ...options,
-      only: false,
+      only: undefined,
       concurrency: 1,
       timeout: this.run.timeoutMilliseconds ? Infinity : options.timeout,
     };
@@ -117,7 +117,8 @@ class Execution {
   test(block, options, body) {
     if (!this.kept.has(block.path)) return undefined;
     const isChosen = block.path === this.run.chosen;
-    const own = { ...options, only: false, timeout: (isChosen && this.run.timeoutMilliseconds) || options.timeout };
+    // Since Node.js 24, `only: false` would leave the test out.
+    const own = { ...options, only: undefined, timeout: (isChosen && this.run.timeoutMilliseconds) || options.timeout };
     const ownBody = isChosen ? (context) => this.runBody(body, context) : body;
     return this.define(block.titles.length === 1, () => this.real.test(block.titles.at(-1), own, ownBody));
   }

@@ -314,7 +314,12 @@ def pass_operation_to_threads() -> None:
         start(thread)
 
     def bootstrap_within_operation(thread: Any) -> None:
-        CURRENT.set(vars(thread).pop("_squall_operation", None))
+        operation = vars(thread).pop("_squall_operation", None)
+        # Since Python 3.14, a thread does its work in a context that it has got at its start.
+        context = vars(thread).get("_context")
+        if isinstance(context, contextvars.Context):
+            context.run(CURRENT.set, operation)
+        CURRENT.set(operation)
         bootstrap(thread)
 
     concurrent.futures.ThreadPoolExecutor.submit = submit_within_operation  # type: ignore[method-assign]

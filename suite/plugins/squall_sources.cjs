@@ -30,8 +30,10 @@ class Sources {
     this.roles = new Map();
     this.files = new Map();
     this.functions = new Map();
-    // ES modules are instrumented in the thread of the loader, which reports them at this port.
+    // ES modules may be instrumented in the thread of the loader, which reports them at this port.
     this.port = undefined;
+    // The ES modules that this Node.js can evaluate only once for all runs.
+    this.keptModules = new Set();
   }
 
   addTestFiles(files) {

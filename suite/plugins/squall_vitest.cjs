@@ -20,10 +20,22 @@ const QUIT_SIGNAL = 'SIGUSR2';
 const WRAPPED_MODULE = /^('use strict';\s*async \([^)]*\)\s*=>\s*\{\{)([^]*)(\n\}\})$/;
 // Vitest has no hooks for these three functions, so this is appended to the module that defines them.
 const RUNNER_PATCH = {
-  path: '/@vitest/runner/dist/',
+  // Before version 5, the runner is a package of its own.
+  folders: ['/vitest/dist/', '/@vitest/runner/dist/'],
   contains: 'async function startTests(',
   text: `({ startTests, withFixtures, withTimeout } =
     globalThis[Symbol.for('squall.vitest')]({ startTests, withFixtures, withTimeout, getFn, setFn }));`,
+};
+// Since version 5, a module has its source map only under a debugger. Findings need it for their lines.
+const SOURCE_MAP_PATCH = {
+  folders: ['/vitest/dist/'],
+  contains: 'this.options.inlineSourceMap ?',
+  text: `VitestTransport.prototype.invoke = new Proxy(VitestTransport.prototype.invoke, {
+    apply(invoke, transport, parameters) {
+      Object.defineProperty(transport.options, 'inlineSourceMap', { value: true });
+      return invoke.apply(transport, parameters);
+    },
+  });`,
 };
 
 /** Takes the place of vitest's command line. */
@@ -62,6 +74,8 @@ async function launch(script) {
     sequence: { ...options.sequence, shuffle: false, sequencer: Sequencer },
   });
   await vitest?.close();
+  // A worker that the plugin has taken over ends this process with a signal, before vitest has finished.
+  if (fs.existsSync(planFile)) await refuse(settings, `the plugin for vitest has not taken over a worker of vitest ${version}`);
   process.exit();
 }
 
@@ -89,7 +103,7 @@ class Vitest {
     this.name = 'vitest';
     this.settings = settings;
     this.planFile = planFile;
-    this.hooks = new ModuleHooks(settings, { patches: [RUNNER_PATCH] });
+    this.hooks = new ModuleHooks(settings, { patches: [RUNNER_PATCH, SOURCE_MAP_PATCH] });
     // Whether the chosen test is between the set-up of its fixtures and its end.
     this.isInTest = false;
   }
