@@ -7,6 +7,7 @@ const { createHash } = require('crypto');
 const net = require('net');
 const { setTimeout: sleep } = require('timers/promises');
 const tls = require('tls');
+const { contain } = require('./squall_errors.cjs');
 
 const MARKER_START = '*2\r\n$6\r\nSQUALL\r\n';
 // A marker, and the beginning of the command behind it. JSON has no line breaks.
@@ -279,6 +280,9 @@ class Clients {
     }
   }
 }
+
+// A version of a client that is built in another way must still load.
+contain(Clients, [...PATCHES.map(([, method]) => method), 'patchCallbackClient']);
 
 const retryDigests = new WeakMap();
 

@@ -17,6 +17,8 @@ import sys
 from types import FrameType, ModuleType
 from typing import Any
 
+from squall_errors import contained
+from squall_fakes import Routes, is_fake, is_led, refuse_if_disconnected
 from squall_imports import CLIENTS, SETTINGS_TEXT
 from squall_operations import TRACKER
 
@@ -34,13 +36,6 @@ ROUTE = "_squall_route"
 SERVED = "served"
 REDIRECTED = "redirected"
 FAKE = "they go to a fake, and not to a server"
-
-
-class Routes:
-    """How the connections of the current run are led."""
-
-    redirects = True
-    has_redirected = False
 
 
 def patch_connections(module: ModuleType) -> None:
@@ -61,7 +56,7 @@ def patch_connections(module: ModuleType) -> None:
 def choose_route(connection: Any) -> str:
     path = getattr(connection, "path", None)
     has_tls = any(base.__name__ == "SSLConnection" for base in type(connection).__mro__)
-    is_at_port = not path and not has_tls and int(connection.port) in PORTS
+    is_at_port = not path and not has_tls and not is_fake(connection) and int(connection.port) in PORTS
     may_redirect = Routes.redirects and not getattr(connection, "_squall_is_direct", False)
     if is_at_port and (connection.host in LOCAL_HOSTS or not may_redirect):
         route = SERVED
@@ -69,7 +64,9 @@ def choose_route(connection: Any) -> str:
         route = REDIRECTED
         Routes.has_redirected = True
         # A server without a password refuses `AUTH password`, but takes any password for its default user.
-        if getattr(connection, "password", None) and not getattr(connection, "username", None):
+        # The users of a fake do not exist there.
+        has_own_user = getattr(connection, "username", None) and not is_fake(connection)
+        if getattr(connection, "password", None) and not has_own_user:
             connection.username = "default"
     else:
         if DIRECT:
@@ -112,12 +109,14 @@ def mark_requests(connection_class: Any, client: str) -> None:
 
     def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
         payload = joined(command)
+        refuse_if_disconnected(connection)
         if not connection._sock:
             connection.connect()
         if turns_to_own_server(connection, payload):
             connection.disconnect()
             connection.connect()
-        return original(connection, marked(connection, client, payload, sys._getframe(1)), *arguments, **options)
+        request = marked(connection, client, payload, sys._getframe(1)) or payload
+        return original(connection, [request], *arguments, **options)
 
     connection_class.send_packed_command = send_packed_command
 
@@ -127,12 +126,14 @@ def mark_async_requests(connection_class: Any, client: str) -> None:
 
     async def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
         payload = joined(command)
+        refuse_if_disconnected(connection)
         if not connection.is_connected:
             await connection.connect()
         if turns_to_own_server(connection, payload):
             await connection.disconnect()
             await connection.connect()
-        return await original(connection, marked(connection, client, payload, sys._getframe(1)), *arguments, **options)
+        request = marked(connection, client, payload, sys._getframe(1)) or payload
+        return await original(connection, [request], *arguments, **options)
 
     connection_class.send_packed_command = send_packed_command
 
@@ -148,17 +149,18 @@ def turns_to_own_server(connection: Any, payload: bytes) -> bool:
     return is_shutdown
 
 
-def marked(connection: Any, client: str, payload: bytes, sender: FrameType) -> list[bytes]:
+@contained
+def marked(connection: Any, client: str, payload: bytes, sender: FrameType) -> bytes:
     """The request as it is sent. Only the proxy understands the marker."""
-    # A fake replaces the method that would have chosen a route.
-    route = getattr(connection, ROUTE, FAKE)
+    # A fake that is left alone replaces the method that would have chosen a route.
+    route = FAKE if is_fake(connection) and not is_led(connection) else getattr(connection, ROUTE, FAKE)
     if route not in (SERVED, REDIRECTED):
         commands = sum(name.upper() not in GREETINGS for name in COMMAND_NAME.findall(payload))
         TRACKER.note_unseen(sender, route, commands)
-        return [payload]
+        return payload
     origin = TRACKER.origin(client, sender, payload)
     text = json.dumps({**origin, "retry_settings": retry_settings(connection)}).encode()
-    return [b"*2\r\n$6\r\nSQUALL\r\n$%d\r\n%b\r\n%b" % (len(text), text, payload)]
+    return b"*2\r\n$6\r\nSQUALL\r\n$%d\r\n%b\r\n%b" % (len(text), text, payload)
 
 
 def retry_settings(connection: Any) -> str:

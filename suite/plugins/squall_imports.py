@@ -12,6 +12,8 @@ import os
 import sys
 from types import ModuleType
 
+from squall_errors import contained
+
 # Importing these would slow down the start of each Python process.
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -60,17 +62,23 @@ def after_import(name: str, callback: Callable[[ModuleType], None]) -> None:
     """Only the first callback for a module counts."""
     if name in WATCHER.callbacks:
         return
-    WATCHER.callbacks[name] = callback
+    WATCHER.callbacks[name] = contained(callback)
     if WATCHER not in sys.meta_path:
         sys.meta_path.insert(0, WATCHER)
     if name in sys.modules:
-        callback(sys.modules[name])
+        WATCHER.callbacks[name](sys.modules[name])
 
 
 def watch_clients() -> None:
     def patch(module: ModuleType) -> None:
         importlib.import_module("squall_clients").patch_connections(module)
 
+    def override_fakes(_: ModuleType) -> None:
+        importlib.import_module("squall_fakes").override_fakes()
+
     for package in CLIENTS:
         after_import(f"{package}.connection", patch)
         after_import(f"{package}.asyncio.connection", patch)
+    # Older versions import their asynchronous part only on demand.
+    after_import("fakeredis", override_fakes)
+    after_import("fakeredis.aioredis", override_fakes)

@@ -10,6 +10,8 @@ const { Session, refuse, takeSettings } = require('./squall_session.cjs');
 
 const VERSION_MIN = 23;
 const CIRCUS_VERSION_MIN = 27;
+// From this version on, jest's consoles are a package of their own.
+const VERSION_WITH_CONSOLE = 24;
 // From this version on, jest's transformer returns code. Before, it returns a compiled script.
 const VERSION_WITH_CODE = 25;
 // From this version on, jest's runner reports through events. Before, it takes callbacks.
@@ -47,6 +49,12 @@ function cacheLibraries() {
     }
     return scripts.get(key).script.runInContext(options.parsingContext);
   };
+}
+
+/** Jest keeps what a test prints for a report that is never written. The session shows it if the test fails. */
+function printSilencedOutput(runnerModule) {
+  const { NullConsole } = Module.createRequire(runnerModule)('@jest/console');
+  for (const name of ['debug', 'error', 'info', 'log', 'warn']) NullConsole.prototype[name] = console[name];
 }
 
 class Jest {
@@ -205,6 +213,7 @@ function takeOver(Runner, runnerModule) {
     jest = new Jest(session, tests, runFile);
     if (major < VERSION_WITH_CODE) jest.instrumentScripts();
     else await jest.instrumentSources(runnerModule);
+    if (major >= VERSION_WITH_CONSOLE) printSilencedOutput(runnerModule);
     cacheLibraries();
     return session.serve(jest);
   };

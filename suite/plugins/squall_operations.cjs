@@ -11,6 +11,8 @@ const http = require('http');
 const { setTimeout: sleep } = require('timers/promises');
 const { inspect, types } = require('util');
 const { CLIENT_PACKAGE, Clients } = require('./squall_clients.cjs');
+const { contain, containAround } = require('./squall_errors.cjs');
+const { Fakes } = require('./squall_fakes.cjs');
 const { Effects, describe, findMocks, isError, isMachinery, isOpaque, wellFormed } = require('./squall_results.cjs');
 
 const { nextTick } = process;
@@ -50,6 +52,7 @@ class Tracker {
     this.sources = sources;
     this.control = control;
     this.clients = new Clients(settings, this);
+    this.fakes = new Fakes(this.clients);
     this.context = new AsyncLocalStorage();
     this.open = new Set();
     this.active = undefined;
@@ -70,6 +73,7 @@ class Tracker {
     this.unjudged = new Map();
     this.isInBody = false;
     this.clients.reset(order.redirects ?? false);
+    this.fakes.reset();
   }
 
   current() {
@@ -106,6 +110,10 @@ class Tracker {
 
   /** Each instrumented function calls this with its key, its `this`, the scope around it, its body and its arguments. */
   call(key, receiver, scope, body, ...parameters) {
+    return containAround(body, parameters, (standIn) => this.follow(key, receiver, scope, standIn, parameters));
+  }
+
+  follow(key, receiver, scope, body, parameters) {
     const callee = this.sources.functionOf(key);
     if (callee.role === 'test') return this.callTest(callee, body, parameters);
     if (callee.role === 'fake') return this.callFake(callee, body, parameters);
@@ -147,7 +155,7 @@ class Tracker {
     return this.context.run(TEST, body, ...parameters);
   }
 
-  /** The proxy sees nothing of a fake, and without this a test that uses one would count as judged. */
+  /** The proxy sees nothing of a fake that is left alone, and without this a test that uses one would count as judged. */
   callFake(callee, body, parameters) {
     const [outer] = this.current();
     if (this.isInFake) return body(...parameters);
@@ -418,6 +426,10 @@ class Tracker {
     this.noteUnjudged(file, 0, wellFormed(`it could not be instrumented: ${error}`), 0);
   }
 }
+
+// These also run outside of `call`: when a promise settles, or when a client queues a command.
+contain(Tracker, ['end', 'awaitReply']);
+contain(Tracker, ['origin'], {});
 
 /** An entry of a chain. It stands for one call of the function, so that `Sources.frames` can note where that was made. */
 function callOf({ key, name, file, start }) {

@@ -24,6 +24,7 @@ from types import CodeType, FrameType
 from typing import Any
 
 from squall_answers import describe_result, describe_state, describe_value
+from squall_errors import contained
 from squall_imports import CLIENTS
 from squall_sources import Kind, Sources
 
@@ -126,6 +127,7 @@ class Tracker:
         sys.settrace(None)
         self.is_in_body = False
 
+    @contained
     def on_call(self, frame: FrameType, event: str, argument: Any) -> Any:
         if not self.is_in_body or self.sources is None:
             return None
@@ -198,11 +200,16 @@ class Tracker:
                 operation.arguments = arguments_of(frame)
         elif (kind is Kind.TEST and is_at_start(frame)) or code.co_name == "_increment_mock_call":
             arguments = arguments_of(frame)
-            name = code.co_name if kind is Kind.TEST else str(vars(arguments["self"]).get("_mock_name") or "mock")
+            name = code.co_name
+            if kind is not Kind.TEST:
+                # The package `mock` does not call its receiver `self`.
+                mock = arguments.pop(code.co_varnames[0])
+                name = str(vars(mock).get("_mock_name") or "mock")
             calls = operation.callbacks.setdefault(name, set()) if name not in LOGGER_METHODS else set()
             if len(calls) < CALLBACK_ARGUMENTS_MAX:
                 calls.add(describe_value([value for name, value in arguments.items() if name != "self"]))
 
+    @contained
     def on_event(self, operation: Operation, outer: Operation | None, frame: FrameType, event: str, value: Any) -> Any:
         if event == "exception":
             operation.raised_at = frame.f_lasti

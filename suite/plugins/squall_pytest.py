@@ -8,8 +8,9 @@ from typing import Any
 
 import pytest
 from squall_imports import watch_clients
-from squall_session import Run, Test, claim_session, serve
+from squall_session import Run, Test, claim_session, serve, with_traceback
 
+CAPTURED_LINES_MAX = 15
 SERVES_SESSION = claim_session()
 if SERVES_SESSION:
     # A `sitecustomize` of the user's may have hidden ours.
@@ -32,7 +33,7 @@ class Observer:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.nodeid == self.test.item.nodeid and not report.passed:
-            self.run.conclude("failed" if report.failed else "skipped", last_words(report))
+            self.run.conclude("failed" if report.failed else "skipped", describe_failure(report))
 
 
 class Collector:
@@ -43,7 +44,7 @@ class Collector:
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.failed:
-            self.errors.append((report.nodeid, last_words(report)))
+            self.errors.append((report.nodeid, describe_failure(report)))
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> None:
@@ -85,7 +86,9 @@ def prepare(config: pytest.Config) -> None:
             config.pluginmanager.unregister(plugin)
 
 
-def last_words(report: pytest.TestReport | pytest.CollectReport) -> str:
+def describe_failure(report: pytest.TestReport | pytest.CollectReport) -> str:
     crash = getattr(report.longrepr, "reprcrash", None)
     lines = str(crash.message).splitlines()[:1] if crash else str(report.longrepr).strip().splitlines()[-1:]
-    return "".join(lines)
+    # pytest has captured the test's output, so the session has not seen it.
+    captured = [line for _, text in report.sections for line in text.splitlines()][-CAPTURED_LINES_MAX:]
+    return with_traceback("\n".join(["".join(lines), *captured]), str(report.longrepr))

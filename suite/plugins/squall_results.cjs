@@ -3,6 +3,7 @@
 // project's code, which might send commands: getters, proxies and custom inspectors are left alone.
 
 const { inspect, types } = require('util');
+const { contain } = require('./squall_errors.cjs');
 
 const CHARACTERS_MAX = 4000;
 const DEPTH_MAX = 4;
@@ -153,6 +154,9 @@ class Effects {
     return Object.fromEntries([...this.calls, ...changed].map((entry) => entry.map(wellFormed)));
   }
 }
+
+// The stand-ins for the user's callbacks and events call this.
+contain(Effects, ['noteCall']);
 
 /** JSON could carry a lone surrogate, but no UTF-8 can. */
 function wellFormed(text) {

@@ -9,8 +9,10 @@ const { once } = require('events');
 const { readSync, writeSync } = require('fs');
 const net = require('net');
 const { setTimeout: sleep } = require('timers/promises');
+const { stripVTControlCharacters } = require('util');
 const v8 = require('v8');
 const threads = require('worker_threads');
+const { notePluginError, onPluginError } = require('./squall_errors.cjs');
 const { parser } = require('./squall_instrumenter.cjs');
 const { Entropy, Leftovers } = require('./squall_isolation.cjs');
 const { Tracker } = require('./squall_operations.cjs');
@@ -20,6 +22,7 @@ const { Sources } = require('./squall_sources.cjs');
 const LINGER_POLL_MILLISECONDS = 100;
 // Node.js never frees an ES module. Beyond this, the process ends after a run, and the session starts the command again.
 const HEAP_GROWTH_BYTES_MAX = 600 << 20;
+const STACK_LINES_MAX = 20;
 const THREAD_CHANNEL = 'squall-unjudged';
 // Test runners replace this to keep tests from ending the process.
 const exit = process.exit.bind(process);
@@ -57,6 +60,7 @@ class Run {
     this.ids = [];
     this.chosen = undefined;
     this.hasStarted = false;
+    this.hasPluginError = false;
     this.outcome = undefined;
     this.error = undefined;
   }
@@ -109,7 +113,7 @@ class Run {
 
   /** The test, a hook or the loading has failed. The first error is most likely the cause of the others. */
   fail(error) {
-    this.error ??= firstWords(error);
+    this.error ??= describeFailure(error);
   }
 
   /** The test has ended. Unless something has failed, it has `passed` or was `skipped`. */
@@ -121,9 +125,14 @@ class Run {
     // A test that has silently not run would count as one without commands.
     if (this.chosen === undefined)
       this.fail('its file no longer has a test of this name. Does the name have a random part?');
-    if (!this.outcome) this.fail('the test runner has not run it');
+    if (!this.outcome && !this.error) notePluginError('a test that its runner did not start');
+    const [kept] = this.session.sources.keptModules;
+    if (this.error && kept) {
+      this.error += `\nsquall test cannot evaluate ${kept} anew for each run, because this ES module is loaded with \`require\`.`;
+      this.error += '\nImport it, or use Node.js 22.22.3, 24.11.1 or later.';
+    }
     const failure = this.session.tracker.clients.needsSimulator() ? 'needs-simulator' : 'failed';
-    return { outcome: this.error ? failure : this.outcome, message: this.error ?? '' };
+    return { outcome: this.error || !this.outcome ? failure : this.outcome, message: this.error ?? '' };
   }
 }
 
@@ -159,8 +168,15 @@ class Session {
     this.run = undefined;
     this.fromThreads = new threads.BroadcastChannel(THREAD_CHANNEL);
     Object.defineProperty(globalThis, '__squall', { value: this.tracker });
+    onPluginError((message) => this.notePluginError(message));
     // Between two runs, the runner has no handlers for what the last one still throws.
     for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, () => this.noteUncaught());
+  }
+
+  notePluginError(message) {
+    if (!this.run || this.run.hasPluginError) return;
+    this.control.ask('plugin-error', { message: wellFormed(message) });
+    this.run.hasPluginError = true;
   }
 
   noteUncaught() {
@@ -189,6 +205,7 @@ class Session {
         order = this.control.ask('tests', await this.list(runner));
         continue;
       }
+      process.stdout.write(`${order.heading}\n`);
       const run = await this.perform(order, (it) => runner.load(order.file, it));
       // The session only hears the outcome of a run that has started.
       if (!run.hasStarted) run.start();
@@ -269,7 +286,7 @@ async function refuse(settings, message) {
 }
 
 function firstWords(error) {
-  const text = String(error?.message || error?.stack || error).replace(/\u001b\[[\d;]*m/g, '');
+  const text = stripVTControlCharacters(String(error?.message || error?.stack || error));
   return (
     wellFormed(
       text
@@ -278,6 +295,15 @@ function firstWords(error) {
         .join(' '),
     ) || 'an error without a message'
   );
+}
+
+/** The text of a failure as the session takes it: one line, and then the stack without the plugin and Node.js. */
+function describeFailure(error) {
+  // A plugin throws the text of an earlier failure again for each test of a file that could not be loaded.
+  if (typeof error === 'string' && error) return wellFormed(error);
+  const lines = stripVTControlCharacters(String(error?.stack ?? '')).split('\n');
+  const shown = lines.filter((line) => line.trim() && !line.includes(__dirname) && !/[ (]node:/.test(line));
+  return wellFormed([firstWords(error), ...shown.slice(0, STACK_LINES_MAX)].join('\n'));
 }
 
 module.exports = { Session, refuse, takeSettings };

@@ -16,15 +16,19 @@ import socket
 import sys
 import threading
 import time
+import traceback
 import uuid
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
-from squall_clients import DIRECT, SETTINGS, Routes, close_connections
+from squall_clients import DIRECT, SETTINGS, close_connections
+from squall_errors import ERRORS
+from squall_fakes import Routes
 from squall_operations import TRACKER
 from squall_sources import Sources
 
 LINGER_POLL_SECONDS = 0.1
+TRACEBACK_LINES_MAX = 20
 # Compiling so many modules takes seconds.
 UNCOMPILED_MODULES_NOTED = 300
 # Tests may replace these to travel in time.
@@ -80,18 +84,24 @@ class Run:
         process = os.getpid()
         if DIRECT:
             DIRECT.begin_run(Control)
+        os.write(2, f"{self.order['heading']}\n".encode())
         self.report("start")
+        ERRORS.listener = lambda message: self.report("plugin-error", message=message)
         self.renew_entropy("test")
         random.seed = self.seed
         try:
             run_tests()
         except BaseException as error:
-            self.conclude("failed", repr(error))
+            self.conclude("failed", with_traceback(repr(error), traceback.format_exc()))
         # A fork that the test has made may return to here as well.
         if os.getpid() != process:
             return
         if DIRECT and self.outcome == "failed" and not Routes.redirects and DIRECT.needs_simulator():
             self.outcome = "needs-simulator"
+        # The error may be from before the run, or too close to the limit of recursion to be reported at once.
+        ERRORS.report()
+        if self.outcome == "failed":
+            flush_output()
         unjudged = [
             {"file": file, "line": line, "reason": reason, "commands": commands}
             for (file, line, reason), commands in TRACKER.unseen.items()
@@ -151,6 +161,19 @@ class Run:
 
         case._callTestMethod = call_as_body
         return True
+
+
+def with_traceback(message: str, traceback_text: str) -> str:
+    """The text of a failure as the session takes it: its message, and then the end of the traceback."""
+    lines = [line for line in traceback_text.splitlines() if line.strip(" ^~")]
+    return "\n".join([message, *lines[-TRACEBACK_LINES_MAX:]])
+
+
+def flush_output() -> None:
+    """A run ends without Python's own clean-up, which would do this."""
+    for stream in (sys.__stdout__, sys.__stderr__):
+        if stream is not None and not stream.closed:
+            stream.flush()
 
 
 def claim_session() -> bool:

@@ -8,6 +8,7 @@ const path = require('path');
 const { fileURLToPath } = require('url');
 const { receiveMessageOnPort } = require('worker_threads');
 const { patchClient } = require('./squall_clients.cjs');
+const { divertFake } = require('./squall_fakes.cjs');
 const { instrument } = require('./squall_instrumenter.cjs');
 
 // Tests may replace these with mocks.
@@ -19,7 +20,8 @@ const TEST_FILE = /[.-](test|spec|e2e-spec)\.[cm]?[jt]sx?$|^(jest|vitest)[.-]/;
 const RETRY_HELPER = /^(?!.*redis).*(retry|backoff|cockatiel|opossum|attempt)/i;
 const FAKE = /^(ioredis-mock|redis-mock|fakeredis|redis-js)\//;
 const INLINE_MAP = /\/\/# sourceMappingURL=data:application\/json;(?:charset=utf-?8;)?base64,([\w+/=]+)/g;
-const STACK_DEPTH_MAX = 100;
+// Each call of the project takes about eight frames, with those of the plugin.
+const STACK_DEPTH_MAX = 180;
 
 /** The files that have been loaded, and their functions by key. */
 class Sources {
@@ -81,6 +83,7 @@ class Sources {
         const report = `globalThis.__squall?.noteUninstrumented(${JSON.stringify([name, error.message])})`;
         Object.assign(record, { code: `${original}\n;${report};`, functions: [], insertions: [], hasFailed: true });
       }
+      if (role === 'fake') record.code = divertFake(file, record.code);
       this.add(record);
     }
     return this.files.get(file).record.code;

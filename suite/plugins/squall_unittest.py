@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from squall_session import Run, Test, claim_session, serve
+from squall_session import Run, Test, claim_session, serve, with_traceback
 
 
 def serve_suite(suite: Any) -> None:
@@ -25,7 +25,7 @@ def serve_suite(suite: Any) -> None:
     for case in cases_of(suite):
         # The loader makes such a case of each module that it cannot import.
         if type(case).__name__ == "_FailedTest":
-            errors.append((case._testMethodName, last_line(str(case._exception))))
+            errors.append((case._testMethodName, describe_failure(str(case._exception))))
             continue
         name = case.id()
         occurrences[name] += 1
@@ -74,8 +74,8 @@ def run_tests(run: Run, test: Test, tests: list[Test]) -> None:
             run.conclude("skipped", "it is expected to fail")
     for subject, traceback in result.failures + result.errors:
         if is_about_test(subject):
-            run.conclude("failed", last_line(traceback))
+            run.conclude("failed", describe_failure(traceback))
 
 
-def last_line(text: str) -> str:
-    return "".join(text.strip().splitlines()[-1:])
+def describe_failure(traceback: str) -> str:
+    return with_traceback("".join(traceback.strip().splitlines()[-1:]), traceback)

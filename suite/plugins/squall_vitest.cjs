@@ -70,7 +70,8 @@ async function launch(script) {
     pool: 'forks',
     coverage: { enabled: false },
     reporter: ['dot'],
-    silent: true,
+    // What a failing test prints has to reach the session.
+    disableConsoleIntercept: true,
     sequence: { ...options.sequence, shuffle: false, sequencer: Sequencer },
   });
   await vitest?.close();

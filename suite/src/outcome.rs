@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_guest::HaltKind;
 
 use crate::finding::{Finding, Rule};
+use crate::mask::one_line;
 
 /// The unit of the omissions that count faults without a verdict.
 pub(crate) const FAULTS: &str = "fault";
@@ -40,7 +41,7 @@ pub struct Coverage {
     pub tests_recorded: usize,
     /// Those of them in which the project's code has sent a command.
     pub tests_with_operations: usize,
-    /// The tests for which the time has not sufficed, or which need the simulator.
+    /// The tests for which the time has not sufficed, which need the simulator, or in which the plugin has failed.
     pub tests_left_out: usize,
     pub operations: usize,
     /// The commands of those operations. Without a plugin, all commands.
@@ -69,11 +70,13 @@ pub struct Omission {
     pub places: Vec<String>,
 }
 
-/// A test that fails without faults, or a file that cannot be loaded.
+/// A test that fails before any fault, or a file that cannot be loaded. Without Squall, it may well pass.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FailedTest {
     pub test: String,
     pub message: String,
+    /// The last lines that the command has printed meanwhile, and then the traceback.
+    pub output: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -108,6 +111,11 @@ pub(crate) fn port_hint(refused_ports: &BTreeSet<u16>) -> Option<String> {
         "nobody listens at port {port}. If the tests expect Redis there, give --port {port}. Other services go into a \
          file for --scenario."
     ))
+}
+
+/// Lines of a command's output, to be appended to a sentence.
+pub(crate) fn quoted(lines: &[String]) -> String {
+    lines.iter().map(|line| format!("\n  | {}", one_line(line, 200))).collect()
 }
 
 impl Outcome {

@@ -177,6 +177,9 @@ pub(crate) enum TestStatus {
     Skipped,
     /// It has started a server of its own, and has failed because the direct mode lets no client reach a real server.
     NeedsSimulator,
+    /// The plugin has met an error of its own, so the run says nothing about the test or the project.
+    PluginFailed(String),
+    /// The first line is the message of the error, and any further ones are its traceback.
     Failed(String),
     #[default]
     Unfinished,
@@ -214,6 +217,8 @@ pub(crate) struct Recording {
     pub(crate) take: u64,
     pub(crate) has_plugin: bool,
     pub(crate) status: TestStatus,
+    /// What the command has printed during a run without a fault, if the test has not passed.
+    pub(crate) output: Vec<String>,
     pub(crate) duration: Nanos,
     pub(crate) requests: Vec<Request>,
     pub(crate) operations: Vec<Operation>,

@@ -266,7 +266,7 @@ impl Campaign<'_> {
                 self.tally.outcome.runner = Some(name);
                 self.tests = listing.tests;
                 for (file, error) in &listing.errors {
-                    self.tally.add_failure(file, error);
+                    self.tally.add_failure(file, error, &[]);
                 }
             }
             (Job::Record { position, .. }, Report::Recorded(recording)) => {
@@ -303,7 +303,7 @@ impl Campaign<'_> {
     /// Accounts for a job that has made its world unusable. If that happens without a fault, the test has failed.
     fn fail(&mut self, job: &Job, reason: &str) {
         match job {
-            Job::Record { test, .. } => self.tally.add_failure(&test.id, reason),
+            Job::Record { test, .. } => self.tally.add_failure(&test.id, reason, &[]),
             Job::Discover | Job::Sequel(_) | Job::Judge { .. } => self.give_up(job, reason),
         }
     }
@@ -319,7 +319,7 @@ impl Campaign<'_> {
             Job::Judge { target, is_variant: true, .. } => {
                 self.tally.omit_faults(1, &target.candidates[0], reason)
             }
-            Job::Record { test, .. } => self.tally.leave_out(&test.id),
+            Job::Record { test, .. } => self.tally.leave_out(&test.id, OUT_OF_TIME),
             Job::Judge { target, .. } => self.tally.add_missing_verdict(&target.candidates[0], reason),
         }
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::Options;
 use super::ledger::{Ledger, Place, TESTS};
 use crate::finding::{Cause, Finding, Rule, Selector};
-use crate::outcome::{Coverage, FAULTS, FailedTest, OUT_OF_TIME, Outcome, TEST_TOO_LARGE, port_hint};
+use crate::outcome::{Coverage, FAULTS, FailedTest, Outcome, TEST_TOO_LARGE, port_hint};
 use crate::plan::{Candidate, Sites};
 use crate::recording::{Recording, TestStatus};
 use crate::rules::Verdict;
@@ -19,6 +19,9 @@ const NO_PLUGIN: &str = "no test runner has loaded its plugin, so races, doubled
                          version 24, vitest from 1.6, mocha from 6 and node:test, which load through PYTHONPATH and \
                          NODE_OPTIONS. For any other command, \
                          ask for the remaining rules: --only missing-ttl --only foreign-unlock --only stall";
+/// The tests have not been run without Squall, so nothing here can tell whose fault their failure is.
+const TESTS_FAIL: &str = "a test fails without faults under Squall. If it passes without Squall, the cause lies in \
+                          Squall or in the surroundings that it gives the test, and not in your suite";
 
 #[derive(Default)]
 pub(super) struct Tally {
@@ -38,20 +41,24 @@ pub(super) struct Tally {
     /// The functions and client libraries that have sent a request.
     functions: BTreeSet<String>,
     commands_sent: usize,
-    /// The tests for which the time has not sufficed, or which need the simulator.
+    /// The tests for which the time has not sufficed, which need the simulator, or in which the plugin has failed.
     tests_left_out: usize,
     /// The local ports at which failed tests have found nobody listening.
     refused_ports: BTreeSet<u16>,
 }
 
 impl Tally {
-    pub(super) fn add_failure(&mut self, test: &str, message: &str) {
-        self.outcome.failed_tests.push(FailedTest { test: test.to_owned(), message: message.to_owned() });
+    /// The first line of `error` is its message, and any further ones are its traceback.
+    pub(super) fn add_failure(&mut self, test: &str, error: &str, printed: &[String]) {
+        let mut lines = error.lines().map(str::to_owned);
+        let message = lines.next().unwrap_or_default();
+        let output = printed.iter().cloned().chain(lines).collect();
+        self.outcome.failed_tests.push(FailedTest { test: test.to_owned(), message, output });
     }
 
-    pub(super) fn leave_out(&mut self, test: &str) {
+    pub(super) fn leave_out(&mut self, test: &str, reason: &str) {
         self.tests_left_out += 1;
-        self.ledger.omit(1, TESTS, OUT_OF_TIME, Some(Place::Named(test.to_owned())));
+        self.ledger.omit(1, TESTS, reason, Some(Place::Named(test.to_owned())));
     }
 
     /// Returns whether its test has passed.
@@ -63,12 +70,12 @@ impl Tally {
                 self.ledger.omit(1, TESTS, "the runner skips them", Some(Place::Named(test.clone())));
             }
             TestStatus::NeedsSimulator => {
-                self.tests_left_out += 1;
                 let reason = "they need servers of their own, which only the simulator lets them reach";
-                self.ledger.omit(1, TESTS, reason, Some(Place::Named(test.clone())));
+                self.leave_out(test, reason);
             }
-            TestStatus::Failed(message) => self.add_failure(test, message),
-            TestStatus::Unfinished => self.add_failure(test, "it does not end"),
+            TestStatus::PluginFailed(reason) => self.leave_out(test, reason),
+            TestStatus::Failed(error) => self.add_failure(test, error, &recording.output),
+            TestStatus::Unfinished => self.add_failure(test, "it does not end", &recording.output),
         }
         // A suite may also skip its tests if it finds no server.
         if recording.status != TestStatus::Passed {
@@ -210,7 +217,7 @@ impl Tally {
         let unknown = named.find(|function| runner.is_some() && !self.functions.contains(*function));
         let needs_plugin = only.is_empty() || only.iter().any(|selector| selector.rule.needs_plugin());
         let reason = if !failed_tests.is_empty() {
-            "the suite fails without faults".to_owned()
+            TESTS_FAIL.to_owned()
         } else if let Some(sequel) = &self.sequel {
             sequel.clone()
         } else if coverage.tests_recorded == 0 {
@@ -221,7 +228,8 @@ impl Tally {
         {
             TEST_TOO_LARGE.to_owned()
         } else if self.commands_sent == 0 && self.ledger.is_empty() {
-            "the suite has sent no command to Redis. It has to use a real client, and no mock".to_owned()
+            "the suite has sent no command to Redis. It has to use a real client, fakeredis, ioredis-mock or redis-mock"
+                .to_owned()
         } else if self.ledger.is_empty() {
             "no test has called project code that sends a command. Commands of fixtures and of the tests themselves \
              get no faults. If the project is installed among other packages, name its folder with --source"

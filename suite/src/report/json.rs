@@ -18,7 +18,9 @@ impl Report<'_> {
         let not_judged = omissions.iter().map(
             |it| json!({ "count": it.count, "unit": it.unit, "reason": it.reason, "places": it.places }),
         );
-        let failed_tests = failed_tests.iter().map(|it| json!({ "test": it.test, "message": it.message }));
+        let failed_tests = failed_tests
+            .iter()
+            .map(|it| json!({ "test": it.test, "message": it.message, "output": it.output }));
         json!({
             "version": self.version,
             "command": self.command,

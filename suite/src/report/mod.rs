@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use crate::finding::{Finding, Rule, SourceLine};
 use crate::mask::one_line;
-use crate::outcome::{Outcome, Status};
+use crate::outcome::{Outcome, Status, quoted};
 
 /// In a larger suite, the command that replays a finding names its test, which spares recording all others.
 const SMALL_SUITE_TESTS_MAX: usize = 10;
@@ -79,7 +79,8 @@ impl Report<'_> {
         }
         for failed in failed_tests.iter().take(FAILED_TESTS_SHOWN_MAX) {
             let name = if failed.test.is_empty() { "the command" } else { &failed.test };
-            rows.push(("failing", one_line(&format!("{name}: {}", failed.message), 300)));
+            let headline = one_line(&format!("{name}: {}", failed.message), 300);
+            rows.push(("failing", headline + &quoted(&failed.output)));
         }
         if failed_tests.len() > FAILED_TESTS_SHOWN_MAX {
             rows.push(("failing", format!("and {} more", failed_tests.len() - FAILED_TESTS_SHOWN_MAX)));

@@ -61,6 +61,12 @@ async fn answer(shared: &Shared, run: Option<&Run>, event: Event) -> Option<Stri
         (Event::Problem { message }, _) => {
             shared.problem.borrow_mut().get_or_insert(message);
         }
+        // This may come while the test's modules are loaded, before the connection has a run of its own.
+        (Event::PluginError { message }, _) => {
+            if let Some(run) = shared.current_run() {
+                run.plugin_error.borrow_mut().get_or_insert(message);
+            }
+        }
         // Events from outside a run, as while modules are loaded, belong to no recording.
         (Event::Join, _) | (_, None) => {}
         (Event::Body { running }, Some(run)) => run.note_body(running),

@@ -31,7 +31,7 @@ pub use stage::{Additions, CONTROL_PORT, Contact, Machine, OtherConnections, PRO
 
 use crate::fault::Fault;
 use crate::mask::one_line;
-use crate::outcome::port_hint;
+use crate::outcome::{port_hint, quoted};
 use crate::recording::{Injection, Recording, Test, TestStatus};
 use injection::HANGS_AFTER;
 use inspector::{Checkpoint, words};
@@ -50,6 +50,8 @@ const TIME_BETWEEN_TAKES: Nanos = Nanos::from_micros(3_217_391);
 /// before the test's timeout ends it with an ordinary error.
 const HANG_ALLOWANCE: Nanos = Nanos(3 * HANGS_AFTER.0 / 2);
 const OUTPUT_LINES_SHOWN: usize = 15;
+/// A plugin prints this line before each run.
+const RUN_HEADING: &str = "--- squall test begins a run ---";
 
 /// Why a session cannot go on.
 #[derive(Clone, Debug)]
@@ -58,7 +60,8 @@ pub(crate) enum Interruption {
     Stopped,
     /// A command of the user's has failed. It would do so in any world.
     Failed(String),
-    /// A test has left the server unusable, as SHUTDOWN does. The other tests need a fresh world.
+    /// A test has left the server unusable, as SHUTDOWN does, or the plugin has failed under a fault. The other tests
+    /// need a fresh world.
     Broken(String),
 }
 
@@ -174,6 +177,10 @@ impl Session {
         if recording.injection == Injection::RepairFailed {
             return Err(self.repair_failure());
         }
+        // The recording may lack requests or the end of an operation, and the rules would take that for harm.
+        if let TestStatus::PluginFailed(reason) = recording.status {
+            return Err(Interruption::Broken(reason));
+        }
         Ok(recording)
     }
 
@@ -190,6 +197,7 @@ impl Session {
         let patience = usual.map(|(duration, _)| Nanos(2 * duration.0 + HANG_ALLOWANCE.0));
         let order = json!({
             "order": "run",
+            "heading": RUN_HEADING,
             "test": blank.test.id,
             "file": blank.test.file,
             "companions": blank.test.companions,
@@ -224,10 +232,18 @@ impl Session {
         self.clean_up(&run, first_connection).await;
         supervised?;
         self.check_plugin()?;
-        match self.shared.failure.take() {
-            Some(error) => Err(unreadable(error)),
-            None => Ok(run.take_recording()),
+        if let Some(error) = self.shared.failure.take() {
+            return Err(unreadable(error));
         }
+        let mut recording = run.take_recording();
+        if let Some(error) = run.plugin_error.take() {
+            let reason = format!("Squall's plugin has failed, with {}", one_line(&error, 300));
+            recording.status = TestStatus::PluginFailed(reason);
+        }
+        if run.fault.is_none() && recording.status != TestStatus::Passed {
+            recording.output = lines_of_last_run(&self.shared.stage.suite.output());
+        }
+        Ok(recording)
     }
 
     /// Returns when the run is over, or has taken too long.
@@ -244,7 +260,7 @@ impl Session {
                 // A runner with a plugin reports the result of a test itself. If it exits before that, even with
                 // status 0, the test has not passed.
                 let has_passed = status.success() && !run.recording.borrow().has_plugin;
-                let failure = format!("the command has ended with {status}{}", self.last_output());
+                let failure = format!("the command has ended with {status}");
                 run.finish(if has_passed { TestStatus::Passed } else { TestStatus::Failed(failure) });
             }
             // The time for the test counts from the fault. It does not run while the session itself keeps the test
@@ -327,7 +343,9 @@ impl Session {
         }
         match self.shared.stage.suite.exit_status() {
             Some(status) if status.success() => Ok(false),
-            Some(status) => Err(self.command_failure(&format!("fails without faults, with {status}"))),
+            Some(status) => {
+                Err(self.command_failure(&format!("fails without faults under Squall, with {status}")))
+            }
             None => Err(self.command_failure("has not ended within an hour of simulated time")),
         }
     }
@@ -356,12 +374,8 @@ impl Session {
         if self.stop.load(Ordering::Relaxed) { Err(Interruption::Stopped) } else { Ok(()) }
     }
 
-    fn last_output(&self) -> String {
-        last_lines(&self.shared.stage.suite.output())
-    }
-
     fn command_failure(&self, what: &str) -> Interruption {
-        let output = self.last_output();
+        let output = last_lines(&self.shared.stage.suite.output());
         let refused_ports = self.shared.stage.suite.take_other_connections().refused_ports;
         let hint = if output.contains("squall_pytest") {
             "\npytest finds its plugin through PYTHONPATH, which Python ignores with the options -E and -I."
@@ -398,8 +412,16 @@ fn unreadable(error: String) -> Interruption {
     Interruption::Broken(format!("the data of the server cannot be read or prepared: {error}"))
 }
 
+/// The end of what a command has printed since its last run began, or since its start if it has no runs.
+fn lines_of_last_run(output: &[String]) -> Vec<String> {
+    // A runner that prints a dot for each test leaves its line open, so the heading need not begin one.
+    let since_heading = output.iter().rev().take_while(|line| !line.contains(RUN_HEADING));
+    let mut lines: Vec<String> =
+        since_heading.filter(|line| !line.trim().is_empty()).take(OUTPUT_LINES_SHOWN).cloned().collect();
+    lines.reverse();
+    lines
+}
+
 fn last_lines(output: &[String]) -> String {
-    let lines: Vec<&String> = output.iter().filter(|line| !line.trim().is_empty()).collect();
-    let last = &lines[lines.len().saturating_sub(OUTPUT_LINES_SHOWN)..];
-    last.iter().map(|line| format!("\n  | {}", one_line(line, 200))).collect()
+    quoted(&lines_of_last_run(output))
 }

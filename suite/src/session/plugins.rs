@@ -7,6 +7,7 @@
 //! | field | meaning |
 //! | --- | --- |
 //! | `test`, `file`, `companions` | The test, and the other tests of its file that run with it. |
+//! | `heading` | A line to print before the run, which separates its output from that of earlier runs. |
 //! | `take` | The number of the recording, on which the entropy depends. |
 //! | `target` | The operation that has to announce its beginning. |
 //! | `redirects` | Whether the known clients are led to the proxy, whatever server they are aimed at. |
@@ -33,6 +34,8 @@ pub(crate) const PLUGIN_FILES: &[(&str, &str)] = plugin_files![
     "sitecustomize.py",
     "squall_answers.py",
     "squall_clients.py",
+    "squall_errors.py",
+    "squall_fakes.py",
     "squall_imports.py",
     "squall_operations.py",
     "squall_pytest.py",
@@ -40,6 +43,8 @@ pub(crate) const PLUGIN_FILES: &[(&str, &str)] = plugin_files![
     "squall_sources.py",
     "squall_unittest.py",
     "squall_clients.cjs",
+    "squall_errors.cjs",
+    "squall_fakes.cjs",
     "squall_instrumenter.cjs",
     "squall_isolation.cjs",
     "squall_jasmine.cjs",
@@ -102,6 +107,10 @@ pub(super) enum Event {
     Ready,
     /// The plugin cannot do its work, so nothing can be judged.
     Problem {
+        message: String,
+    },
+    /// The plugin has caught an error of its own, and has let the test go on. This run cannot be judged.
+    PluginError {
         message: String,
     },
     /// The runner has forked the process for a run. The answer comes when that process may be killed.

@@ -39,6 +39,8 @@ pub(super) struct Run {
     date_micros: u64,
     pub(super) recording: RefCell<Recording>,
     pub(super) progress: Progress,
+    /// The first error that the plugin has met in its own code.
+    pub(super) plugin_error: RefCell<Option<String>>,
     /// Whether the data is read after each request. With a fault, that begins shortly before it.
     pub(super) is_watching: Cell<bool>,
     /// The body of the test is running, and not only its fixtures.
@@ -86,6 +88,7 @@ impl Run {
             date_micros,
             recording: RefCell::new(recording),
             progress: Progress::default(),
+            plugin_error: RefCell::default(),
             is_over: Cell::new(false),
             started: Cell::new(shared.stage.host.world().now()),
             requests_seen: Cell::new(0),
