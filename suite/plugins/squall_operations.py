@@ -21,7 +21,7 @@ import types
 from collections import Counter
 from collections.abc import Callable, Iterator
 from types import CodeType, FrameType
-from typing import Any
+from typing import Any, Tuple
 
 from squall_answers import describe_result, describe_state, describe_value
 from squall_errors import contained
@@ -38,6 +38,9 @@ WRAPPERS_MAX = 10
 CALLBACK_ARGUMENTS_MAX = 20
 GENERATORS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
+# A function, its file, and a line.
+Position = Tuple[str, str, int]  # noqa: UP006 (Python 3.8 evaluates an alias, and cannot subscript `tuple`)
+
 
 @dataclasses.dataclass
 class Operation:
@@ -45,7 +48,7 @@ class Operation:
     # None once it has ended.
     frame: FrameType | None
     # Its function, file and first line, if that function is the project's.
-    root: tuple[str, str, int] | None
+    root: Position | None
     # The project has begun it by itself, and no caller waits for its result.
     is_background: bool
     is_web_request: bool
@@ -79,6 +82,9 @@ class Operation:
 
 # Tasks and threads inherit it. What they do after the operation has ended is background work.
 CURRENT: contextvars.ContextVar[Operation | None] = contextvars.ContextVar("squall_operation", default=None)
+# While the project calls a library within a web request: its lines that have led to that call. A task or a thread
+# that the library starts inherits them, and has no other line of the project to show for its commands.
+HANDOVER: contextvars.ContextVar[tuple[Position, ...]] = contextvars.ContextVar("squall_handover", default=())
 
 
 class Tracker:
@@ -134,7 +140,7 @@ class Tracker:
         current = CURRENT.get()
         if current is not None and current.is_open:
             self.note_inner_call(self.sources, current, frame)
-            return None
+            return follow_handover(self.sources, frame) if current.is_web_request else None
         name = self.operation_name(self.sources, frame)
         if name is None or name in self.loops:
             return None
@@ -247,6 +253,9 @@ class Tracker:
         stack = list(stack_of(sources, sender))
         own = [frame for frame in stack if sources.kind_of(frame.f_code) is Kind.PROJECT]
         frames = [position_of(sources, frame) for frame in reversed(own)]
+        # The stack of a task or a thread has none of the view's frames, or only those above its event loop.
+        if HANDOVER.get()[: len(frames)] == tuple(frames):
+            frames = list(HANDOVER.get())
         origin: dict[str, Any] = {"client": client, "frames": frames}
         operation = CURRENT.get()
         # A task or a thread has a stack of its own, which begins below the operation.
@@ -298,35 +307,58 @@ class Tracker:
 TRACKER = Tracker()
 
 
+def follow_handover(sources: Sources, frame: FrameType) -> Callable[..., None] | None:
+    """If the project makes this call, sets `HANDOVER`, and returns a trace function that restores it afterwards."""
+    is_called_by_project = frame.f_back is not None and sources.kind_of(frame.f_back.f_code) is Kind.PROJECT
+    if not is_called_by_project or sources.kind_of(frame.f_code) is Kind.PROJECT:
+        return None
+    callers = [caller for caller in stack_of(sources, frame) if sources.kind_of(caller.f_code) is Kind.PROJECT]
+    outer = HANDOVER.get()
+    HANDOVER.set(tuple(position_of(sources, caller) for caller in reversed(callers)))
+
+    def restore(_frame: FrameType, event: str, _value: Any) -> None:
+        if event == "return":
+            HANDOVER.set(outer)
+
+    frame.f_trace_lines = False
+    return restore
+
+
 def pass_operation_to_threads() -> None:
     """Work that an operation hands to a thread or to a pool belongs to it, for as long as the operation lasts."""
     submit = concurrent.futures.ThreadPoolExecutor.submit
     start = threading.Thread.start
     bootstrap = threading.Thread._bootstrap_inner  # type: ignore[attr-defined]
 
+    def enter(operation: Operation | None, handover: tuple[Position, ...]) -> None:
+        CURRENT.set(operation)
+        HANDOVER.set(handover)
+
     def submit_within_operation(pool: Any, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
         operation = CURRENT.get()
+        handover = HANDOVER.get()
 
         def within_operation() -> Any:
-            token = CURRENT.set(operation)
+            earlier = (CURRENT.get(), HANDOVER.get())
+            enter(operation, handover)
             try:
                 return function(*arguments, **options)
             finally:
-                CURRENT.reset(token)
+                enter(*earlier)
 
         return submit(pool, within_operation)
 
     def start_within_operation(thread: Any) -> None:
-        thread._squall_operation = CURRENT.get()
+        thread._squall_inherited = (CURRENT.get(), HANDOVER.get())
         start(thread)
 
     def bootstrap_within_operation(thread: Any) -> None:
-        operation = vars(thread).pop("_squall_operation", None)
+        inherited = vars(thread).pop("_squall_inherited", (None, ()))
         # Since Python 3.14, a thread does its work in a context that it has got at its start.
         context = vars(thread).get("_context")
         if isinstance(context, contextvars.Context):
-            context.run(CURRENT.set, operation)
-        CURRENT.set(operation)
+            context.run(enter, *inherited)
+        enter(*inherited)
         bootstrap(thread)
 
     concurrent.futures.ThreadPoolExecutor.submit = submit_within_operation  # type: ignore[method-assign]
@@ -374,7 +406,7 @@ def is_test_function(sources: Sources, code: CodeType) -> bool:
     return code.co_name.startswith("test") and sources.kind_of(code) is Kind.TEST
 
 
-def position_of(sources: Sources, frame: FrameType) -> tuple[str, str, int]:
+def position_of(sources: Sources, frame: FrameType) -> Position:
     return (*sources.describe(frame.f_code, frame.f_code.co_filename), frame.f_lineno or 0)
 
 
