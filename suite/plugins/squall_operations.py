@@ -13,6 +13,7 @@ import dataclasses
 import dis
 import functools
 import inspect
+import mmap
 import os
 import sys
 import threading
@@ -85,6 +86,8 @@ CURRENT: contextvars.ContextVar[Operation | None] = contextvars.ContextVar("squa
 # While the project calls a library within a web request: its lines that have led to that call. A task or a thread
 # that the library starts inherits them, and has no other line of the project to show for its commands.
 HANDOVER: contextvars.ContextVar[tuple[Position, ...]] = contextvars.ContextVar("squall_handover", default=())
+# In a process that a fixture has forked: the calls that were under way then.
+FRAMES_BEFORE_FORK: set[FrameType] = set()
 
 
 class Tracker:
@@ -93,7 +96,8 @@ class Tracker:
     def __init__(self) -> None:
         self.sources: Sources | None = None
         self.is_installed = False
-        self.is_in_body = False
+        # Its one byte says whether the body of the test is running. A server that a fixture has forked shares it.
+        self.phase: bytearray | mmap.mmap = bytearray(1)
         self.loops: set[str] = set()
         self.target: str | None = None
         self.report: Callable[..., Any] = lambda event, **details: None
@@ -106,6 +110,14 @@ class Tracker:
         self.forks = 0
         # By file, line and reason: the commands of the project that have not passed the proxy.
         self.unseen: Counter[tuple[str, int, str]] = Counter()
+
+    @property
+    def is_in_body(self) -> bool:
+        return self.phase[0] == 1
+
+    def begin_run(self, sources: Sources) -> None:
+        self.sources = sources
+        self.phase = mmap.mmap(-1, 1)
 
     def install(self) -> None:
         """Follows the threads that start from now on. A worker's thread is often older than the test."""
@@ -122,16 +134,21 @@ class Tracker:
         self.forks += self.sources is not None
 
     def enter_fork(self) -> None:
-        if self.sources is not None:
-            self.process_suffix += f".{self.forks}"
+        if self.sources is None:
+            return
+        self.process_suffix += f".{self.forks}"
+        if not self.is_in_body:
+            # The fixture stays on the stack of this process, but what it does later is caused by the test.
+            FRAMES_BEFORE_FORK.update(stack_of(self.sources, sys._getframe(1)))
+            sys.settrace(self.on_call)
 
     def start(self) -> None:
-        self.is_in_body = True
+        self.phase[0] = 1
         sys.settrace(self.on_call)
 
     def stop(self) -> None:
         sys.settrace(None)
-        self.is_in_body = False
+        self.phase[0] = 0
 
     @contained
     def on_call(self, frame: FrameType, event: str, argument: Any) -> Any:
@@ -386,7 +403,7 @@ def stack_of(sources: Sources, frame: FrameType | None) -> Iterator[FrameType]:
     """The frames up to the test or the runner. The project's script that has started the runner is left out."""
     while frame is not None and frame.f_globals.get("__name__") != "squall_session":
         yield frame
-        if is_test_function(sources, frame.f_code):
+        if is_test_function(sources, frame.f_code) or frame.f_back in FRAMES_BEFORE_FORK:
             return
         frame = frame.f_back
 

@@ -78,7 +78,7 @@ class Run:
         TRACKER.target = order["target"]
         TRACKER.loops = set(order["loops"])
         TRACKER.report = self.report
-        TRACKER.sources = Sources(SETTINGS["sources"], test_files, lambda text: self.report("problem", message=text))
+        TRACKER.begin_run(Sources(SETTINGS["sources"], test_files, lambda text: self.report("problem", message=text)))
 
     def perform(self, run_tests: Callable[[], None]) -> None:
         process = os.getpid()
