@@ -1,6 +1,6 @@
 //! Accounts for every command of the suite.
 //!
-//! A command is one of three things. It belongs to a test or a fixture, because the plugin has seen that. Or its source line
+//! A command is one of three things. A test or a fixture has sent it, and the plugin has seen that. Or its source line
 //! is *judged*: the line has had a fault, and each of its faults has led to a verdict. Or it is not judged, and is named with
 //! its line and the reason. The share of the judged lines decides whether the absence of findings means anything.
 //!
@@ -24,6 +24,7 @@ const FILES: &str = "file";
 
 const OF_TESTS: &str = "the tests themselves send them";
 pub(super) const OF_FIXTURES: &str = "fixtures send them";
+const ONLY_IN_FIXTURES: &str = "only fixtures call their lines, and fixtures get no faults";
 const UNMARKED: &str = "no plugin knows their client, or another process sends them";
 const OUTLASTING: &str = "they subscribe, or outlast the call that has led to them";
 const OF_A_LOOP: &str = "a loop sends them that runs as long as its thread or task";
@@ -57,6 +58,8 @@ struct Account {
 pub(super) struct Ledger {
     /// The places of the project's code, and those that may be.
     accounts: BTreeMap<Place, Account>,
+    /// The commands that the project's code has sent for fixtures. A test may reach the same lines.
+    for_fixtures: BTreeMap<Place, usize>,
     origins: BTreeMap<Place, Arc<Origin>>,
     /// By unit and reason: the count, and the places.
     omissions: BTreeMap<(&'static str, String), (usize, BTreeSet<Place>)>,
@@ -170,6 +173,11 @@ impl Ledger {
         let sender = origin.sender.or((!request.is_during_body).then_some(Sender::Fixture));
         // A request that names an operation has outlasted it, and is still the project's.
         if let Some(sender) = sender.filter(|_| origin.operation.is_none()) {
+            if sender == Sender::Fixture && !origin.frames.is_empty() {
+                let place = self.place_of(request);
+                *self.for_fixtures.entry(place).or_default() += commands;
+                return;
+            }
             let reason = if sender == Sender::Test { OF_TESTS } else { OF_FIXTURES };
             // The files show whether a module of the project has been taken for a test.
             let file = origin.frames.last().or(origin.caller.as_ref()).map(|frame| frame.file.clone());
@@ -211,6 +219,7 @@ impl Ledger {
     }
 
     pub(super) fn balance(mut self, sites: &Sites, only: &[Selector]) -> Balance {
+        self.settle_fixtures(sites);
         let mut lines: BTreeMap<String, Account> = BTreeMap::new();
         for (place, account) in &self.accounts {
             if only.is_empty() || self.is_selected(place, account, only) {
@@ -237,6 +246,20 @@ impl Ledger {
             lines_with_faults: lines.values().filter(|it| it.has_verdict).count(),
             lines_judged: lines.values().filter(|it| it.has_verdict && !it.lacks_a_verdict).count(),
             omissions: omissions.collect(),
+        }
+    }
+
+    /// A line that only fixtures reach may have a bug like any other, so it counts as not judged.
+    fn settle_fixtures(&mut self, sites: &Sites) {
+        let of_tests: BTreeSet<String> =
+            self.accounts.keys().map(|place| self.name_of(place, sites)).collect();
+        for (place, commands) in std::mem::take(&mut self.for_fixtures) {
+            if of_tests.contains(&self.name_of(&place, sites)) {
+                let file = self.origins[&place].frames.last().map(|frame| frame.file.clone());
+                self.omit(commands, COMMANDS, OF_FIXTURES, file.map(Place::Named));
+            } else {
+                self.omit_from_project(commands, COMMANDS, ONLY_IN_FIXTURES, place);
+            }
         }
     }
 
