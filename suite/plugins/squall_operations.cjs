@@ -30,6 +30,8 @@ class Operation {
     // The call of a retry helper has no ID until it calls the project.
     this.id = undefined;
     this.isBackground = isBackground;
+    // If it is a step of a generator: the ID of the first step.
+    this.generator = undefined;
     this.effects = effects;
     this.isOpen = true;
     this.hasSent = false;
@@ -178,8 +180,12 @@ class Tracker {
   steps(key, receiver, generator) {
     if (this.sources.functionOf(key).role !== 'project') return generator;
     let unfinished;
+    let firstStep;
     const step = (method) => (value) => {
       const advance = () => {
+        const [, operation] = this.current();
+        firstStep ??= operation?.id;
+        if (operation) operation.generator = firstStep;
         const result = generator[method](value);
         // A coroutine yields what it waits for. If that ended the operation, its read and its write could not race.
         unfinished = !result.done && isThenable(result.value) ? this.context.getStore() : undefined;
@@ -390,7 +396,7 @@ class Tracker {
     if (open?.id) {
       open.hasSent = true;
       open.effects.noteRequest();
-      return { ...origin, operation: open.id, background: open.isBackground };
+      return { ...origin, operation: open.id, generator: open.generator, background: open.isBackground };
     }
     if (!this.isInBody) return { ...origin, sender: 'fixture' };
     if (context.chain.length > 0) {

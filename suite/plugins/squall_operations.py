@@ -59,6 +59,8 @@ class Operation:
     state: dict[str, str] | None = None
     # The functions of the test that it has called since then, each with the arguments of those calls.
     callbacks: dict[str, set[str]] = dataclasses.field(default_factory=dict)
+    # If it is a step of a generator: the ID of the first step.
+    generator: str | None = None
     # The instruction at which its frame last saw an exception.
     raised_at: int = -1
     # The last call of the client library, and all that it has sent, which includes the greetings after a reconnect.
@@ -105,6 +107,8 @@ class Tracker:
         # The context managers that have been entered, by the identity of their object or generator. Each has its
         # operation, which goes on when it is left, and the description of the value that it has given.
         self.entered: dict[int, tuple[Operation, tuple[str | None, bool]]] = {}
+        # The ID of each generator's first step, by the identity of its frame.
+        self.first_steps: dict[int, str] = {}
         # Tells the operations of a process that the test has forked from those of its parent.
         self.process_suffix = ""
         self.forks = 0
@@ -203,6 +207,11 @@ class Tracker:
             process=os.getpid(),
             arguments=arguments_of(frame) if is_project and not is_background else {},
         )
+        if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
+            # A new frame may have the identity of one that is gone.
+            if is_at_start(frame):
+                self.first_steps.pop(id(frame), None)
+            operation.generator = self.first_steps.setdefault(id(frame), operation.id)
         CURRENT.set(operation)
         if operation.id == self.target:
             self.report("begin")
@@ -309,7 +318,12 @@ class Tracker:
             operation.sent_by_call.clear()
         is_resent = payload in operation.sent_by_call
         operation.sent_by_call.add(payload)
-        return {"operation": operation.id, "background": operation.is_background, "resent": is_resent}
+        return {
+            "operation": operation.id,
+            "generator": operation.generator,
+            "background": operation.is_background,
+            "resent": is_resent,
+        }
 
     def note_unseen(self, sender: FrameType, reason: str, commands: int) -> None:
         if self.sources is None or not self.is_in_body or commands == 0:

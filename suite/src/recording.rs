@@ -57,6 +57,8 @@ pub(crate) struct Origin {
     pub(crate) operation: Option<String>,
     /// The project has begun that operation by itself, as a worker does. No caller waits for its result.
     pub(crate) background: bool,
+    /// If the operation is a step of a generator: the ID of the first step.
+    pub(crate) generator: Option<String>,
     /// Who has sent a request outside of operations, if the plugin has seen that.
     pub(crate) sender: Option<Sender>,
     /// Why the request has neither an operation nor a sender, if the plugin knows.

@@ -10,7 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::finding::Selector;
+use crate::data::Key;
+use crate::finding::{Rule, Selector};
 use crate::outcome::{FAULTS, Omission, TEST_TOO_LARGE};
 use crate::patterns::statistics;
 use crate::plan::Sites;
@@ -30,6 +31,7 @@ const OUTLASTING: &str = "they subscribe, or outlast the call that has led to th
 const OF_A_LOOP: &str = "a loop sends them that runs as long as its thread or task";
 const OF_A_LIBRARY: &str = "a library sends them in the background";
 const STATISTICS: &str = "their counter has the name of a statistic, so its value is not compared";
+const ACROSS_STEPS: &str = "a generator yields between a read and a write, and no second client gets there";
 const ONLY_WAITING: &str = "they only wait for data that no test sends";
 
 /// Where commands come from.
@@ -165,6 +167,22 @@ impl Ledger {
         }
     }
 
+    /// Each step of a generator is an operation, and races are tried only within one. So a write that builds on the
+    /// read of an earlier step lacks a verdict.
+    pub(super) fn add_races_across_steps(&mut self, recording: &Recording, only: &[Selector]) {
+        let mut last_reads: BTreeMap<(&String, &Key), &Request> = BTreeMap::new();
+        for request in &recording.requests {
+            let Some(generator) = &request.origin.generator else { continue };
+            last_reads.extend(request.keys_read().map(|key| ((generator, key), request)));
+            let mut reads = request.changes.iter().filter_map(|it| last_reads.get(&(generator, &it.key)));
+            let earlier_read = reads.find(|read| read.label.operation != request.label.operation);
+            let is_meant = |it: &Selector| it.rule == Rule::Race && may_mean(it, &request.origin.frames);
+            if let Some(read) = earlier_read.filter(|_| only.is_empty() || only.iter().any(is_meant)) {
+                self.add_missing_verdict([request, read], ACROSS_STEPS);
+            }
+        }
+    }
+
     /// Accounts for a request that belongs to no operation. Unless it is known to come from a test or a fixture, it
     /// counts as the project's code, so that doubt lowers the share of the judged lines.
     fn add_stray_request(&mut self, request: &Request, commands: usize) {
@@ -266,12 +284,9 @@ impl Ledger {
     /// With `--only`, a line counts if it has had a fault, or if it might have had one but for an obstacle.
     fn is_selected(&self, place: &Place, account: &Account, only: &[Selector]) -> bool {
         let frames = self.origins.get(place).map(|origin| &origin.frames[..]).unwrap_or_default();
-        let may_be_meant = |selector: &Selector| {
-            selector.function.as_ref().is_none_or(|name| frames.iter().any(|frame| frame.function == *name))
-        };
         account.has_verdict
             || account.lacks_a_verdict
-            || account.has_obstacle && only.iter().any(may_be_meant)
+            || account.has_obstacle && only.iter().any(|selector| may_mean(selector, frames))
     }
 
     fn name_of(&self, place: &Place, sites: &Sites) -> String {
@@ -283,4 +298,9 @@ impl Ledger {
             }
         }
     }
+}
+
+/// Whether the selector names one of these calls, or no function at all.
+fn may_mean(selector: &Selector, frames: &[Frame]) -> bool {
+    selector.function.as_ref().is_none_or(|name| frames.iter().any(|frame| frame.function == *name))
 }

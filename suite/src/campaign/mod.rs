@@ -271,6 +271,7 @@ impl Campaign<'_> {
             }
             (Job::Record { position, .. }, Report::Recorded(recording)) => {
                 if self.tally.add_recording(&recording) {
+                    self.tally.ledger.add_races_across_steps(&recording, &self.options.only);
                     self.plan.add(*position, &Arc::from(recording), &self.options.only);
                 }
             }
