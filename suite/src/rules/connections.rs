@@ -322,7 +322,18 @@ impl Trial<'_> {
         keys.extend(short_lived.map(|(key, _)| key.clone()));
         let mut names = self.statistics_of(&[(self.base, once.operation), (run, found.operation)]);
         names.extend(keys.iter().map(|key| self.noise.key_name(key)));
+        names.extend(self.earlier_differences(once, found));
         names
+    }
+
+    /// The masked names of the keys that differed before the operation, and that it changes in neither run. The fault
+    /// came later, so it cannot be their cause.
+    fn earlier_differences(&self, once: Judged<'_>, found: Judged<'_>) -> BTreeSet<Vec<u8>> {
+        let differing = |one: &Data, other: &Data| -> BTreeSet<Vec<u8>> {
+            changes(one, other).iter().map(|change| self.noise.key_name(&change.key)).collect()
+        };
+        let changed = &differing(once.before, once.after) | &differing(found.before, found.after);
+        &differing(once.before, found.before) - &changed
     }
 
     /// The request with which the operation has repeated the one that was hit.

@@ -17,7 +17,7 @@ use super::comparing::{ONLY_OVERWRITTEN, Told};
 use super::evidence::{Harm, event, operation_name, wrong, wrong_data};
 use super::{Abort, DIVERGED, Judged, NOT_REACHED, Trial, Verdict, injected};
 use crate::compare::{Concealed, Difference};
-use crate::data::{Entry, Key};
+use crate::data::{Entry, Key, changes};
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity, Step, WrongData};
 use crate::mask::tokens;
@@ -150,7 +150,7 @@ impl Trial<'_> {
 
         let serial_run = self.run_serially(id, self.replay(once.operation, |_| true)).await?;
         let serial = Call::of(&serial_run, id)?;
-        let (difference, is_doubtful) = self.race_difference(once, found, serial);
+        let (difference, is_doubtful) = self.race_difference(once, found, serial, BTreeSet::new());
         let mut wrong_things = wrong_data(&difference, SERIAL);
         if wrong_things.is_empty() {
             // The remark says that the data is right, which is not known while an overwritten key differs.
@@ -265,13 +265,21 @@ impl Trial<'_> {
 
     /// How the data after a race differs from that after a serial run, apart from what does no harm. The flag says that an
     /// overwritten key with a TTL differs too. Of two heartbeats either may be the last, but the key may hold a result.
-    fn race_difference(&self, once: Judged<'_>, found: Call<'_>, serial: Call<'_>) -> (Difference, bool) {
+    /// `unrelated` has the masked names of further keys to leave out.
+    fn race_difference(
+        &self,
+        once: Judged<'_>,
+        found: Call<'_>,
+        serial: Call<'_>,
+        unrelated: BTreeSet<Vec<u8>>,
+    ) -> (Difference, bool) {
         let calls = [
             (self.base, once.operation),
             (found.run, found.judged.operation),
             (serial.run, serial.judged.operation),
         ];
         let mut harmless = self.statistics_of(&calls);
+        harmless.extend(unrelated);
         // A lease holds the token of whichever client took it last, which rightly depends on the order of the two.
         harmless.extend(leases(self.base, once.operation).iter().map(|key| self.noise.key_name(key)));
         // The loser of a race may have drawn an ID in vain. A counter that the operation reads may be a limit instead.
@@ -348,8 +356,9 @@ impl Trial<'_> {
         if found.judged.operation.result().is_none() || !overwrites {
             return Ok(Verdict::Passed);
         }
-        let (difference, is_doubtful) =
-            self.race_difference(earlier, found, Call { run: self.base, judged: later });
+        let serial = Call { run: self.base, judged: later };
+        let unrelated = self.lost_by_rewind(earlier, found, serial);
+        let (difference, is_doubtful) = self.race_difference(earlier, found, serial, unrelated);
         if difference.is_empty() {
             let fills_a_cache = self.returns_its_fill(earlier);
             if !fills_a_cache {
@@ -375,6 +384,21 @@ impl Trial<'_> {
         let harm = if own_write.is_some() { LOST_UPDATE } else { BOTH_PASS };
         let steps = vec![self.answered(read), event(other), self.sent(write)];
         Ok(self.alarm(&harm, self.common_culprit(read, write), steps, wrong_data(&difference, SERIAL)))
+    }
+
+    /// The masked names of the keys that somebody else has written since the earlier call began, and that neither
+    /// client uses. The rewind takes those writes back, which is no harm of the race.
+    fn lost_by_rewind(&self, earlier: Judged<'_>, found: Call<'_>, later: Call<'_>) -> BTreeSet<Vec<u8>> {
+        let requests =
+            self.base.requests_of(earlier.operation).chain(later.requests()).chain(found.requests());
+        let keys = requests.flat_map(|request| request.keys().chain(request.keys_written()));
+        let used: BTreeSet<Vec<u8>> = keys.map(|key| self.noise.key_name(key)).collect();
+        let rewound = changes(earlier.before, later.judged.before);
+        rewound
+            .iter()
+            .map(|change| self.noise.key_name(&change.key))
+            .filter(|it| !used.contains(it))
+            .collect()
     }
 
     /// The next operation changes the source of a cache entry, and invalidates the entry before it is written.
