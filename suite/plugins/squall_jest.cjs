@@ -4,6 +4,7 @@
 
 const fs = require('fs');
 const Module = require('module');
+const { format } = require('util');
 const vm = require('vm');
 const { followJasmine } = require('./squall_jasmine.cjs');
 const { Session, refuse, takeSettings } = require('./squall_session.cjs');
@@ -52,9 +53,16 @@ function cacheLibraries() {
 }
 
 /** Jest keeps what a test prints for a report that is never written. The session shows it if the test fails. */
-function printSilencedOutput(runnerModule) {
+function printSilencedOutput(runnerModule, tracker) {
   const { NullConsole } = Module.createRequire(runnerModule)('@jest/console');
-  for (const name of ['debug', 'error', 'info', 'log', 'warn']) NullConsole.prototype[name] = console[name];
+  // Jest's reporter has replaced the stream's own method with one that holds the text back.
+  const { write } = Object.getPrototypeOf(process.stderr);
+  for (const name of ['debug', 'error', 'info', 'log', 'warn']) {
+    NullConsole.prototype[name] = (...values) => {
+      tracker.noteLog();
+      write.call(process.stderr, `${format(...values)}\n`);
+    };
+  }
 }
 
 class Jest {
@@ -213,7 +221,7 @@ function takeOver(Runner, runnerModule) {
     jest = new Jest(session, tests, runFile);
     if (major < VERSION_WITH_CODE) jest.instrumentScripts();
     else await jest.instrumentSources(runnerModule);
-    if (major >= VERSION_WITH_CONSOLE) printSilencedOutput(runnerModule);
+    if (major >= VERSION_WITH_CONSOLE) printSilencedOutput(runnerModule, session.tracker);
     cacheLibraries();
     return session.serve(jest);
   };

@@ -36,6 +36,8 @@ class Operation {
     this.isOpen = true;
     this.hasSent = false;
     this.pendingReplies = 0;
+    // How often it has printed something since its first request.
+    this.logs = 0;
     // Once its function has returned, it waits for a `promise`, a `thenable`, a `callback`, a `step` or its `replies`.
     this.awaits = undefined;
     this.promise = undefined;
@@ -61,6 +63,7 @@ class Tracker {
     this.reset({}, () => {});
     this.trackWebRequests();
     this.trackErrorEvents();
+    this.trackLogs();
   }
 
   /** Prepares for another run. `onTarget` is called when the operation that the order names begins. */
@@ -319,6 +322,7 @@ class Tracker {
       operation: operation.id,
       result: hasRaised ? null : (text ?? describe(value)),
       effects: operation.effects.summary(),
+      logs: operation.logs,
       is_opaque: Boolean(isUnknown) || isOpaque(value) || operation.effects.mayHideError(),
     });
   }
@@ -381,6 +385,22 @@ class Tracker {
         tracker.isInClientEvent = isInClientEvent;
       }
     };
+  }
+
+  /** The console and most loggers end in one of the two standard streams. */
+  trackLogs() {
+    for (const stream of [process.stdout, process.stderr]) {
+      const { write } = stream;
+      stream.write = (...parameters) => {
+        this.noteLog();
+        return write.apply(stream, parameters);
+      };
+    }
+  }
+
+  noteLog() {
+    const [, open] = this.current();
+    if (open?.hasSent) open.logs++;
   }
 
   /** Where the command comes from that is being queued. */

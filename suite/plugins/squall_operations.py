@@ -35,6 +35,8 @@ FIXTURE_METHODS = {"setUp", "tearDown", "doCleanups", "asyncSetUp", "asyncTearDo
 TEST_LIBRARIES = ("_pytest", "pytest", "mock", "hypothesis")
 # An error that is only logged has not reached the caller.
 LOGGER_METHODS = {"debug", "info", "warn", "warning", "error", "exception", "critical", "log"}
+# A logger of any package reports trouble through one of these.
+WARNING_METHODS = {"warn", "warning", "error", "exception", "critical"}
 WRAPPERS_MAX = 10
 CALLBACK_ARGUMENTS_MAX = 20
 GENERATORS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -59,6 +61,8 @@ class Operation:
     state: dict[str, str] | None = None
     # The functions of the test that it has called since then, each with the arguments of those calls.
     callbacks: dict[str, set[str]] = dataclasses.field(default_factory=dict)
+    # The warnings that it has logged since then.
+    logs: int = 0
     # If it is a step of a generator: the ID of the first step.
     generator: str | None = None
     # The instruction at which its frame last saw an exception.
@@ -220,6 +224,8 @@ class Tracker:
     def note_inner_call(self, sources: Sources, operation: Operation, frame: FrameType) -> None:
         code = frame.f_code
         kind = sources.kind_of(code)
+        if operation.has_sent and code.co_name in WARNING_METHODS:
+            operation.logs += 1
         if kind is Kind.TEST and is_test_function(sources, code) and is_at_start(frame) and not operation.has_sent:
             # It was a decorator or a base class of the test, which the project provides.
             operation.frame = None
@@ -268,7 +274,8 @@ class Tracker:
             elif not has_raised and context_manager_of(frame, "enter"):
                 self.entered[context_manager_of(frame, "enter")] = (operation, (text, is_opaque))
                 return
-            self.report("end", operation=operation.id, result=text, is_opaque=is_opaque, effects=operation.effects())
+            answer = {"result": text, "is_opaque": is_opaque, "effects": operation.effects(), "logs": operation.logs}
+            self.report("end", operation=operation.id, **answer)
         operation.arguments = {}
 
     def origin(self, client: str, sender: FrameType, payload: bytes) -> dict[str, Any]:

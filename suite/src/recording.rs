@@ -155,6 +155,8 @@ pub(crate) struct Answer {
     pub(crate) is_opaque: bool,
     /// By name: its calls into the test's code, and what it has changed in its receiver and arguments.
     pub(crate) effects: BTreeMap<String, String>,
+    /// How often it has written to a log since its first request. That tells the operator, but not the caller.
+    pub(crate) logs: usize,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

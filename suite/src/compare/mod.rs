@@ -44,18 +44,18 @@ pub struct Noise {
 }
 
 /// How the data that was found differs from the data that was expected. It is by database and masked name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Difference(BTreeMap<(u32, Vec<u8>), KeyDifference>);
 
 /// The keys of one masked name.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct KeyDifference {
     keys: Sides<(Key, Arc<Entry>)>,
     /// Each fact, with the real field and value of each of its occurrences.
     facts: BTreeMap<Fact, Sides<(Bytes, Node)>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Sides<T> {
     found: Vec<T>,
     expected: Vec<T>,

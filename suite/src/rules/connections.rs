@@ -22,7 +22,8 @@ use crate::compare::{Difference, compare_exactly};
 use crate::data::{Data, Entry, Key, Shape, apply, changes};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity, Step};
-use crate::patterns::{cache_fills, has_cache_name, id_counters, leases, overwritten_keys};
+use crate::mask::is_time;
+use crate::patterns::{cache_fills, counters, has_cache_name, id_counters, leases, overwritten_keys};
 use crate::plan::Kind;
 use crate::recording::{End, Frame, Recording, Request, TestStatus, command_names, key_family};
 
@@ -68,6 +69,10 @@ fn retry_setting(client: &str) -> &'static str {
         }
         _ => "Turn off the client's retries, or make these writes safe to repeat.",
     }
+}
+
+fn is_number(text: &[u8]) -> bool {
+    text.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.')
 }
 
 impl Trial<'_> {
@@ -210,11 +215,36 @@ impl Trial<'_> {
         if self.is_of_unread_counters(difference, once.operation) {
             return Err(Abort::NotJudged(ONLY_A_COUNTER));
         }
+        if self.is_best_effort(once, found, difference) {
+            return Ok(Verdict::Remark(format!(
+                "{} logs an error of Redis and goes on, which loses a count or a time that would have expired.",
+                operation_name(self.request())
+            )));
+        }
         let mut steps = self.cut_steps();
         steps.push(event(format!("{} {}", operation_name(self.request()), ending(found.operation))));
         // The function that sends the request may well report the error, to callers of which only some ignore it.
         let blamed = operation_frame(self.request()).cloned().unwrap_or_else(|| self.culprit(self.request()));
         Ok(self.alarm(&SWALLOWED, blamed, steps, wrong_data(difference, WITHOUT_FAULT)))
+    }
+
+    /// Whether the operation has logged the error, and has lost only a count or a time with a TTL, as a rate limiter
+    /// does that fails open. Any other value may be what the caller believes to be saved, such as a session.
+    fn is_best_effort(&self, once: Judged<'_>, found: Judged<'_>, difference: &Difference) -> bool {
+        let logs = |call: Judged<'_>| call.operation.answer().map(|answer| answer.logs);
+        let counted: BTreeSet<&Key> =
+            counters(self.base, once.operation).into_iter().map(|it| &it.key).collect();
+        let side_values = once.after.iter().filter(|(key, entry)| {
+            let is_a_time = entry.text().is_some_and(|text| is_time(text) && is_number(text));
+            entry.has_ttl() && (counted.contains(key) || is_a_time)
+        });
+        let names: BTreeSet<Vec<u8>> = side_values.map(|(key, _)| self.noise.key_name(key)).collect();
+        // A key that has lost only its TTL stays for ever, and a limit that never ends locks its user out.
+        let lacks_ttl =
+            |(key, entry): (&Key, &Arc<Entry>)| !entry.has_ttl() && names.contains(&self.noise.key_name(key));
+        logs(found) > logs(once)
+            && difference.wrong_names().all(|name| names.contains(name))
+            && !found.after.iter().any(lacks_ttl)
     }
 
     /// Whether the test has failed, although nobody has looked at the data since the operation. A test with Pub/Sub

@@ -19,7 +19,7 @@ use crate::compare::Difference;
 use crate::data::{Change, Data, Entry, Key, has_ttl};
 use crate::fault::Fault;
 use crate::finding::{Rule, Severity};
-use crate::mask::{ID, masked};
+use crate::mask::{ID, is_generated, masked};
 use crate::patterns::{
     cache_fills, has_cache_name, has_failure_name, has_lock_name, id_counters, leases, moves_a_member,
     moves_an_amount, statistics,
@@ -126,6 +126,13 @@ impl Trial<'_> {
         if self.has_counted_an_attempt(from_once, from_twice, operation) {
             return Err(Abort::NotJudged(ONLY_A_COUNTER));
         }
+        let culprit = self.common_culprit(self.request(), self.neighbour());
+        if self.has_only_leaked(from_once, recorded, restart) {
+            return Ok(Verdict::Remark(format!(
+                "a crash in {} leaves a key with a random name behind, which never expires. All other data is right.",
+                culprit.function
+            )));
+        }
         let mut wrong = wrong_data(from_once, "After one whole call");
         let mut of_twice = wrong_data(from_twice, "After two whole calls").into_iter();
         wrong.extend(of_twice.find(|it| wrong.iter().all(|known| known.mismatch != it.mismatch)));
@@ -136,7 +143,27 @@ impl Trial<'_> {
             self.sent(self.neighbour()),
             event(format!("ten minutes later, {name} runs again and {}", ending(restart.operation))),
         ];
-        Ok(self.alarm(&PARTIAL, self.common_culprit(self.request(), self.neighbour()), steps, wrong))
+        Ok(self.alarm(&PARTIAL, culprit, steps, wrong))
+    }
+
+    /// Whether the restart has done the work, and the crash has left only a draft that nobody can find: the call has
+    /// drawn its name, would have renamed or deleted it, and no request of the test lists it.
+    fn has_only_leaked(&self, from_once: &Difference, once: Judged<'_>, restart: Judged<'_>) -> bool {
+        let commands = || self.base.requests.iter().flat_map(|request| &request.commands);
+        let is_draft = |key: &Key| {
+            let name = self.noise.key_name(key);
+            is_generated(&key.name)
+                && !has_lock_name(&key.name)
+                && once.before.keys().chain(once.after.keys()).all(|it| self.noise.key_name(it) != name)
+                && !commands().any(|command| command.may_list(key))
+        };
+        let mut rest = from_once.clone();
+        rest.excuse_surplus_keys(|key, _| is_draft(key));
+        // A call that has taken something from another key may have left its only copy in the draft.
+        let (made, _) = self.changes_around_crash(once.operation);
+        made.iter().all(|change| is_draft(&change.key))
+            && rest.is_empty()
+            && self.have_same_result(once.operation, restart.operation)
     }
 
     fn ignored(&self, once: &Operation, run: &Recording, restart: &Operation) -> Ignored {

@@ -72,9 +72,9 @@ async fn answer(shared: &Shared, run: Option<&Run>, event: Event) -> Option<Stri
         (Event::Body { running }, Some(run)) => run.note_body(running),
         (Event::Start, Some(run)) => run.start().await,
         (Event::Begin, Some(run)) => run.begin_target().await,
-        (Event::End { operation, result, is_opaque, effects }, Some(run)) => {
-            let end =
-                result.map_or(End::Raised, |result| End::Returned(Answer { result, is_opaque, effects }));
+        (Event::End { operation, result, is_opaque, effects, logs }, Some(run)) => {
+            let end = result
+                .map_or(End::Raised, |result| End::Returned(Answer { result, is_opaque, effects, logs }));
             run.end_operation(&operation, end).await;
         }
         (Event::Uncaught, Some(run)) => run.note_uncaught().await,

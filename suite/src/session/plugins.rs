@@ -133,6 +133,8 @@ pub(super) enum Event {
         is_opaque: bool,
         #[serde(default)]
         effects: BTreeMap<String, String>,
+        #[serde(default)]
+        logs: usize,
     },
     /// An exception has reached the event loop. Outside of a test runner, it would have ended the process.
     Uncaught,
