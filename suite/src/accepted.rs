@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
-use crate::finding::{Cause, Finding};
+use crate::finding::{CALLED_FROM, Cause, Finding};
 
 /// Its name in the project's folder.
 pub const DEFAULT_FILE: &str = "squall-accepted.toml";
@@ -71,10 +71,15 @@ impl Accepted {
         for finding in findings {
             finding.is_accepted = self.entries.iter().any(|entry| covers(entry, finding));
             let Some(tolerated) = self.tolerated_functions(&finding.cause) else { continue };
-            let first_new = finding.functions.iter().find(|(function, _)| !tolerated.contains(function));
+            // An entry without a caller, as Squall 0.4 wrote them, holds for all callers.
+            let is_new = |function: &str| {
+                let sender = function.split_once(CALLED_FROM).map_or(function, |(sender, _)| sender);
+                !tolerated.iter().any(|name| *name == function || *name == sender)
+            };
+            let first_new = finding.functions.iter().find(|(function, _)| is_new(function));
             if let Some((_, example)) = first_new {
                 finding.example = example.clone();
-                finding.functions.retain(|function, _| !tolerated.contains(function));
+                finding.functions.retain(|function, _| is_new(function));
                 finding.is_accepted = false;
             }
         }

@@ -6,6 +6,9 @@ use std::str::FromStr;
 
 use crate::compare::Mismatch;
 
+/// Stands between the function that sends a script and its caller, in the names of [`Finding::functions`].
+pub(crate) const CALLED_FROM: &str = ", called from ";
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Rule {
     /// A retry after a lost reply has applied a write twice.

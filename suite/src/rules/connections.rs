@@ -21,7 +21,7 @@ use crate::command::Access;
 use crate::compare::{Difference, compare_exactly};
 use crate::data::{Data, Entry, Key, Shape, apply, changes};
 use crate::fault::Fault;
-use crate::finding::{Rule, Severity, Step};
+use crate::finding::{CALLED_FROM, Rule, Severity, Step};
 use crate::mask::is_time;
 use crate::patterns::{cache_fills, counters, has_cache_name, id_counters, leases, overwritten_keys};
 use crate::plan::Kind;
@@ -332,8 +332,20 @@ impl Trial<'_> {
         };
         let library = Frame { function: client.clone(), file: String::new(), line: 0 };
         let mut finding = self.finding(&harm, library, steps, wrong);
-        finding.functions.insert(self.culprit(self.request()).function, finding.example.clone());
+        finding.functions.insert(self.affected_function(), finding.example.clone());
         Ok(Verdict::Alarm(Box::new(finding)))
+    }
+
+    /// The name under which a retry of the client library is listed and accepted. One function may send all scripts of
+    /// a project, so a script is also named by the caller of that function.
+    fn affected_function(&self) -> String {
+        let request = self.request();
+        match self.sites.own_frames(&request.origin) {
+            [.., caller, sender] if request.has(Access::Script) && caller.function != sender.function => {
+                format!("{}{CALLED_FROM}{}", sender.function, caller.function)
+            }
+            _ => self.culprit(request).function,
+        }
     }
 
     /// The keys that may differ: a lease goes by itself, the entry of a cache is filled again, and a short TTL may have

@@ -94,3 +94,17 @@ fn a_method_that_an_old_python_has_named_without_its_class_stays_accepted() {
         assert_eq!(findings[0].is_accepted, had_bare_names);
     }
 }
+
+#[test]
+fn an_accepted_retry_of_a_script_covers_other_callers_only_if_it_names_none() {
+    let retries_in = |function: &str| Finding {
+        functions: BTreeMap::from([(function.to_owned(), Example::default())]),
+        ..finding("redis-py")
+    };
+    for (listed, covers_the_charge) in [("run_script", true), ("run_script, called from view", false)] {
+        let text = Accepted::default().with([retries_in(listed)].iter());
+        let mut findings = ["run_script, called from view", "run_script, called from charge"].map(retries_in);
+        Accepted::parse(&text).expect("it can be read").mark(&mut findings, false);
+        assert_eq!(findings.map(|finding| finding.is_accepted), [true, covers_the_charge]);
+    }
+}
