@@ -95,6 +95,17 @@ impl Severity {
             Severity::Low => "low",
         }
     }
+
+    /// The harm that it stands for.
+    pub(crate) fn meaning(self) -> &'static str {
+        match self {
+            Severity::High => "data is lost or doubled, or work stops for good",
+            Severity::Medium => {
+                "a check is passed twice, a key stays, or harm takes a long pause or a client's setting"
+            }
+            Severity::Low => "the data is right, or becomes so with the next call",
+        }
+    }
 }
 
 /// A rule, or a rule in one function: `race` or `race:add_points`.

@@ -15,12 +15,17 @@ const GREEN: &str = "\x1b[1;32m";
 const YELLOW: &str = "\x1b[1;33m";
 
 impl Report<'_> {
-    /// The new findings, and then the summary.
+    /// The new findings under their severities, and then the summary.
     pub fn to_text(&self, has_colours: bool) -> String {
         let painted =
             |colour: &str, text: String| if has_colours { format!("{colour}{text}\x1b[0m") } else { text };
         let mut text = String::new();
+        let mut last_severity = None;
         for finding in self.outcome.new_findings() {
+            let severity = finding.severity;
+            if last_severity.replace(severity) != Some(severity) {
+                let _ = writeln!(text, "== {} severity: {}\n", severity.name(), severity.meaning());
+            }
             let _ = writeln!(text, "{}\n{}", painted(RED, finding.headline()), self.details(finding));
         }
         let colour = match self.outcome.status() {

@@ -108,3 +108,13 @@ fn an_accepted_retry_of_a_script_covers_other_callers_only_if_it_names_none() {
         assert_eq!(findings.map(|finding| finding.is_accepted), [true, covers_the_charge]);
     }
 }
+
+#[test]
+fn the_terminal_shows_each_severity_once_above_its_findings() {
+    let minor = Finding { severity: Severity::Low, ..finding("c") };
+    let outcome = Outcome { findings: vec![finding("a"), finding("b"), minor], ..Outcome::default() };
+    let text = report(&outcome, &[]).to_text(false);
+    let headings = text.lines().filter(|line| line.starts_with("== ") || line.starts_with("race in "));
+    let beginnings: Vec<&str> = headings.filter_map(|line| line.split(':').next()).collect();
+    assert_eq!(beginnings, ["== high severity", "race in a", "race in b", "== low severity", "race in c"]);
+}
