@@ -22,6 +22,10 @@ const NO_PLUGIN: &str = "no test runner has loaded its plugin, so races, doubled
 /// The tests have not been run without Squall, so nothing here can tell whose fault their failure is.
 const TESTS_FAIL: &str = "a test fails without faults under Squall. If it passes without Squall, the cause lies in \
                           Squall or in the surroundings that it gives the test, and not in your suite";
+/// How Node.js and Python report a socket that the simulator has refused.
+const NO_IPV6_ERRORS: [&str; 2] = ["EAFNOSUPPORT", "Address family not supported"];
+const NO_IPV6: &str = "a failing test seems to need IPv6, which the simulator lacks. Let its server listen at 127.0.0.1 \
+                       in place of `::`, or give --mode direct.";
 
 #[derive(Default)]
 pub(super) struct Tally {
@@ -52,7 +56,11 @@ impl Tally {
     pub(super) fn add_failure(&mut self, test: &str, error: &str, printed: &[String]) {
         let mut lines = error.lines().map(str::to_owned);
         let message = lines.next().unwrap_or_default();
-        let output = printed.iter().cloned().chain(lines).collect();
+        let output: Vec<String> = printed.iter().cloned().chain(lines).collect();
+        let lacks_ipv6 = |line: &String| NO_IPV6_ERRORS.iter().any(|words| line.contains(words));
+        if lacks_ipv6(&message) || output.iter().any(lacks_ipv6) {
+            self.outcome.notes.insert(NO_IPV6.to_owned());
+        }
         self.outcome.failed_tests.push(FailedTest { test: test.to_owned(), message, output });
     }
 
