@@ -1,10 +1,12 @@
-//! The file of findings that a team tolerates. People edit it, so it is only ever appended to.
+//! The file of the findings, and of the lines without a verdict, that a team tolerates. People edit it, so it is only ever appended to.
 
 use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
 use crate::finding::{CALLED_FROM, Cause, Finding};
+use crate::mask::one_line;
+use crate::outcome::{Gap, Outcome};
 
 /// Its name in the project's folder.
 pub const DEFAULT_FILE: &str = "squall-accepted.toml";
@@ -16,6 +18,7 @@ const HEADER: &str =
 pub struct Accepted {
     text: String,
     entries: Vec<Acceptance>,
+    gaps: Vec<GapEntry>,
 }
 
 #[derive(Clone, Debug)]
@@ -30,6 +33,21 @@ struct Acceptance {
 struct File {
     #[serde(default)]
     finding: Vec<Entry>,
+    #[serde(default)]
+    not_judged: Vec<GapEntry>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct GapEntry {
+    #[serde(default)]
+    function: String,
+    #[serde(default)]
+    file: String,
+    lines: usize,
+    /// For the people who read the file.
+    #[serde(default, rename = "reason")]
+    _reason: String,
 }
 
 #[derive(Deserialize)]
@@ -53,7 +71,7 @@ impl Accepted {
             let cause = Cause { rule: entry.rule.parse()?, function: entry.function, file: entry.file };
             entries.push(Acceptance { cause, functions: entry.affects });
         }
-        Ok(Accepted { text: text.to_owned(), entries })
+        Ok(Accepted { text: text.to_owned(), entries, gaps: file.not_judged })
     }
 
     /// Marks the findings that the file lists. Returns the entries that match none. `had_bare_names` is explained
@@ -86,6 +104,19 @@ impl Accepted {
         unused
     }
 
+    /// Marks the gaps that the file lists, and decides again whether enough has been judged. If a function has more
+    /// lines without a verdict than the file says, the further ones count against the floor.
+    pub fn mark_gaps(&self, outcome: &mut Outcome) {
+        outcome.coverage.lines_accepted = 0;
+        for gap in &mut outcome.gaps {
+            let entries = self.gaps.iter().filter(|it| it.function == gap.function && it.file == gap.file);
+            let tolerated = entries.map(|entry| entry.lines).max().unwrap_or(0);
+            gap.is_accepted = gap.lines <= tolerated;
+            outcome.coverage.lines_accepted += gap.lines.min(tolerated);
+        }
+        outcome.apply_floor();
+    }
+
     /// Whether the file accepts a client library's retries without naming functions, and so also those of future code.
     pub fn is_open_ended(&self, finding: &Finding) -> bool {
         finding.is_accepted
@@ -102,11 +133,7 @@ impl Accepted {
 
     /// The text of the file with these findings added.
     pub fn with<'a>(&self, findings: impl Iterator<Item = &'a Finding>) -> String {
-        let quoted = |text: &str| toml::Value::from(text).to_string();
-        let mut text = if self.text.trim().is_empty() { HEADER.to_owned() } else { self.text.clone() };
-        if !text.ends_with('\n') {
-            text.push('\n');
-        }
+        let mut text = self.text_to_append_to();
         for Finding { cause, title, functions, .. } in findings {
             text += &format!("\n# {title}\n[[finding]]\nrule = {}\n", quoted(&cause.rule.id()));
             text += &format!("function = {}\n", quoted(&cause.function));
@@ -121,6 +148,35 @@ impl Accepted {
         }
         text
     }
+
+    /// The text of the file with these gaps added.
+    pub fn with_gaps<'a>(&self, gaps: impl Iterator<Item = &'a Gap>) -> String {
+        let mut text = self.text_to_append_to();
+        for Gap { file, function, lines, reasons, .. } in gaps {
+            text.push('\n');
+            text.extend(reasons.iter().map(|reason| format!("# {}\n", one_line(reason, 200))));
+            text += "[[not_judged]]\n";
+            for (name, value) in [("function", function), ("file", file)] {
+                if !value.is_empty() {
+                    text += &format!("{name} = {}\n", quoted(value));
+                }
+            }
+            text += &format!("lines = {lines}\nreason = \"\"\n");
+        }
+        text
+    }
+
+    fn text_to_append_to(&self) -> String {
+        let mut text = if self.text.trim().is_empty() { HEADER.to_owned() } else { self.text.clone() };
+        if !text.ends_with('\n') {
+            text.push('\n');
+        }
+        text
+    }
+}
+
+fn quoted(text: &str) -> String {
+    toml::Value::from(text).to_string()
 }
 
 impl Acceptance {

@@ -23,11 +23,15 @@ pub struct Outcome {
     pub findings: Vec<Finding>,
     pub coverage: Coverage,
     pub omissions: Vec<Omission>,
+    /// The lines that are not judged, and that more time would not change, by file and function.
+    pub gaps: Vec<Gap>,
     pub failed_tests: Vec<FailedTest>,
     /// What breaks no rule, but is worth knowing.
     pub notes: BTreeSet<String>,
     /// Why the absence of findings would prove nothing.
     pub inconclusive: Option<String>,
+    /// The percentage that has to be judged. It is missing if the run is inconclusive for another reason.
+    pub floor: Option<u8>,
     /// The runner is one for which Squall 0.3 named methods without their class, as its accepted findings still do.
     pub had_bare_names: bool,
     /// The simulator could not run the command at all.
@@ -53,6 +57,8 @@ pub struct Coverage {
     pub lines_with_faults: usize,
     /// Those of them at which each fault has led to a verdict.
     pub lines_judged: usize,
+    /// The lines that are not judged, and that the file of accepted findings lists. They do not count against the floor.
+    pub lines_accepted: usize,
     /// The faults that were judged, by kind.
     pub faults: BTreeMap<&'static str, usize>,
     /// The rules that those faults could have broken.
@@ -68,6 +74,19 @@ pub struct Omission {
     pub reason: String,
     /// Source lines, or tests.
     pub places: Vec<String>,
+}
+
+/// The lines of one function that are not judged. Like a finding, it is known by its name, so that it outlasts edits.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Gap {
+    /// It is empty for commands without a source line.
+    pub file: String,
+    /// It is empty if only the file is known. Without a file, it has the commands and keys, or a test.
+    pub function: String,
+    pub lines: usize,
+    pub reasons: BTreeSet<String>,
+    /// The file of accepted findings lists it, with at least as many lines.
+    pub is_accepted: bool,
 }
 
 /// A test that fails before any fault, or a file that cannot be loaded. Without Squall, it may well pass.
@@ -90,9 +109,11 @@ impl Coverage {
     /// Why too little has been judged, or `None` if enough has. The share of the tests is checked too, because the
     /// source lines of a test that never ran are unknown, and so are missing from the share of the lines.
     pub(crate) fn shortfall(&self, min_percent: u8) -> Option<String> {
+        // Accepting every line must not turn a run that has judged nothing into a pass.
+        let accepted = if self.lines_judged > 0 { self.lines_accepted } else { 0 };
         let shares = [
             (self.tests - self.tests_left_out, self.tests, "tests were run"),
-            (self.lines_judged, self.lines, "source lines were judged"),
+            (self.lines_judged, self.lines - accepted, "source lines were judged"),
         ];
         let (part, all, what) =
             shares.into_iter().find(|(part, all, _)| 100 * part < usize::from(min_percent) * all)?;
@@ -123,9 +144,18 @@ impl Outcome {
         self.findings.iter().filter(|finding| !finding.is_accepted)
     }
 
+    /// Decides whether enough has been judged, unless the run is inconclusive for another reason.
+    pub(crate) fn apply_floor(&mut self) {
+        if let Some(percent) = self.floor {
+            self.inconclusive = self.coverage.shortfall(percent);
+        }
+    }
+
     /// Whether some of the project's code, or some fault in it, has not been judged.
     pub fn is_partial(&self) -> bool {
-        self.coverage.shortfall(100).is_some() || self.omissions.iter().any(|it| it.unit == FAULTS)
+        self.coverage.shortfall(100).is_some()
+            || self.coverage.lines_accepted > 0
+            || self.omissions.iter().any(|it| it.unit == FAULTS)
     }
 
     /// A finding stands even if other tests could not be judged.

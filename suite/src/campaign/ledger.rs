@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::data::Key;
 use crate::finding::{Rule, Selector};
-use crate::outcome::{FAULTS, Omission, TEST_TOO_LARGE};
+use crate::outcome::{FAULTS, Gap, OUT_OF_TIME, Omission, TEST_TOO_LARGE};
 use crate::patterns::statistics;
 use crate::plan::Sites;
 use crate::recording::{Frame, Operation, Origin, Recording, Request, Sender};
@@ -39,7 +39,9 @@ const ONLY_WAITING: &str = "they only wait for data that no test sends";
 pub(super) enum Place {
     /// A request's signature and its caller. Which of its lines stands for it is known only from all recordings.
     Path(Arc<str>, Option<Frame>),
-    /// A test, a file, or a source line.
+    /// A file and a line in it whose function is unknown. The line is zero if the whole file is meant.
+    InFile(String, u32),
+    /// A test, a file of tests, or a source line that has been derived from a path.
     Named(String),
 }
 
@@ -54,6 +56,14 @@ struct Account {
     lacks_a_verdict: bool,
     /// Some of its commands could get no fault.
     has_obstacle: bool,
+    /// Why commands or faults here were not judged.
+    reasons: BTreeSet<String>,
+}
+
+impl Account {
+    fn is_judged(&self) -> bool {
+        self.has_verdict && !self.lacks_a_verdict
+    }
 }
 
 #[derive(Default)]
@@ -73,6 +83,7 @@ pub(super) struct Balance {
     pub(super) lines_with_faults: usize,
     pub(super) lines_judged: usize,
     pub(super) omissions: Vec<Omission>,
+    pub(super) gaps: Vec<Gap>,
 }
 
 impl Ledger {
@@ -93,13 +104,15 @@ impl Ledger {
     /// Records an omission in the project's own code. Its place gets an account, so that it lowers the share of the
     /// judged lines unless another call there is judged.
     fn omit_from_project(&mut self, count: usize, unit: &'static str, reason: &str, place: Place) {
-        self.accounts.entry(place.clone()).or_default().has_obstacle = true;
+        let account = self.accounts.entry(place.clone()).or_default();
+        account.has_obstacle = true;
+        account.reasons.insert(reason.to_owned());
         self.omit(count, unit, reason, Some(place));
     }
 
     /// Nobody knows the source lines of such a file, so it counts as one.
     pub(super) fn omit_file(&mut self, file: String, reason: &str) {
-        self.omit_from_project(1, FILES, reason, Place::Named(file));
+        self.omit_from_project(1, FILES, reason, Place::InFile(file, 0));
     }
 
     /// Lists the counters that are left out of comparisons because their names suggest statistics. A name is no
@@ -144,15 +157,15 @@ impl Ledger {
             let place = self.place_of(request);
             let account = self.accounts.entry(place).or_default();
             match obstacles[position] {
-                Some(_) => account.has_obstacle = true,
+                Some(obstacle) => {
+                    account.has_obstacle = true;
+                    account.reasons.insert(obstacle.to_owned());
+                }
                 None => account.commands += commands,
             }
         }
         for unseen in &recording.unseen {
-            let place = match unseen.line {
-                0 => Place::Named(unseen.file.clone()),
-                line => Place::Named(format!("{}:{line}", unseen.file)),
-            };
+            let place = Place::InFile(unseen.file.clone(), unseen.line);
             // An entry without commands stands for a file that cannot be traced. Many tests report it, and it
             // counts once.
             if unseen.commands > 0 {
@@ -221,7 +234,9 @@ impl Ledger {
     pub(super) fn add_missing_verdict(&mut self, requests: [&Request; 2], reason: &str) {
         for request in requests {
             let place = self.place_of(request);
-            self.accounts.entry(place).or_default().lacks_a_verdict = true;
+            let account = self.accounts.entry(place).or_default();
+            account.lacks_a_verdict = true;
+            account.reasons.insert(reason.to_owned());
         }
         let place = self.place_of(requests[0]);
         self.omit(1, FAULTS, reason, Some(place));
@@ -239,19 +254,24 @@ impl Ledger {
     pub(super) fn balance(mut self, sites: &Sites, only: &[Selector]) -> Balance {
         self.settle_fixtures(sites);
         let mut lines: BTreeMap<String, Account> = BTreeMap::new();
+        let mut functions: BTreeMap<String, (String, String)> = BTreeMap::new();
         for (place, account) in &self.accounts {
             if only.is_empty() || self.is_selected(place, account, only) {
-                let line = lines.entry(self.name_of(place, sites)).or_default();
+                let name = self.name_of(place, sites);
+                functions.entry(name.clone()).or_insert_with(|| self.function_of(place, sites));
+                let line = lines.entry(name).or_default();
+                line.reasons.extend(account.reasons.iter().cloned());
                 line.commands += account.commands;
                 line.has_verdict |= account.has_verdict;
                 line.lacks_a_verdict |= account.lacks_a_verdict;
                 line.has_obstacle |= account.has_obstacle;
             }
         }
-        for (line, account) in &lines {
+        for (line, account) in &mut lines {
             // The plan gives every request a fault unless it only waits, so no other reason is left for this line.
             if !account.has_verdict && !account.lacks_a_verdict && !account.has_obstacle {
                 self.omit(account.commands, COMMANDS, ONLY_WAITING, Some(Place::Named(line.clone())));
+                account.reasons.insert(ONLY_WAITING.to_owned());
             }
         }
         let omissions = self.omissions.iter().map(|((unit, reason), (count, places))| {
@@ -262,7 +282,8 @@ impl Ledger {
         Balance {
             lines: lines.len(),
             lines_with_faults: lines.values().filter(|it| it.has_verdict).count(),
-            lines_judged: lines.values().filter(|it| it.has_verdict && !it.lacks_a_verdict).count(),
+            lines_judged: lines.values().filter(|it| it.is_judged()).count(),
+            gaps: gaps(&lines, &functions),
             omissions: omissions.collect(),
         }
     }
@@ -289,15 +310,46 @@ impl Ledger {
             || account.has_obstacle && only.iter().any(|selector| may_mean(selector, frames))
     }
 
+    /// The file and the function of a place, as a [`Gap`] has them.
+    fn function_of(&self, place: &Place, sites: &Sites) -> (String, String) {
+        if let Place::InFile(file, _) = place {
+            return (file.clone(), String::new());
+        }
+        match self.origins.get(place).and_then(|origin| sites.frame_of(origin)) {
+            Some(frame) => (frame.file.clone(), frame.function.clone()),
+            None => (String::new(), self.name_of(place, sites)),
+        }
+    }
+
     fn name_of(&self, place: &Place, sites: &Sites) -> String {
         match place {
-            Place::Named(name) => name.clone(),
+            Place::Named(name) | Place::InFile(name, 0) => name.clone(),
+            Place::InFile(file, line) => format!("{file}:{line}"),
             // Without source lines, the commands and keys have to stand for one.
             Place::Path(signature, _) => {
                 sites.line_of(&self.origins[place]).unwrap_or_else(|| signature.to_string())
             }
         }
     }
+}
+
+/// Groups the lines that are not judged. `functions` has the file and the function of each line.
+fn gaps(lines: &BTreeMap<String, Account>, functions: &BTreeMap<String, (String, String)>) -> Vec<Gap> {
+    let mut gaps: BTreeMap<&(String, String), Gap> = BTreeMap::new();
+    // Which lines the time does not reach changes from run to run, so nobody can accept them.
+    let is_gap = |account: &Account| !account.is_judged() && !account.reasons.contains(OUT_OF_TIME);
+    for (line, account) in lines.iter().filter(|(_, account)| is_gap(account)) {
+        let gap = gaps.entry(&functions[line]).or_insert_with_key(|(file, function)| Gap {
+            file: file.clone(),
+            function: function.clone(),
+            lines: 0,
+            reasons: BTreeSet::new(),
+            is_accepted: false,
+        });
+        gap.lines += 1;
+        gap.reasons.extend(account.reasons.iter().cloned());
+    }
+    gaps.into_values().collect()
 }
 
 /// Whether the selector names one of these calls, or no function at all.

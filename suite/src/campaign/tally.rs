@@ -203,9 +203,9 @@ impl Tally {
             commands_with_faults: self.requests_with_faults.values().sum(),
             ..outcome.coverage
         };
-        if outcome.inconclusive.is_none() {
-            outcome.inconclusive = outcome.coverage.shortfall(options.min_judged_percent);
-        }
+        outcome.gaps = balance.gaps;
+        outcome.floor = outcome.inconclusive.is_none().then_some(options.min_judged_percent);
+        outcome.apply_floor();
         let is_selected = |finding: &Finding| {
             only.is_empty() || only.iter().any(|it| finding.causes().any(|cause| it.matches(cause)))
         };

@@ -38,9 +38,14 @@ impl Sites {
         innermost.map_or(&origin.frames, |innermost| &origin.frames[..=innermost])
     }
 
+    /// The call that stands for a request in reports.
+    pub(crate) fn frame_of<'a>(&self, origin: &'a Origin) -> Option<&'a Frame> {
+        self.own_frames(origin).last().or(origin.caller.as_ref())
+    }
+
     /// The source line of a request, as reports name it.
     pub(crate) fn line_of(&self, origin: &Origin) -> Option<String> {
-        let frame = self.own_frames(origin).last().or(origin.caller.as_ref())?;
+        let frame = self.frame_of(origin)?;
         Some(format!("{}:{}", frame.file, frame.line))
     }
 

@@ -42,6 +42,7 @@ impl Report<'_> {
                 "lines": coverage.lines,
                 "lines_with_faults": coverage.lines_with_faults,
                 "lines_judged": coverage.lines_judged,
+                "lines_accepted": coverage.lines_accepted,
                 "faults": coverage.faults,
             },
             "not_judged": not_judged.collect::<Value>(),

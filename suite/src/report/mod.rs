@@ -122,7 +122,10 @@ impl Report<'_> {
             coverage.operations_with_faults,
             counted(coverage.operations, "operation"),
         );
-        let judged = format!("{} of {}", coverage.lines_judged, counted(coverage.lines, "source line"));
+        let mut judged = format!("{} of {}", coverage.lines_judged, counted(coverage.lines, "source line"));
+        if coverage.lines_accepted > 0 {
+            judged += &format!(", and {} accepted as not judged", coverage.lines_accepted);
+        }
         vec![("recorded", tests), ("faults", faults), ("got faults", reach), ("judged", judged)]
     }
 

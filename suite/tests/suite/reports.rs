@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_suite::accepted::Accepted;
 use squall_suite::finding::{Cause, Example, Finding, Rule, Severity, Step};
-use squall_suite::outcome::{Coverage, Outcome, Status};
+use squall_suite::outcome::{Coverage, Gap, Outcome, Status};
 use squall_suite::report::Report;
 
 const AWKWARD: &str = "a'b \"<i>&$(x)";
@@ -117,4 +117,44 @@ fn the_terminal_shows_each_severity_once_above_its_findings() {
     let headings = text.lines().filter(|line| line.starts_with("== ") || line.starts_with("race in "));
     let beginnings: Vec<&str> = headings.filter_map(|line| line.split(':').next()).collect();
     assert_eq!(beginnings, ["== high severity", "race in a", "race in b", "== low severity", "race in c"]);
+}
+
+fn gap(function: &str, lines: usize) -> Gap {
+    let reasons = BTreeSet::from(["a reason\nin two lines".to_owned()]);
+    Gap { file: "app.py".to_owned(), function: function.to_owned(), lines, reasons, is_accepted: false }
+}
+
+fn outcome_with_gaps(lines_judged: usize, gaps: &[Gap]) -> Outcome {
+    let lines = lines_judged + gaps.iter().map(|gap| gap.lines).sum::<usize>();
+    let coverage = Coverage { lines, lines_judged, ..Coverage::default() };
+    Outcome { gaps: gaps.to_vec(), coverage, floor: Some(90), ..Outcome::default() }
+}
+
+#[test]
+fn accepted_gaps_do_not_count_against_the_floor_and_new_ones_do() {
+    let text = Accepted::default().with_gaps([gap(AWKWARD, 2)].iter());
+    let accepted = Accepted::parse(&text).expect("what was written can be read");
+    for (lines_judged, gaps, status) in [
+        (3, vec![gap(AWKWARD, 2)], Status::Passed),
+        (3, vec![gap(AWKWARD, 1)], Status::Passed),
+        (3, vec![gap(AWKWARD, 3)], Status::Inconclusive),
+        (3, vec![gap(AWKWARD, 1), gap("new", 1)], Status::Inconclusive),
+        (3, vec![Gap { file: "other.py".to_owned(), ..gap(AWKWARD, 2) }], Status::Inconclusive),
+        (0, vec![gap(AWKWARD, 2)], Status::Inconclusive),
+    ] {
+        let mut outcome = outcome_with_gaps(lines_judged, &gaps);
+        accepted.mark_gaps(&mut outcome);
+        assert_eq!(outcome.status(), status, "{outcome:#?}");
+        assert!(outcome.is_partial(), "{outcome:#?}");
+    }
+}
+
+#[test]
+fn accepted_gaps_excuse_no_other_doubt() {
+    let gaps = [gap("f", 2)];
+    let accepted = Accepted::parse(&Accepted::default().with_gaps(gaps.iter())).expect("it can be read");
+    let inconclusive = Some("a test fails".to_owned());
+    let mut outcome = Outcome { inconclusive, floor: None, ..outcome_with_gaps(3, &gaps) };
+    accepted.mark_gaps(&mut outcome);
+    assert_eq!(outcome.status(), Status::Inconclusive);
 }
