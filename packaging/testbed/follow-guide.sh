@@ -3,7 +3,7 @@
 # docs/testing/suites.md. It fails unless that reports exactly the guide's two findings.
 #
 #   packaging/testbed/follow-guide.sh WHEEL [OPTION...]         with pytest; the options are those of `squall test`
-#   packaging/testbed/follow-guide.sh NPM-PACKAGE [OPTION...]   with vitest
+#   packaging/testbed/follow-guide.sh NPM-PACKAGE [OPTION...]   with vitest; the package of a platform, beside squall-testbed
 #
 # The project is outside the checkout, and cargo's folder is not on its PATH. If root starts this script, the user is
 # `nobody`. Needs Python with venv, or npm, and downloads the test runner and the client. It also has to work with the
@@ -16,6 +16,8 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 package=$work/$(basename "$1")
 cp "$1" "$package"
+commands=$work/commands.tgz
+[[ $1 != *.tgz ]] || cp "$(sed -E 's/-(linux|darwin)-[a-z0-9]+(-[^/]+)$/\2/' <<< "$1")" "$commands"
 shift
 mkdir "$work/home" "$work/shop"
 cd "$work/shop"
@@ -65,7 +67,7 @@ case $package in
     *.tgz)
         cp "$checkout"/packaging/testbed/shop/* .
         "${as_user[@]}" npm init --yes > /dev/null
-        "${as_user[@]}" npm install --loglevel error --no-fund --no-audit --ignore-scripts "$package" ioredis vitest@4
+        "${as_user[@]}" npm install --loglevel error --no-fund --no-audit --ignore-scripts "$commands" "$package" ioredis vitest
         "${as_user[@]}" node_modules/.bin/squall-server --version
         # Without `--no`, a package that lacks the command would make npx download a stranger's package of that name.
         expect_findings addPoints logIn npx --no -- squall test "$@" -- vitest run

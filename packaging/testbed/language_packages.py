@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Packs `squall` and `squall-server` as a wheel for pip and as a package for npm.
+"""Packs `squall` and `squall-server` as a wheel for pip and as packages for npm.
 
-Neither package has a launcher or an installation script. Their commands are the programs themselves, so signals and
-exit statuses pass through nothing else, and `squall` finds the server beside it.
+No package has an installation script. The wheel's commands are the programs themselves. For npm, each platform has a
+package with the programs, and one further package has the commands: npm 9 and 10 remove the commands of an optional
+package that they skip, even if another package has commands of the same names.
 """
 
 import argparse
@@ -15,6 +16,7 @@ import re
 import stat
 import tarfile
 import zipfile
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,6 +24,7 @@ ROOT = Path(__file__).resolve().parents[2]
 NAME = "squall-testbed"
 SUMMARY = "Finds races, doubled writes and missing TTLs in code that uses Redis, with the tests that you have"
 PROGRAMS = ["squall", "squall-server"]
+OWN_LICENCES = [ROOT / "LICENSE-MIT", ROOT / "LICENSE-APACHE"]
 DESCRIPTION = """\
 # Squall's testbed
 
@@ -68,7 +71,7 @@ class Member:
 
 @dataclass(frozen=True)
 class Contents:
-    """What both packages are made from."""
+    """What all packages are made from."""
 
     platform: Platform
     programs: Path
@@ -149,26 +152,39 @@ def write_wheel(contents: Contents, folder: Path, compression_level: int) -> Non
             archive.writestr(entry, member.content, zipfile.ZIP_DEFLATED, compression_level)
 
 
-def write_npm_package(contents: Contents, folder: Path, compression_level: int) -> None:
-    version = workspace_setting("version")
+def write_npm_packages(contents: Contents, folder: Path, compression_level: int) -> None:
     # Each platform has its own name, so that a project can list them all as optional dependencies.
     name = f"{NAME}-{contents.platform.npm_os}-{contents.platform.npm_cpu}"
+    limits = {"os": [contents.platform.npm_os], "cpu": [contents.platform.npm_cpu]}
+    programs = [*contents.licences_in("package"), *contents.programs_in("package/bin")]
+    write_npm_package(name, limits, programs, folder, compression_level)
+
+    # Yarn takes a command for JavaScript unless it is a binary or has this suffix.
+    commands = {program: f"bin/{program}.bin" for program in PROGRAMS}
+    script = (Path(__file__).parent / "npm-command.sh").read_bytes()
+    members = [Member(f"package/{licence.name}", licence.read_bytes()) for licence in OWN_LICENCES]
+    for program, path in commands.items():
+        members.append(Member(f"package/{path}", script.replace(b"@PROGRAM@", program.encode()), 0o755))
+    write_npm_package(NAME, {"bin": commands}, members, folder, compression_level)
+
+
+def write_npm_package(
+    name: str, fields: Mapping[str, object], files: list[Member], folder: Path, compression_level: int
+) -> None:
+    version = workspace_setting("version")
     manifest = {
         "name": name,
         "version": version,
         "description": SUMMARY,
         "license": workspace_setting("license"),
-        "os": [contents.platform.npm_os],
-        "cpu": [contents.platform.npm_cpu],
-        "bin": {program: f"bin/{program}" for program in PROGRAMS},
+        **fields,
         # Yarn would keep the package in a zip file, from which no program can be started.
         "preferUnplugged": True,
     }
     members = [
         text_member("package/package.json", [json.dumps(manifest, indent=2)]),
         Member("package/README.md", DESCRIPTION.encode()),
-        *contents.licences_in("package"),
-        *contents.programs_in("package/bin"),
+        *files,
     ]
 
     compressed = gzip.GzipFile(folder / f"{name}-{version}.tgz", "wb", compression_level, mtime=0)
@@ -189,7 +205,7 @@ def main() -> None:
     parser.add_argument("--uncompressed", action="store_true", help="save time, for packages that are only tested")
     arguments = parser.parse_args()
 
-    licences = [ROOT / "LICENSE-MIT", ROOT / "LICENSE-APACHE"]
+    licences = list(OWN_LICENCES)
     if arguments.licences:
         licences.append(arguments.licences)
     contents = Contents(PLATFORMS[arguments.platform], arguments.programs, licences)
@@ -197,7 +213,7 @@ def main() -> None:
     try:
         arguments.folder.mkdir(parents=True, exist_ok=True)
         write_wheel(contents, arguments.folder, compression_level)
-        write_npm_package(contents, arguments.folder, compression_level)
+        write_npm_packages(contents, arguments.folder, compression_level)
     except OSError as error:
         raise SystemExit(f"cannot make the packages: {error}") from error
 
