@@ -118,10 +118,13 @@ impl Coverage {
         let (part, all, what) =
             shares.into_iter().find(|(part, all, _)| 100 * part < usize::from(min_percent) * all)?;
         let percent = 100 * part / all;
-        Some(format!(
-            "only {part} of {all} {what}, which is {percent} % and less than {min_percent} %. To let a run pass with \
-             that, give --min-judged {percent}"
-        ))
+        let mut reason =
+            format!("only {part} of {all} {what}, which is {percent} % and less than {min_percent} %");
+        // Without any floor, a pass would mean nothing.
+        if percent > 0 {
+            reason += &format!(". To let a run pass with that, give --min-judged {percent}");
+        }
+        Some(reason)
     }
 }
 
