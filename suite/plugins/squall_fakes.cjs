@@ -92,7 +92,9 @@ class Fakes {
       }
     }
     this.clients.hasRedirected = true;
-    return Object.assign(RedisMock, { Cluster, Command: load('Command'), Pipeline: load('Pipeline'), default: RedisMock });
+    const exported = { Cluster, Command: load('Command'), Pipeline: load('Pipeline'), default: RedisMock };
+    // Once the main file of ioredis is loaded, the real class has getters of these names, which refuse an assignment.
+    return Object.defineProperties(RedisMock, Object.getOwnPropertyDescriptors(exported));
   }
 
   /** The fake imitates node-redis before version 4. It stays if the project has no such version. */
