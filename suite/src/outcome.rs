@@ -111,9 +111,14 @@ impl Coverage {
     pub(crate) fn shortfall(&self, min_percent: u8) -> Option<String> {
         // Accepting every line must not turn a run that has judged nothing into a pass.
         let accepted = if self.lines_judged > 0 { self.lines_accepted } else { 0 };
+        let lines = if accepted > 0 {
+            "source lines beside the accepted ones were judged"
+        } else {
+            "source lines were judged"
+        };
         let shares = [
             (self.tests - self.tests_left_out, self.tests, "tests were run"),
-            (self.lines_judged, self.lines - accepted, "source lines were judged"),
+            (self.lines_judged, self.lines - accepted, lines),
         ];
         let (part, all, what) =
             shares.into_iter().find(|(part, all, _)| 100 * part < usize::from(min_percent) * all)?;
