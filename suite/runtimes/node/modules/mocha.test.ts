@@ -1,0 +1,6 @@
+import addPoints, { db } from './points.js';
+
+const user: string = 'ada';
+
+after(() => db.disconnect());
+it('adds', () => addPoints(user));

@@ -1,0 +1,1 @@
+require('./real.cjs')(test);

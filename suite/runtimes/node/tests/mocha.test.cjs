@@ -1,0 +1,2 @@
+require('./real.cjs')(it);
+require('./fakes.cjs')(it);
