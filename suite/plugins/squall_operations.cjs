@@ -11,6 +11,8 @@ const http = require('http');
 const { setTimeout: sleep } = require('timers/promises');
 const { inspect, types } = require('util');
 const { CLIENT_PACKAGE, Clients } = require('./squall_clients.cjs');
+const { contain, containAround } = require('./squall_errors.cjs');
+const { Fakes } = require('./squall_fakes.cjs');
 const { Effects, describe, findMocks, isError, isMachinery, isOpaque, wellFormed } = require('./squall_results.cjs');
 
 const { nextTick } = process;
@@ -28,10 +30,14 @@ class Operation {
     // The call of a retry helper has no ID until it calls the project.
     this.id = undefined;
     this.isBackground = isBackground;
+    // If it is a step of a generator: the ID of the first step.
+    this.generator = undefined;
     this.effects = effects;
     this.isOpen = true;
     this.hasSent = false;
     this.pendingReplies = 0;
+    // How often it has printed something since its first request.
+    this.logs = 0;
     // Once its function has returned, it waits for a `promise`, a `thenable`, a `callback`, a `step` or its `replies`.
     this.awaits = undefined;
     this.promise = undefined;
@@ -50,12 +56,14 @@ class Tracker {
     this.sources = sources;
     this.control = control;
     this.clients = new Clients(settings, this);
+    this.fakes = new Fakes(this.clients);
     this.context = new AsyncLocalStorage();
     this.open = new Set();
     this.active = undefined;
     this.reset({}, () => {});
     this.trackWebRequests();
     this.trackErrorEvents();
+    this.trackLogs();
   }
 
   /** Prepares for another run. `onTarget` is called when the operation that the order names begins. */
@@ -70,6 +78,7 @@ class Tracker {
     this.unjudged = new Map();
     this.isInBody = false;
     this.clients.reset(order.redirects ?? false);
+    this.fakes.reset();
   }
 
   current() {
@@ -106,6 +115,10 @@ class Tracker {
 
   /** Each instrumented function calls this with its key, its `this`, the scope around it, its body and its arguments. */
   call(key, receiver, scope, body, ...parameters) {
+    return containAround(body, parameters, (standIn) => this.follow(key, receiver, scope, standIn, parameters));
+  }
+
+  follow(key, receiver, scope, body, parameters) {
     const callee = this.sources.functionOf(key);
     if (callee.role === 'test') return this.callTest(callee, body, parameters);
     if (callee.role === 'fake') return this.callFake(callee, body, parameters);
@@ -147,7 +160,7 @@ class Tracker {
     return this.context.run(TEST, body, ...parameters);
   }
 
-  /** The proxy sees nothing of a fake, and without this a test that uses one would count as judged. */
+  /** The proxy sees nothing of a fake that is left alone, and without this a test that uses one would count as judged. */
   callFake(callee, body, parameters) {
     const [outer] = this.current();
     if (this.isInFake) return body(...parameters);
@@ -170,8 +183,12 @@ class Tracker {
   steps(key, receiver, generator) {
     if (this.sources.functionOf(key).role !== 'project') return generator;
     let unfinished;
+    let firstStep;
     const step = (method) => (value) => {
       const advance = () => {
+        const [, operation] = this.current();
+        firstStep ??= operation?.id;
+        if (operation) operation.generator = firstStep;
         const result = generator[method](value);
         // A coroutine yields what it waits for. If that ended the operation, its read and its write could not race.
         unfinished = !result.done && isThenable(result.value) ? this.context.getStore() : undefined;
@@ -305,6 +322,7 @@ class Tracker {
       operation: operation.id,
       result: hasRaised ? null : (text ?? describe(value)),
       effects: operation.effects.summary(),
+      logs: operation.logs,
       is_opaque: Boolean(isUnknown) || isOpaque(value) || operation.effects.mayHideError(),
     });
   }
@@ -369,6 +387,22 @@ class Tracker {
     };
   }
 
+  /** The console and most loggers end in one of the two standard streams. */
+  trackLogs() {
+    for (const stream of [process.stdout, process.stderr]) {
+      const { write } = stream;
+      stream.write = (...parameters) => {
+        this.noteLog();
+        return write.apply(stream, parameters);
+      };
+    }
+  }
+
+  noteLog() {
+    const [, open] = this.current();
+    if (open?.hasSent) open.logs++;
+  }
+
   /** Where the command comes from that is being queued. */
   origin() {
     const [context, open] = this.current();
@@ -382,7 +416,7 @@ class Tracker {
     if (open?.id) {
       open.hasSent = true;
       open.effects.noteRequest();
-      return { ...origin, operation: open.id, background: open.isBackground };
+      return { ...origin, operation: open.id, generator: open.generator, background: open.isBackground };
     }
     if (!this.isInBody) return { ...origin, sender: 'fixture' };
     if (context.chain.length > 0) {
@@ -418,6 +452,10 @@ class Tracker {
     this.noteUnjudged(file, 0, wellFormed(`it could not be instrumented: ${error}`), 0);
   }
 }
+
+// These also run outside of `call`: when a promise settles, or when a client queues a command.
+contain(Tracker, ['end', 'awaitReply']);
+contain(Tracker, ['origin'], {});
 
 /** An entry of a chain. It stands for one call of the function, so that `Sources.frames` can note where that was made. */
 function callOf({ key, name, file, start }) {

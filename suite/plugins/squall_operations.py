@@ -13,6 +13,7 @@ import dataclasses
 import dis
 import functools
 import inspect
+import mmap
 import os
 import sys
 import threading
@@ -21,9 +22,10 @@ import types
 from collections import Counter
 from collections.abc import Callable, Iterator
 from types import CodeType, FrameType
-from typing import Any
+from typing import Any, Tuple
 
 from squall_answers import describe_result, describe_state, describe_value
+from squall_errors import contained
 from squall_imports import CLIENTS
 from squall_sources import Kind, Sources
 
@@ -33,9 +35,14 @@ FIXTURE_METHODS = {"setUp", "tearDown", "doCleanups", "asyncSetUp", "asyncTearDo
 TEST_LIBRARIES = ("_pytest", "pytest", "mock", "hypothesis")
 # An error that is only logged has not reached the caller.
 LOGGER_METHODS = {"debug", "info", "warn", "warning", "error", "exception", "critical", "log"}
+# A logger of any package reports trouble through one of these.
+WARNING_METHODS = {"warn", "warning", "error", "exception", "critical"}
 WRAPPERS_MAX = 10
 CALLBACK_ARGUMENTS_MAX = 20
 GENERATORS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+
+# A function, its file, and a line.
+Position = Tuple[str, str, int]  # noqa: UP006 (Python 3.8 evaluates an alias, and cannot subscript `tuple`)
 
 
 @dataclasses.dataclass
@@ -44,7 +51,7 @@ class Operation:
     # None once it has ended.
     frame: FrameType | None
     # Its function, file and first line, if that function is the project's.
-    root: tuple[str, str, int] | None
+    root: Position | None
     # The project has begun it by itself, and no caller waits for its result.
     is_background: bool
     is_web_request: bool
@@ -54,6 +61,10 @@ class Operation:
     state: dict[str, str] | None = None
     # The functions of the test that it has called since then, each with the arguments of those calls.
     callbacks: dict[str, set[str]] = dataclasses.field(default_factory=dict)
+    # The warnings that it has logged since then.
+    logs: int = 0
+    # If it is a step of a generator: the ID of the first step.
+    generator: str | None = None
     # The instruction at which its frame last saw an exception.
     raised_at: int = -1
     # The last call of the client library, and all that it has sent, which includes the greetings after a reconnect.
@@ -78,6 +89,11 @@ class Operation:
 
 # Tasks and threads inherit it. What they do after the operation has ended is background work.
 CURRENT: contextvars.ContextVar[Operation | None] = contextvars.ContextVar("squall_operation", default=None)
+# While the project calls a library within a web request: its lines that have led to that call. A task or a thread
+# that the library starts inherits them, and has no other line of the project to show for its commands.
+HANDOVER: contextvars.ContextVar[tuple[Position, ...]] = contextvars.ContextVar("squall_handover", default=())
+# In a process that a fixture has forked: the calls that were under way then.
+FRAMES_BEFORE_FORK: set[FrameType] = set()
 
 
 class Tracker:
@@ -86,7 +102,8 @@ class Tracker:
     def __init__(self) -> None:
         self.sources: Sources | None = None
         self.is_installed = False
-        self.is_in_body = False
+        # Its one byte says whether the body of the test is running. A server that a fixture has forked shares it.
+        self.phase: bytearray | mmap.mmap = bytearray(1)
         self.loops: set[str] = set()
         self.target: str | None = None
         self.report: Callable[..., Any] = lambda event, **details: None
@@ -94,11 +111,21 @@ class Tracker:
         # The context managers that have been entered, by the identity of their object or generator. Each has its
         # operation, which goes on when it is left, and the description of the value that it has given.
         self.entered: dict[int, tuple[Operation, tuple[str | None, bool]]] = {}
+        # The ID of each generator's first step, by the identity of its frame.
+        self.first_steps: dict[int, str] = {}
         # Tells the operations of a process that the test has forked from those of its parent.
         self.process_suffix = ""
         self.forks = 0
         # By file, line and reason: the commands of the project that have not passed the proxy.
         self.unseen: Counter[tuple[str, int, str]] = Counter()
+
+    @property
+    def is_in_body(self) -> bool:
+        return self.phase[0] == 1
+
+    def begin_run(self, sources: Sources) -> None:
+        self.sources = sources
+        self.phase = mmap.mmap(-1, 1)
 
     def install(self) -> None:
         """Follows the threads that start from now on. A worker's thread is often older than the test."""
@@ -115,24 +142,30 @@ class Tracker:
         self.forks += self.sources is not None
 
     def enter_fork(self) -> None:
-        if self.sources is not None:
-            self.process_suffix += f".{self.forks}"
+        if self.sources is None:
+            return
+        self.process_suffix += f".{self.forks}"
+        if not self.is_in_body:
+            # The fixture stays on the stack of this process, but what it does later is caused by the test.
+            FRAMES_BEFORE_FORK.update(stack_of(self.sources, sys._getframe(1)))
+            sys.settrace(self.on_call)
 
     def start(self) -> None:
-        self.is_in_body = True
+        self.phase[0] = 1
         sys.settrace(self.on_call)
 
     def stop(self) -> None:
         sys.settrace(None)
-        self.is_in_body = False
+        self.phase[0] = 0
 
+    @contained
     def on_call(self, frame: FrameType, event: str, argument: Any) -> Any:
         if not self.is_in_body or self.sources is None:
             return None
         current = CURRENT.get()
         if current is not None and current.is_open:
             self.note_inner_call(self.sources, current, frame)
-            return None
+            return follow_handover(self.sources, frame) if current.is_web_request else None
         name = self.operation_name(self.sources, frame)
         if name is None or name in self.loops:
             return None
@@ -178,6 +211,11 @@ class Tracker:
             process=os.getpid(),
             arguments=arguments_of(frame) if is_project and not is_background else {},
         )
+        if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
+            # A new frame may have the identity of one that is gone.
+            if is_at_start(frame):
+                self.first_steps.pop(id(frame), None)
+            operation.generator = self.first_steps.setdefault(id(frame), operation.id)
         CURRENT.set(operation)
         if operation.id == self.target:
             self.report("begin")
@@ -186,6 +224,8 @@ class Tracker:
     def note_inner_call(self, sources: Sources, operation: Operation, frame: FrameType) -> None:
         code = frame.f_code
         kind = sources.kind_of(code)
+        if operation.has_sent and code.co_name in WARNING_METHODS:
+            operation.logs += 1
         if kind is Kind.TEST and is_test_function(sources, code) and is_at_start(frame) and not operation.has_sent:
             # It was a decorator or a base class of the test, which the project provides.
             operation.frame = None
@@ -198,11 +238,16 @@ class Tracker:
                 operation.arguments = arguments_of(frame)
         elif (kind is Kind.TEST and is_at_start(frame)) or code.co_name == "_increment_mock_call":
             arguments = arguments_of(frame)
-            name = code.co_name if kind is Kind.TEST else str(vars(arguments["self"]).get("_mock_name") or "mock")
+            name = code.co_name
+            if kind is not Kind.TEST:
+                # The package `mock` does not call its receiver `self`.
+                mock = arguments.pop(code.co_varnames[0])
+                name = str(vars(mock).get("_mock_name") or "mock")
             calls = operation.callbacks.setdefault(name, set()) if name not in LOGGER_METHODS else set()
             if len(calls) < CALLBACK_ARGUMENTS_MAX:
                 calls.add(describe_value([value for name, value in arguments.items() if name != "self"]))
 
+    @contained
     def on_event(self, operation: Operation, outer: Operation | None, frame: FrameType, event: str, value: Any) -> Any:
         if event == "exception":
             operation.raised_at = frame.f_lasti
@@ -229,7 +274,8 @@ class Tracker:
             elif not has_raised and context_manager_of(frame, "enter"):
                 self.entered[context_manager_of(frame, "enter")] = (operation, (text, is_opaque))
                 return
-            self.report("end", operation=operation.id, result=text, is_opaque=is_opaque, effects=operation.effects())
+            answer = {"result": text, "is_opaque": is_opaque, "effects": operation.effects(), "logs": operation.logs}
+            self.report("end", operation=operation.id, **answer)
         operation.arguments = {}
 
     def origin(self, client: str, sender: FrameType, payload: bytes) -> dict[str, Any]:
@@ -240,6 +286,9 @@ class Tracker:
         stack = list(stack_of(sources, sender))
         own = [frame for frame in stack if sources.kind_of(frame.f_code) is Kind.PROJECT]
         frames = [position_of(sources, frame) for frame in reversed(own)]
+        # The stack of a task or a thread has none of the view's frames, or only those above its event loop.
+        if HANDOVER.get()[: len(frames)] == tuple(frames):
+            frames = list(HANDOVER.get())
         origin: dict[str, Any] = {"client": client, "frames": frames}
         operation = CURRENT.get()
         # A task or a thread has a stack of its own, which begins below the operation.
@@ -276,7 +325,12 @@ class Tracker:
             operation.sent_by_call.clear()
         is_resent = payload in operation.sent_by_call
         operation.sent_by_call.add(payload)
-        return {"operation": operation.id, "background": operation.is_background, "resent": is_resent}
+        return {
+            "operation": operation.id,
+            "generator": operation.generator,
+            "background": operation.is_background,
+            "resent": is_resent,
+        }
 
     def note_unseen(self, sender: FrameType, reason: str, commands: int) -> None:
         if self.sources is None or not self.is_in_body or commands == 0:
@@ -291,30 +345,58 @@ class Tracker:
 TRACKER = Tracker()
 
 
+def follow_handover(sources: Sources, frame: FrameType) -> Callable[..., None] | None:
+    """If the project makes this call, sets `HANDOVER`, and returns a trace function that restores it afterwards."""
+    is_called_by_project = frame.f_back is not None and sources.kind_of(frame.f_back.f_code) is Kind.PROJECT
+    if not is_called_by_project or sources.kind_of(frame.f_code) is Kind.PROJECT:
+        return None
+    callers = [caller for caller in stack_of(sources, frame) if sources.kind_of(caller.f_code) is Kind.PROJECT]
+    outer = HANDOVER.get()
+    HANDOVER.set(tuple(position_of(sources, caller) for caller in reversed(callers)))
+
+    def restore(_frame: FrameType, event: str, _value: Any) -> None:
+        if event == "return":
+            HANDOVER.set(outer)
+
+    frame.f_trace_lines = False
+    return restore
+
+
 def pass_operation_to_threads() -> None:
     """Work that an operation hands to a thread or to a pool belongs to it, for as long as the operation lasts."""
     submit = concurrent.futures.ThreadPoolExecutor.submit
     start = threading.Thread.start
     bootstrap = threading.Thread._bootstrap_inner  # type: ignore[attr-defined]
 
+    def enter(operation: Operation | None, handover: tuple[Position, ...]) -> None:
+        CURRENT.set(operation)
+        HANDOVER.set(handover)
+
     def submit_within_operation(pool: Any, function: Callable[..., Any], /, *arguments: Any, **options: Any) -> Any:
         operation = CURRENT.get()
+        handover = HANDOVER.get()
 
         def within_operation() -> Any:
-            token = CURRENT.set(operation)
+            earlier = (CURRENT.get(), HANDOVER.get())
+            enter(operation, handover)
             try:
                 return function(*arguments, **options)
             finally:
-                CURRENT.reset(token)
+                enter(*earlier)
 
         return submit(pool, within_operation)
 
     def start_within_operation(thread: Any) -> None:
-        thread._squall_operation = CURRENT.get()
+        thread._squall_inherited = (CURRENT.get(), HANDOVER.get())
         start(thread)
 
     def bootstrap_within_operation(thread: Any) -> None:
-        CURRENT.set(vars(thread).pop("_squall_operation", None))
+        inherited = vars(thread).pop("_squall_inherited", (None, ()))
+        # Since Python 3.14, a thread does its work in a context that it has got at its start.
+        context = vars(thread).get("_context")
+        if isinstance(context, contextvars.Context):
+            context.run(enter, *inherited)
+        enter(*inherited)
         bootstrap(thread)
 
     concurrent.futures.ThreadPoolExecutor.submit = submit_within_operation  # type: ignore[method-assign]
@@ -342,7 +424,7 @@ def stack_of(sources: Sources, frame: FrameType | None) -> Iterator[FrameType]:
     """The frames up to the test or the runner. The project's script that has started the runner is left out."""
     while frame is not None and frame.f_globals.get("__name__") != "squall_session":
         yield frame
-        if is_test_function(sources, frame.f_code):
+        if is_test_function(sources, frame.f_code) or frame.f_back in FRAMES_BEFORE_FORK:
             return
         frame = frame.f_back
 
@@ -362,7 +444,7 @@ def is_test_function(sources: Sources, code: CodeType) -> bool:
     return code.co_name.startswith("test") and sources.kind_of(code) is Kind.TEST
 
 
-def position_of(sources: Sources, frame: FrameType) -> tuple[str, str, int]:
+def position_of(sources: Sources, frame: FrameType) -> Position:
     return (*sources.describe(frame.f_code, frame.f_code.co_filename), frame.f_lineno or 0)
 
 

@@ -6,6 +6,9 @@ use std::str::FromStr;
 
 use crate::compare::Mismatch;
 
+/// Stands between the function that sends a script and its caller, in the names of [`Finding::functions`].
+pub(crate) const CALLED_FROM: &str = ", called from ";
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Rule {
     /// A retry after a lost reply has applied a write twice.
@@ -90,6 +93,17 @@ impl Severity {
             Severity::High => "high",
             Severity::Medium => "medium",
             Severity::Low => "low",
+        }
+    }
+
+    /// The harm that it stands for.
+    pub(crate) fn meaning(self) -> &'static str {
+        match self {
+            Severity::High => "data is lost or doubled, or work stops for good",
+            Severity::Medium => {
+                "a check is passed twice, a key stays, or harm takes a long pause or a client's setting"
+            }
+            Severity::Low => "the data is right, or becomes so with the next call",
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_guest::HaltKind;
 
 use crate::finding::{Finding, Rule};
+use crate::mask::one_line;
 
 /// The unit of the omissions that count faults without a verdict.
 pub(crate) const FAULTS: &str = "fault";
@@ -22,11 +23,15 @@ pub struct Outcome {
     pub findings: Vec<Finding>,
     pub coverage: Coverage,
     pub omissions: Vec<Omission>,
+    /// The lines that are not judged, and that more time would not change, by file and function.
+    pub gaps: Vec<Gap>,
     pub failed_tests: Vec<FailedTest>,
     /// What breaks no rule, but is worth knowing.
     pub notes: BTreeSet<String>,
     /// Why the absence of findings would prove nothing.
     pub inconclusive: Option<String>,
+    /// The percentage that has to be judged. It is missing if the run is inconclusive for another reason.
+    pub floor: Option<u8>,
     /// The runner is one for which Squall 0.3 named methods without their class, as its accepted findings still do.
     pub had_bare_names: bool,
     /// The simulator could not run the command at all.
@@ -40,7 +45,7 @@ pub struct Coverage {
     pub tests_recorded: usize,
     /// Those of them in which the project's code has sent a command.
     pub tests_with_operations: usize,
-    /// The tests for which the time has not sufficed, or which need the simulator.
+    /// The tests for which the time has not sufficed, which need the simulator, or in which the plugin has failed.
     pub tests_left_out: usize,
     pub operations: usize,
     /// The commands of those operations. Without a plugin, all commands.
@@ -52,6 +57,8 @@ pub struct Coverage {
     pub lines_with_faults: usize,
     /// Those of them at which each fault has led to a verdict.
     pub lines_judged: usize,
+    /// The lines that are not judged, and that the file of accepted findings lists. They do not count against the floor.
+    pub lines_accepted: usize,
     /// The faults that were judged, by kind.
     pub faults: BTreeMap<&'static str, usize>,
     /// The rules that those faults could have broken.
@@ -69,11 +76,26 @@ pub struct Omission {
     pub places: Vec<String>,
 }
 
-/// A test that fails without faults, or a file that cannot be loaded.
+/// The lines of one function that are not judged. Like a finding, it is known by its name, so that it outlasts edits.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Gap {
+    /// It is empty for commands without a source line.
+    pub file: String,
+    /// It is empty if only the file is known. Without a file, it has the commands and keys, or a test.
+    pub function: String,
+    pub lines: usize,
+    pub reasons: BTreeSet<String>,
+    /// The file of accepted findings lists it, with at least as many lines.
+    pub is_accepted: bool,
+}
+
+/// A test that fails before any fault, or a file that cannot be loaded. Without Squall, it may well pass.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FailedTest {
     pub test: String,
     pub message: String,
+    /// The last lines that the command has printed meanwhile, and then the traceback.
+    pub output: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -87,17 +109,27 @@ impl Coverage {
     /// Why too little has been judged, or `None` if enough has. The share of the tests is checked too, because the
     /// source lines of a test that never ran are unknown, and so are missing from the share of the lines.
     pub(crate) fn shortfall(&self, min_percent: u8) -> Option<String> {
+        // Accepting every line must not turn a run that has judged nothing into a pass.
+        let accepted = if self.lines_judged > 0 { self.lines_accepted } else { 0 };
+        let lines = if accepted > 0 {
+            "source lines beside the accepted ones were judged"
+        } else {
+            "source lines were judged"
+        };
         let shares = [
             (self.tests - self.tests_left_out, self.tests, "tests were run"),
-            (self.lines_judged, self.lines, "source lines were judged"),
+            (self.lines_judged, self.lines - accepted, lines),
         ];
         let (part, all, what) =
             shares.into_iter().find(|(part, all, _)| 100 * part < usize::from(min_percent) * all)?;
         let percent = 100 * part / all;
-        Some(format!(
-            "only {part} of {all} {what}, which is {percent} % and less than {min_percent} %. To let a run pass with \
-             that, give --min-judged {percent}"
-        ))
+        let mut reason =
+            format!("only {part} of {all} {what}, which is {percent} % and less than {min_percent} %");
+        // Without any floor, a pass would mean nothing.
+        if percent > 0 {
+            reason += &format!(". To let a run pass with that, give --min-judged {percent}");
+        }
+        Some(reason)
     }
 }
 
@@ -110,14 +142,28 @@ pub(crate) fn port_hint(refused_ports: &BTreeSet<u16>) -> Option<String> {
     ))
 }
 
+/// Lines of a command's output, to be appended to a sentence.
+pub(crate) fn quoted(lines: &[String]) -> String {
+    lines.iter().map(|line| format!("\n  | {}", one_line(line, 200))).collect()
+}
+
 impl Outcome {
     pub fn new_findings(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| !finding.is_accepted)
     }
 
+    /// Decides whether enough has been judged, unless the run is inconclusive for another reason.
+    pub(crate) fn apply_floor(&mut self) {
+        if let Some(percent) = self.floor {
+            self.inconclusive = self.coverage.shortfall(percent);
+        }
+    }
+
     /// Whether some of the project's code, or some fault in it, has not been judged.
     pub fn is_partial(&self) -> bool {
-        self.coverage.shortfall(100).is_some() || self.omissions.iter().any(|it| it.unit == FAULTS)
+        self.coverage.shortfall(100).is_some()
+            || self.coverage.lines_accepted > 0
+            || self.omissions.iter().any(|it| it.unit == FAULTS)
     }
 
     /// A finding stands even if other tests could not be judged.

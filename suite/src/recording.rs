@@ -57,6 +57,8 @@ pub(crate) struct Origin {
     pub(crate) operation: Option<String>,
     /// The project has begun that operation by itself, as a worker does. No caller waits for its result.
     pub(crate) background: bool,
+    /// If the operation is a step of a generator: the ID of the first step.
+    pub(crate) generator: Option<String>,
     /// Who has sent a request outside of operations, if the plugin has seen that.
     pub(crate) sender: Option<Sender>,
     /// Why the request has neither an operation nor a sender, if the plugin knows.
@@ -153,6 +155,8 @@ pub(crate) struct Answer {
     pub(crate) is_opaque: bool,
     /// By name: its calls into the test's code, and what it has changed in its receiver and arguments.
     pub(crate) effects: BTreeMap<String, String>,
+    /// How often it has written to a log since its first request. That tells the operator, but not the caller.
+    pub(crate) logs: usize,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -177,6 +181,9 @@ pub(crate) enum TestStatus {
     Skipped,
     /// It has started a server of its own, and has failed because the direct mode lets no client reach a real server.
     NeedsSimulator,
+    /// The plugin has met an error of its own, so the run says nothing about the test or the project.
+    PluginFailed(String),
+    /// The first line is the message of the error, and any further ones are its traceback.
     Failed(String),
     #[default]
     Unfinished,
@@ -214,6 +221,8 @@ pub(crate) struct Recording {
     pub(crate) take: u64,
     pub(crate) has_plugin: bool,
     pub(crate) status: TestStatus,
+    /// What the command has printed during a run without a fault, if the test has not passed.
+    pub(crate) output: Vec<String>,
     pub(crate) duration: Nanos,
     pub(crate) requests: Vec<Request>,
     pub(crate) operations: Vec<Operation>,

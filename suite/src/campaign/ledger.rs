@@ -1,6 +1,6 @@
 //! Accounts for every command of the suite.
 //!
-//! A command is one of three things. It belongs to a test or a fixture, because the plugin has seen that. Or its source line
+//! A command is one of three things. A test or a fixture has sent it, and the plugin has seen that. Or its source line
 //! is *judged*: the line has had a fault, and each of its faults has led to a verdict. Or it is not judged, and is named with
 //! its line and the reason. The share of the judged lines decides whether the absence of findings means anything.
 //!
@@ -10,8 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::finding::Selector;
-use crate::outcome::{FAULTS, Omission, TEST_TOO_LARGE};
+use crate::data::Key;
+use crate::finding::{Rule, Selector};
+use crate::outcome::{FAULTS, Gap, OUT_OF_TIME, Omission, TEST_TOO_LARGE};
 use crate::patterns::statistics;
 use crate::plan::Sites;
 use crate::recording::{Frame, Operation, Origin, Recording, Request, Sender};
@@ -24,11 +25,13 @@ const FILES: &str = "file";
 
 const OF_TESTS: &str = "the tests themselves send them";
 pub(super) const OF_FIXTURES: &str = "fixtures send them";
+const ONLY_IN_FIXTURES: &str = "only fixtures call their lines, and fixtures get no faults";
 const UNMARKED: &str = "no plugin knows their client, or another process sends them";
 const OUTLASTING: &str = "they subscribe, or outlast the call that has led to them";
 const OF_A_LOOP: &str = "a loop sends them that runs as long as its thread or task";
 const OF_A_LIBRARY: &str = "a library sends them in the background";
 const STATISTICS: &str = "their counter has the name of a statistic, so its value is not compared";
+const ACROSS_STEPS: &str = "a generator yields between a read and a write, and no second client gets there";
 const ONLY_WAITING: &str = "they only wait for data that no test sends";
 
 /// Where commands come from.
@@ -36,7 +39,9 @@ const ONLY_WAITING: &str = "they only wait for data that no test sends";
 pub(super) enum Place {
     /// A request's signature and its caller. Which of its lines stands for it is known only from all recordings.
     Path(Arc<str>, Option<Frame>),
-    /// A test, a file, or a source line.
+    /// A file and a line in it whose function is unknown. The line is zero if the whole file is meant.
+    InFile(String, u32),
+    /// A test, a file of tests, or a source line that has been derived from a path.
     Named(String),
 }
 
@@ -51,12 +56,22 @@ struct Account {
     lacks_a_verdict: bool,
     /// Some of its commands could get no fault.
     has_obstacle: bool,
+    /// Why commands or faults here were not judged.
+    reasons: BTreeSet<String>,
+}
+
+impl Account {
+    fn is_judged(&self) -> bool {
+        self.has_verdict && !self.lacks_a_verdict
+    }
 }
 
 #[derive(Default)]
 pub(super) struct Ledger {
     /// The places of the project's code, and those that may be.
     accounts: BTreeMap<Place, Account>,
+    /// The commands that the project's code has sent for fixtures. A test may reach the same lines.
+    for_fixtures: BTreeMap<Place, usize>,
     origins: BTreeMap<Place, Arc<Origin>>,
     /// By unit and reason: the count, and the places.
     omissions: BTreeMap<(&'static str, String), (usize, BTreeSet<Place>)>,
@@ -68,6 +83,7 @@ pub(super) struct Balance {
     pub(super) lines_with_faults: usize,
     pub(super) lines_judged: usize,
     pub(super) omissions: Vec<Omission>,
+    pub(super) gaps: Vec<Gap>,
 }
 
 impl Ledger {
@@ -88,13 +104,15 @@ impl Ledger {
     /// Records an omission in the project's own code. Its place gets an account, so that it lowers the share of the
     /// judged lines unless another call there is judged.
     fn omit_from_project(&mut self, count: usize, unit: &'static str, reason: &str, place: Place) {
-        self.accounts.entry(place.clone()).or_default().has_obstacle = true;
+        let account = self.accounts.entry(place.clone()).or_default();
+        account.has_obstacle = true;
+        account.reasons.insert(reason.to_owned());
         self.omit(count, unit, reason, Some(place));
     }
 
     /// Nobody knows the source lines of such a file, so it counts as one.
     pub(super) fn omit_file(&mut self, file: String, reason: &str) {
-        self.omit_from_project(1, FILES, reason, Place::Named(file));
+        self.omit_from_project(1, FILES, reason, Place::InFile(file, 0));
     }
 
     /// Lists the counters that are left out of comparisons because their names suggest statistics. A name is no
@@ -139,15 +157,15 @@ impl Ledger {
             let place = self.place_of(request);
             let account = self.accounts.entry(place).or_default();
             match obstacles[position] {
-                Some(_) => account.has_obstacle = true,
+                Some(obstacle) => {
+                    account.has_obstacle = true;
+                    account.reasons.insert(obstacle.to_owned());
+                }
                 None => account.commands += commands,
             }
         }
         for unseen in &recording.unseen {
-            let place = match unseen.line {
-                0 => Place::Named(unseen.file.clone()),
-                line => Place::Named(format!("{}:{line}", unseen.file)),
-            };
+            let place = Place::InFile(unseen.file.clone(), unseen.line);
             // An entry without commands stands for a file that cannot be traced. Many tests report it, and it
             // counts once.
             if unseen.commands > 0 {
@@ -162,6 +180,22 @@ impl Ledger {
         }
     }
 
+    /// Each step of a generator is an operation, and races are tried only within one. So a write that builds on the
+    /// read of an earlier step lacks a verdict.
+    pub(super) fn add_races_across_steps(&mut self, recording: &Recording, only: &[Selector]) {
+        let mut last_reads: BTreeMap<(&String, &Key), &Request> = BTreeMap::new();
+        for request in &recording.requests {
+            let Some(generator) = &request.origin.generator else { continue };
+            last_reads.extend(request.keys_read().map(|key| ((generator, key), request)));
+            let mut reads = request.changes.iter().filter_map(|it| last_reads.get(&(generator, &it.key)));
+            let earlier_read = reads.find(|read| read.label.operation != request.label.operation);
+            let is_meant = |it: &Selector| it.rule == Rule::Race && may_mean(it, &request.origin.frames);
+            if let Some(read) = earlier_read.filter(|_| only.is_empty() || only.iter().any(is_meant)) {
+                self.add_missing_verdict([request, read], ACROSS_STEPS);
+            }
+        }
+    }
+
     /// Accounts for a request that belongs to no operation. Unless it is known to come from a test or a fixture, it
     /// counts as the project's code, so that doubt lowers the share of the judged lines.
     fn add_stray_request(&mut self, request: &Request, commands: usize) {
@@ -170,6 +204,11 @@ impl Ledger {
         let sender = origin.sender.or((!request.is_during_body).then_some(Sender::Fixture));
         // A request that names an operation has outlasted it, and is still the project's.
         if let Some(sender) = sender.filter(|_| origin.operation.is_none()) {
+            if sender == Sender::Fixture && !origin.frames.is_empty() {
+                let place = self.place_of(request);
+                *self.for_fixtures.entry(place).or_default() += commands;
+                return;
+            }
             let reason = if sender == Sender::Test { OF_TESTS } else { OF_FIXTURES };
             // The files show whether a module of the project has been taken for a test.
             let file = origin.frames.last().or(origin.caller.as_ref()).map(|frame| frame.file.clone());
@@ -195,7 +234,9 @@ impl Ledger {
     pub(super) fn add_missing_verdict(&mut self, requests: [&Request; 2], reason: &str) {
         for request in requests {
             let place = self.place_of(request);
-            self.accounts.entry(place).or_default().lacks_a_verdict = true;
+            let account = self.accounts.entry(place).or_default();
+            account.lacks_a_verdict = true;
+            account.reasons.insert(reason.to_owned());
         }
         let place = self.place_of(requests[0]);
         self.omit(1, FAULTS, reason, Some(place));
@@ -211,20 +252,26 @@ impl Ledger {
     }
 
     pub(super) fn balance(mut self, sites: &Sites, only: &[Selector]) -> Balance {
+        self.settle_fixtures(sites);
         let mut lines: BTreeMap<String, Account> = BTreeMap::new();
+        let mut functions: BTreeMap<String, (String, String)> = BTreeMap::new();
         for (place, account) in &self.accounts {
             if only.is_empty() || self.is_selected(place, account, only) {
-                let line = lines.entry(self.name_of(place, sites)).or_default();
+                let name = self.name_of(place, sites);
+                functions.entry(name.clone()).or_insert_with(|| self.function_of(place, sites));
+                let line = lines.entry(name).or_default();
+                line.reasons.extend(account.reasons.iter().cloned());
                 line.commands += account.commands;
                 line.has_verdict |= account.has_verdict;
                 line.lacks_a_verdict |= account.lacks_a_verdict;
                 line.has_obstacle |= account.has_obstacle;
             }
         }
-        for (line, account) in &lines {
+        for (line, account) in &mut lines {
             // The plan gives every request a fault unless it only waits, so no other reason is left for this line.
             if !account.has_verdict && !account.lacks_a_verdict && !account.has_obstacle {
                 self.omit(account.commands, COMMANDS, ONLY_WAITING, Some(Place::Named(line.clone())));
+                account.reasons.insert(ONLY_WAITING.to_owned());
             }
         }
         let omissions = self.omissions.iter().map(|((unit, reason), (count, places))| {
@@ -235,29 +282,77 @@ impl Ledger {
         Balance {
             lines: lines.len(),
             lines_with_faults: lines.values().filter(|it| it.has_verdict).count(),
-            lines_judged: lines.values().filter(|it| it.has_verdict && !it.lacks_a_verdict).count(),
+            lines_judged: lines.values().filter(|it| it.is_judged()).count(),
+            gaps: gaps(&lines, &functions),
             omissions: omissions.collect(),
+        }
+    }
+
+    /// A line that only fixtures reach may have a bug like any other, so it counts as not judged.
+    fn settle_fixtures(&mut self, sites: &Sites) {
+        let of_tests: BTreeSet<String> =
+            self.accounts.keys().map(|place| self.name_of(place, sites)).collect();
+        for (place, commands) in std::mem::take(&mut self.for_fixtures) {
+            if of_tests.contains(&self.name_of(&place, sites)) {
+                let file = self.origins[&place].frames.last().map(|frame| frame.file.clone());
+                self.omit(commands, COMMANDS, OF_FIXTURES, file.map(Place::Named));
+            } else {
+                self.omit_from_project(commands, COMMANDS, ONLY_IN_FIXTURES, place);
+            }
         }
     }
 
     /// With `--only`, a line counts if it has had a fault, or if it might have had one but for an obstacle.
     fn is_selected(&self, place: &Place, account: &Account, only: &[Selector]) -> bool {
         let frames = self.origins.get(place).map(|origin| &origin.frames[..]).unwrap_or_default();
-        let may_be_meant = |selector: &Selector| {
-            selector.function.as_ref().is_none_or(|name| frames.iter().any(|frame| frame.function == *name))
-        };
         account.has_verdict
             || account.lacks_a_verdict
-            || account.has_obstacle && only.iter().any(may_be_meant)
+            || account.has_obstacle && only.iter().any(|selector| may_mean(selector, frames))
+    }
+
+    /// The file and the function of a place, as a [`Gap`] has them.
+    fn function_of(&self, place: &Place, sites: &Sites) -> (String, String) {
+        if let Place::InFile(file, _) = place {
+            return (file.clone(), String::new());
+        }
+        match self.origins.get(place).and_then(|origin| sites.frame_of(origin)) {
+            Some(frame) => (frame.file.clone(), frame.function.clone()),
+            None => (String::new(), self.name_of(place, sites)),
+        }
     }
 
     fn name_of(&self, place: &Place, sites: &Sites) -> String {
         match place {
-            Place::Named(name) => name.clone(),
+            Place::Named(name) | Place::InFile(name, 0) => name.clone(),
+            Place::InFile(file, line) => format!("{file}:{line}"),
             // Without source lines, the commands and keys have to stand for one.
             Place::Path(signature, _) => {
                 sites.line_of(&self.origins[place]).unwrap_or_else(|| signature.to_string())
             }
         }
     }
+}
+
+/// Groups the lines that are not judged. `functions` has the file and the function of each line.
+fn gaps(lines: &BTreeMap<String, Account>, functions: &BTreeMap<String, (String, String)>) -> Vec<Gap> {
+    let mut gaps: BTreeMap<&(String, String), Gap> = BTreeMap::new();
+    // Which lines the time does not reach changes from run to run, so nobody can accept them.
+    let is_gap = |account: &Account| !account.is_judged() && !account.reasons.contains(OUT_OF_TIME);
+    for (line, account) in lines.iter().filter(|(_, account)| is_gap(account)) {
+        let gap = gaps.entry(&functions[line]).or_insert_with_key(|(file, function)| Gap {
+            file: file.clone(),
+            function: function.clone(),
+            lines: 0,
+            reasons: BTreeSet::new(),
+            is_accepted: false,
+        });
+        gap.lines += 1;
+        gap.reasons.extend(account.reasons.iter().cloned());
+    }
+    gaps.into_values().collect()
+}
+
+/// Whether the selector names one of these calls, or no function at all.
+fn may_mean(selector: &Selector, frames: &[Frame]) -> bool {
+    selector.function.as_ref().is_none_or(|name| frames.iter().any(|frame| frame.function == *name))
 }

@@ -266,11 +266,12 @@ impl Campaign<'_> {
                 self.tally.outcome.runner = Some(name);
                 self.tests = listing.tests;
                 for (file, error) in &listing.errors {
-                    self.tally.add_failure(file, error);
+                    self.tally.add_failure(file, error, &[]);
                 }
             }
             (Job::Record { position, .. }, Report::Recorded(recording)) => {
                 if self.tally.add_recording(&recording) {
+                    self.tally.ledger.add_races_across_steps(&recording, &self.options.only);
                     self.plan.add(*position, &Arc::from(recording), &self.options.only);
                 }
             }
@@ -303,7 +304,7 @@ impl Campaign<'_> {
     /// Accounts for a job that has made its world unusable. If that happens without a fault, the test has failed.
     fn fail(&mut self, job: &Job, reason: &str) {
         match job {
-            Job::Record { test, .. } => self.tally.add_failure(&test.id, reason),
+            Job::Record { test, .. } => self.tally.add_failure(&test.id, reason, &[]),
             Job::Discover | Job::Sequel(_) | Job::Judge { .. } => self.give_up(job, reason),
         }
     }
@@ -319,7 +320,7 @@ impl Campaign<'_> {
             Job::Judge { target, is_variant: true, .. } => {
                 self.tally.omit_faults(1, &target.candidates[0], reason)
             }
-            Job::Record { test, .. } => self.tally.leave_out(&test.id),
+            Job::Record { test, .. } => self.tally.leave_out(&test.id, OUT_OF_TIME),
             Job::Judge { target, .. } => self.tally.add_missing_verdict(&target.candidates[0], reason),
         }
     }

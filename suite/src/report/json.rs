@@ -18,7 +18,9 @@ impl Report<'_> {
         let not_judged = omissions.iter().map(
             |it| json!({ "count": it.count, "unit": it.unit, "reason": it.reason, "places": it.places }),
         );
-        let failed_tests = failed_tests.iter().map(|it| json!({ "test": it.test, "message": it.message }));
+        let failed_tests = failed_tests
+            .iter()
+            .map(|it| json!({ "test": it.test, "message": it.message, "output": it.output }));
         json!({
             "version": self.version,
             "command": self.command,
@@ -40,6 +42,7 @@ impl Report<'_> {
                 "lines": coverage.lines,
                 "lines_with_faults": coverage.lines_with_faults,
                 "lines_judged": coverage.lines_judged,
+                "lines_accepted": coverage.lines_accepted,
                 "faults": coverage.faults,
             },
             "not_judged": not_judged.collect::<Value>(),

@@ -61,14 +61,20 @@ async fn answer(shared: &Shared, run: Option<&Run>, event: Event) -> Option<Stri
         (Event::Problem { message }, _) => {
             shared.problem.borrow_mut().get_or_insert(message);
         }
+        // This may come while the test's modules are loaded, before the connection has a run of its own.
+        (Event::PluginError { message }, _) => {
+            if let Some(run) = shared.current_run() {
+                run.plugin_error.borrow_mut().get_or_insert(message);
+            }
+        }
         // Events from outside a run, as while modules are loaded, belong to no recording.
         (Event::Join, _) | (_, None) => {}
         (Event::Body { running }, Some(run)) => run.note_body(running),
         (Event::Start, Some(run)) => run.start().await,
         (Event::Begin, Some(run)) => run.begin_target().await,
-        (Event::End { operation, result, is_opaque, effects }, Some(run)) => {
-            let end =
-                result.map_or(End::Raised, |result| End::Returned(Answer { result, is_opaque, effects }));
+        (Event::End { operation, result, is_opaque, effects, logs }, Some(run)) => {
+            let end = result
+                .map_or(End::Raised, |result| End::Returned(Answer { result, is_opaque, effects, logs }));
             run.end_operation(&operation, end).await;
         }
         (Event::Uncaught, Some(run)) => run.note_uncaught().await,
