@@ -351,14 +351,18 @@ fn a_client_with_another_port_a_password_and_tls_is_judged() {
 const THREAD: &str = r"const db = new (require('ioredis'))();
 require('./app').add(db).then(() => db.disconnect());
 ";
-const UNSEEN_TEST: &str = r"it('uses a fake', () => app.add(new (require('ioredis-mock'))())).timeout(0);
+const UNSEEN_TEST: &str = r"it('looks into its fake', async () => {
+  const fake = new (require('ioredis-mock'))();
+  await app.add(fake);
+  require('assert').ok(fake.data);
+}).timeout(0);
 it('uses a thread', (done) => {
   new (require('worker_threads').Worker)('./thread.js').on('exit', done);
 }).timeout(0);
 ";
 
 #[test]
-fn commands_to_a_fake_and_from_a_thread_are_named_and_do_not_pass() {
+fn commands_to_a_fake_that_is_needed_and_from_a_thread_are_named_and_do_not_pass() {
     if !has(PACKAGES) {
         return;
     }

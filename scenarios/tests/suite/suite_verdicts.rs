@@ -87,6 +87,8 @@ def rename(name):
         "{}",
         text(&lenient)
     );
+    assert_eq!(result(&folder, &["--accept"], "pytest")["status"], "passed");
+    assert_eq!(result(&folder, &[], "pytest")["coverage"]["lines_accepted"], 2);
 }
 
 #[test]
@@ -139,7 +141,7 @@ fn unittest_and_django_are_judged_also_below_a_wrapper_that_drops_variables() {
         let result = result(&folder, &["--only", "race"], line);
         assert_eq!(ids(&result), ["race:add"], "{result:#}");
         assert_eq!(result["runner"], runner);
-        assert_eq!(not_judged(&result, "fixtures send them"), ["app.py"]);
+        assert_eq!(not_judged(&result, "only fixtures call"), ["app.py:7"]);
     }
 }
 

@@ -58,6 +58,8 @@ const TIMING_DECIDES: &str = "without a plugin, only their timing links a write 
                               has delayed was not judged.";
 const RUNS_REPEAT: &str = "In the direct mode, each run draws the same random IDs, and has another date than files and SQL \
                            servers. A test that passes without Squall may fail because of that, for example at a row that an earlier run has left.";
+const ACCEPT_GAPS: &str =
+    "--accept tolerates today's lines that are not judged, and keeps the floor for all others.";
 const JOBS_SHARE: &str = "In the direct mode, jobs share files and ports, and draw the same random names. \
                           If your tests disturb each other that way, give --jobs 1.";
 
@@ -67,7 +69,7 @@ enum Mode {
     Auto,
     /// Isolated and exactly repeatable. It needs Linux on x86-64, ptrace and user namespaces.
     Simulator,
-    /// As ordinary processes. Your tests run many times with real files, SQL and network, but reach no real Redis.
+    /// As ordinary processes. Your tests run many times with real files, SQL and network. Python and Node.js reach no real Redis.
     Direct,
 }
 
@@ -97,7 +99,7 @@ pub struct TestArguments {
     #[arg(long, default_value_t = DEFAULT_SEED)]
     seed: u64,
 
-    /// Add the new findings to the file of accepted ones. They then no longer fail a run.
+    /// Add the new findings, and the lines that are not judged, to the accepted ones. They then no longer fail a run.
     #[arg(long, help_heading = "Tolerating findings")]
     accept: bool,
     /// The file of accepted findings. Commit it.
@@ -325,6 +327,26 @@ impl TestArguments {
             outcome
                 .notes
                 .insert(format!("{added} added to {file}. Write down your reasons there, and commit it."));
+        }
+        self.apply_accepted_gaps(outcome)
+    }
+
+    /// Does the same for the lines that are not judged. The file is read again, since findings may have been added.
+    fn apply_accepted_gaps(&self, outcome: &mut Outcome) -> Result<(), String> {
+        let accepted = read_accepted(&self.accepted)?;
+        accepted.mark_gaps(outcome);
+        let unlisted = || outcome.gaps.iter().filter(|gap| !gap.is_accepted);
+        // A run that is inconclusive for another reason, or that has judged nothing, does not show what stays unjudged.
+        if outcome.floor.is_none() || outcome.coverage.lines_judged == 0 || unlisted().next().is_none() {
+            return Ok(());
+        }
+        if self.accept {
+            write(&self.accepted, &accepted.with_gaps(unlisted()))?;
+            read_accepted(&self.accepted)?.mark_gaps(outcome);
+            let file = self.accepted.display();
+            outcome.notes.insert(format!("the lines that are not judged were added to {file}."));
+        } else if outcome.inconclusive.is_some() {
+            outcome.notes.insert(ACCEPT_GAPS.to_owned());
         }
         Ok(())
     }
