@@ -79,7 +79,15 @@ impl Server {
                 running: Running::Deployment(deployment),
             });
         }
-        let directory = tempfile::tempdir()?;
+        Server::start_in(tempfile::tempdir()?, location, parameters)
+    }
+
+    /// Starts a program or Squall with the files in `directory`. A program writes its log to the file `log` there.
+    pub fn start_in(
+        directory: TempDir,
+        location: &ServerLocation,
+        parameters: &[String],
+    ) -> io::Result<Server> {
         let socket = directory.path().join("socket");
         let path = |path: &Path| path.display().to_string();
         let mut arguments =

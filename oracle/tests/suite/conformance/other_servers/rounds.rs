@@ -10,8 +10,11 @@ use super::Outcome;
 use super::servers::Reader;
 use crate::conformance::corpus::{self, Case, row_of};
 
-/// Each case of a round begins in a database of its own.
-const CASES_PER_ROUND: usize = 4;
+const PASSES_OF_SAMPLE: u64 = 2;
+const REQUESTS_OF_LONG_RUN: usize = 1_000_000;
+/// The sample has short rounds. Most of a round's time goes into starting servers, so the long run has longer ones.
+const CASES_PER_SHORT_ROUND: usize = 4;
+const CASES_PER_LONG_ROUND: usize = 24;
 /// No server of another make in this test has the modules, so their families are played in only one of so many passes.
 const PASSES_PER_MODULE_ROUND: u64 = 16;
 
@@ -28,7 +31,7 @@ pub struct Round {
     pub is_diskless: bool,
 }
 
-/// The endless sequence of rounds. It goes through all families again and again, after a first pass over the examples.
+/// The sequence of rounds. It goes through all families again and again, after a first pass over the examples.
 pub struct Rounds {
     /// The commands of each make. Every other pass has only those of one foreign make, which would otherwise be excluded from
     /// most streams of some families.
@@ -36,22 +39,33 @@ pub struct Rounds {
     examples: Vec<Case>,
     families: Vec<&'static Family>,
     pass: u64,
+    pub requests_drawn: usize,
+    has_drawn_chosen_round: bool,
 }
 
 impl Rounds {
     pub fn new(replicas: &[Reader]) -> Outcome<Rounds> {
         let vocabularies = replicas.iter().map(Reader::commands).collect::<Outcome<_>>()?;
-        Ok(Rounds { vocabularies, examples: corpus::examples(1), families: Vec::new(), pass: 0 })
+        Ok(Rounds {
+            vocabularies,
+            examples: corpus::examples(1),
+            families: Vec::new(),
+            pass: 0,
+            requests_drawn: 0,
+            has_drawn_chosen_round: false,
+        })
     }
 
-    /// Whether the next round belongs to the examples or to the first two passes.
-    pub fn is_in_sample(&self) -> bool {
-        self.pass < 2 || !self.families.is_empty()
+    fn is_over(&self) -> bool {
+        if std::env::var_os("SQUALL_LONG").is_some() {
+            return self.requests_drawn >= REQUESTS_OF_LONG_RUN;
+        }
+        self.pass >= PASSES_OF_SAMPLE && self.families.is_empty()
     }
 
-    pub fn draw(&mut self) -> Round {
+    fn draw(&mut self) -> Round {
         if !self.examples.is_empty() {
-            let cases = self.examples.split_off(self.examples.len().saturating_sub(CASES_PER_ROUND));
+            let cases = self.examples.split_off(self.examples.len().saturating_sub(CASES_PER_SHORT_ROUND));
             return Round {
                 name: format!("examples from {}", self.examples.len()),
                 cases,
@@ -60,6 +74,7 @@ impl Rounds {
         }
         if self.families.is_empty() {
             self.pass += 1;
+            println!("pass {}, after {} requests", self.pass, self.requests_drawn);
             let has_modules = self.pass % PASSES_PER_MODULE_ROUND == 1;
             self.families
                 .extend(corpus::families().filter(|family| has_modules || family.module_prefix().is_empty()));
@@ -67,17 +82,39 @@ impl Rounds {
         let family = self.families.pop().expect("there are families");
         let foreign = 1 + (self.pass / 2) as usize % (self.vocabularies.len() - 1);
         let vocabulary = &self.vocabularies[if self.pass % 2 == 1 { 0 } else { foreign }];
-        let first_seed = self.pass * CASES_PER_ROUND as u64;
+        let count = if self.pass <= PASSES_OF_SAMPLE { CASES_PER_SHORT_ROUND } else { CASES_PER_LONG_ROUND };
+        let first_seed = self.pass * CASES_PER_LONG_ROUND as u64;
         let draw_case = |seed| {
             let case = corpus::draw(family, seed, vocabulary);
             Case { requests: with_disputed_arguments(case.requests, &mut Random::from_seed(seed)), ..case }
         };
         Round {
             name: format!("{}, pass {}", family.name, self.pass),
-            cases: (first_seed..).take(CASES_PER_ROUND).map(draw_case).collect(),
+            cases: (first_seed..).take(count).map(draw_case).collect(),
             is_diskless: self.families.len().is_multiple_of(2),
         }
     }
+}
+
+impl Iterator for Rounds {
+    type Item = Round;
+
+    fn next(&mut self) -> Option<Round> {
+        while !self.is_over() && !self.has_drawn_chosen_round {
+            let round = self.draw();
+            self.requests_drawn += round.cases.iter().map(|case| case.requests.len()).sum::<usize>();
+            self.has_drawn_chosen_round = chosen_round().is_some_and(|name| name == round.name);
+            if self.has_drawn_chosen_round || chosen_round().is_none() {
+                return Some(round);
+            }
+        }
+        None
+    }
+}
+
+/// The name of the only round to play.
+pub fn chosen_round() -> Option<String> {
+    std::env::var("SQUALL_CASE").ok()
 }
 
 /// Repeats some of the requests with a far time in place of a number, or with a last argument of a disputed length.
@@ -91,7 +128,9 @@ fn with_disputed_arguments(requests: Vec<Request>, random: &mut Random) -> Vec<R
             if copy[place].iter().all(u8::is_ascii_digit) {
                 copy[place] = random.pick(FAR_TIMES).as_bytes().to_vec();
             } else {
-                let length = DISPUTED_LENGTHS[usize::from(random.one_in(300))];
+                // With the default limits, only a stream keeps so long a value in a listpack.
+                let is_long = copy[0].eq_ignore_ascii_case(b"XADD") && random.one_in(20);
+                let length = DISPUTED_LENGTHS[usize::from(is_long)];
                 copy.last_mut().expect("it has arguments").resize(length, b'-');
             }
         }

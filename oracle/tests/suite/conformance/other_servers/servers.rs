@@ -2,16 +2,16 @@
 
 use std::fs::{self, File};
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{error, fmt, thread};
 
+use bytes::BytesMut;
 use squall_oracle::family::may_block;
 use squall_oracle::server::{REFERENCE, Server, ServerInfo, ServerLocation};
 use squall_oracle::show::format_request;
-use squall_resp::Value;
-use squall_testkit::{Connection, free_port, parse_command};
-use tempfile::TempDir;
+use squall_resp::{Value, encode_command};
+use squall_testkit::{Connection, Request, decode_frame, free_port, parse_command};
 
 use super::Outcome;
 use super::contents::Place;
@@ -20,8 +20,9 @@ use crate::conformance::corpus::{Case, row_of};
 use crate::conformance::state::{bytes_of, items};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(1);
-const LOG_FILE: &str = "server.log";
+const FIRST_PAUSE: Duration = Duration::from_micros(500);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+const LOG_FILE: &str = "log";
 const SNAPSHOT_FILE: &str = "dump.rdb";
 const LOG_FOLDER: &str = "appendonlydir";
 
@@ -91,6 +92,13 @@ impl Source {
 #[derive(Debug)]
 pub struct Refusal(String);
 
+impl Refusal {
+    /// Whether a log has the command for a search index or a blessing, which other makes lack although they have the keys.
+    pub fn is_for_metadata(&self) -> bool {
+        ["FT.", "BLESS"].iter().any(|name| self.0.contains(&format!("nknown command '{name}")))
+    }
+}
+
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "it refuses to start:\n{}", self.0)
@@ -110,7 +118,22 @@ pub struct Client(Connection);
 
 impl Client {
     pub fn call(&mut self, request: &[Vec<u8>]) -> Outcome<Value> {
-        match self.0.call(request) {
+        self.0.send(request)?;
+        self.reply_to(request)
+    }
+
+    /// Sends the requests as one pipeline.
+    pub fn call_all(&mut self, requests: &[Request]) -> Outcome<Vec<Value>> {
+        let mut encoded = BytesMut::new();
+        for request in requests {
+            encode_command(&mut encoded, request.iter().map(Vec::as_slice));
+        }
+        self.0.send_encoded(&encoded)?;
+        requests.iter().map(|request| self.reply_to(request)).collect()
+    }
+
+    fn reply_to(&mut self, request: &[Vec<u8>]) -> Outcome<Value> {
+        match self.0.read_frame().map(|frame| decode_frame(&frame)) {
             Ok(Value::Error(error)) => Err(format!("{:.200} gets {error}", format_request(request)).into()),
             Ok(reply) => Ok(reply),
             Err(error) => Err(format!("{:.200} fails: {error}", format_request(request)).into()),
@@ -121,10 +144,8 @@ impl Client {
         self.call(&parse_command(line))
     }
 
-    /// Sends a request with a key between two lists of words.
     pub fn about(&mut self, before: &str, key: &[u8], after: &str) -> Outcome<Value> {
-        let words = |text: &str| Vec::from_iter(text.split_whitespace().map(|word| word.as_bytes().to_vec()));
-        self.call(&[words(before), vec![key.to_vec()], words(after)].concat())
+        self.call(&request_about(before, key, after))
     }
 
     pub fn info(&mut self, section: &str) -> Outcome<String> {
@@ -140,6 +161,17 @@ impl Client {
     }
 }
 
+/// A request with a key between two lists of words.
+pub fn request_about(before: &str, key: &[u8], after: &str) -> Request {
+    let word = |word: &str| word.as_bytes().to_vec();
+    before
+        .split_whitespace()
+        .map(word)
+        .chain([key.to_vec()])
+        .chain(after.split_whitespace().map(word))
+        .collect()
+}
+
 fn field<'i>(info: &'i str, name: &str) -> &'i str {
     info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default()
 }
@@ -147,28 +179,30 @@ fn field<'i>(info: &'i str, name: &str) -> &'i str {
 /// Asks until there is an answer. `Err` from `ask` is a failure, and `Ok(Err(..))` says what is still missing.
 fn eventually<T>(mut ask: impl FnMut() -> Outcome<Result<T, String>>) -> Outcome<T> {
     let deadline = Instant::now() + TIMEOUT;
+    let mut pause = FIRST_PAUSE;
     loop {
         match ask()? {
             Ok(answer) => return Ok(answer),
             Err(missing) if Instant::now() > deadline => return Err(missing.into()),
-            Err(_) => thread::sleep(POLL_INTERVAL),
+            Err(_) => thread::sleep(pause),
         }
+        pause = PAUSE_MAX.min(2 * pause);
     }
 }
 
 /// The parameters of every server. `proto-max-bulk-len` bounds what one request can build.
-fn parameters(port: u16, directory: &Path, more: &str) -> Vec<String> {
-    let common =
-        format!("--port {port} --bind 127.0.0.1 --proto-max-bulk-len 3mb --appendfsync no {more} --dir");
-    common.split_whitespace().map(str::to_owned).chain([directory.display().to_string()]).collect()
+fn parameters(port: u16, more: &str) -> Vec<String> {
+    let all = format!(
+        "--port {port} --bind 127.0.0.1 --databases 64 --proto-max-bulk-len 3mb --appendfsync no --hz 10 {more}"
+    );
+    all.split_whitespace().map(str::to_owned).collect()
 }
 
 pub struct Primary {
     pub client: Client,
     port: u16,
     server: Server,
-    // It is removed after the server has stopped.
-    directory: TempDir,
+    directory: PathBuf,
 }
 
 impl Primary {
@@ -176,8 +210,9 @@ impl Primary {
         let directory = tempfile::tempdir()?;
         let port = free_port();
         let more = "--appendonly yes --aof-use-rdb-preamble no --auto-aof-rewrite-percentage 0 --repl-diskless-sync-delay 0";
-        let server = Server::start(&ServerLocation::InProcess, &parameters(port, directory.path(), more))?;
-        Ok(Primary { client: Client(server.connect()?), port, server, directory })
+        let path = directory.path().to_owned();
+        let server = Server::start_in(directory, &ServerLocation::InProcess, &parameters(port, more))?;
+        Ok(Primary { client: Client(server.connect()?), port, server, directory: path })
     }
 
     /// Empties the dataset and the log.
@@ -195,19 +230,29 @@ impl Primary {
     }
 
     /// Sends the requests, whatever their replies are. A client that blocks goes on waiting, and another one takes its place.
-    pub fn play(&mut self, db: usize, case: &Case) -> Outcome {
-        let mut connections = vec![self.connect(db, case.protocol)?];
+    pub fn play(&mut self, case: &Case) -> Outcome {
+        let mut connections = vec![self.connect(case.protocol)?];
         for request in &case.requests {
             let (connection, id) = connections.last_mut().expect("there is one");
             connection.send(request)?;
             if !row_of(request).is_some_and(may_block) {
-                connection.read_frame()?;
+                match connection.read_frame() {
+                    // An error that quotes a large argument is longer than the lines that this client reads.
+                    Err(error) if error.to_string().contains("line has no end") => {
+                        connections.push(self.connect(case.protocol)?)
+                    }
+                    reply => drop(reply?),
+                }
                 continue;
             }
             while connection.poll_frame()?.is_none() {
                 let shown = bytes_of(&self.client.done(&format!("CLIENT LIST ID {id}"))?);
-                if String::from_utf8_lossy(&shown).contains(" flags=b ") {
-                    connections.push(self.connect(db, case.protocol)?);
+                let shown = String::from_utf8_lossy(&shown);
+                if shown
+                    .split(' ')
+                    .any(|part| part.strip_prefix("flags=").is_some_and(|flags| flags.contains('b')))
+                {
+                    connections.push(self.connect(case.protocol)?);
                     break;
                 }
             }
@@ -218,10 +263,9 @@ impl Primary {
         Ok(())
     }
 
-    fn connect(&self, db: usize, protocol: u8) -> Outcome<(Connection, i64)> {
+    fn connect(&self, protocol: u8) -> Outcome<(Connection, i64)> {
         let mut client = Client(self.server.connect()?);
         let Value::Integer(id) = client.done("CLIENT ID")? else { panic!("an id is a number") };
-        client.done(&format!("SELECT {db}"))?;
         client.done(&format!("HELLO {protocol}"))?;
         Ok((client.0, id))
     }
@@ -288,7 +332,8 @@ impl Primary {
     /// Gives a new server its files, and returns its parameters.
     fn hand_over(&mut self, make: &Make, source: Source, to: &Path) -> Outcome<String> {
         if source == Source::FullSync {
-            return Ok(format!("--replicaof 127.0.0.1 {}", self.port));
+            // Valkey looks only once a second whether a dataset has arrived on its disk.
+            return Ok(format!("--replicaof 127.0.0.1 {} --repl-diskless-load swapdb", self.port));
         }
         self.client.about("CONFIG SET compatible-with", make.release.unwrap_or_default().as_bytes(), "")?;
         match source {
@@ -298,11 +343,11 @@ impl Primary {
         }
         self.client.about("CONFIG SET compatible-with", b"", "")?;
         if source == Source::Snapshot {
-            fs::copy(self.directory.path().join(SNAPSHOT_FILE), to.join(SNAPSHOT_FILE))?;
+            fs::copy(self.directory.join(SNAPSHOT_FILE), to.join(SNAPSHOT_FILE))?;
             return Ok(String::new());
         }
         fs::create_dir(to.join(LOG_FOLDER))?;
-        for entry in fs::read_dir(self.directory.path().join(LOG_FOLDER))? {
+        for entry in fs::read_dir(self.directory.join(LOG_FOLDER))? {
             let entry = entry?;
             match fs::copy(entry.path(), to.join(LOG_FOLDER).join(entry.file_name())) {
                 // The files from before a rewrite are removed in the background.
@@ -329,7 +374,6 @@ pub struct Reader {
     /// What has been read from `log` since the last check for errors.
     unchecked_log: String,
     server: Server,
-    _directory: TempDir,
 }
 
 impl Reader {
@@ -337,17 +381,18 @@ impl Reader {
         let directory = tempfile::tempdir()?;
         let port = free_port();
         let log_path = directory.path().join(LOG_FILE);
+        // Squall runs within this process, and writes none.
         File::create(&log_path)?;
         let more = primary.hand_over(make, source, directory.path())?;
-        let mut parameters = parameters(port, directory.path(), &more);
-        parameters.extend(["--logfile".to_owned(), log_path.display().to_string()]);
         let location =
             make.program.map_or(ServerLocation::InProcess, |program| ServerLocation::Program(program.into()));
-        let server = Server::start(&location, &parameters).map_err(|error| -> Box<dyn error::Error> {
-            let log = String::from_utf8_lossy(&fs::read(&log_path).unwrap_or_default()).into_owned();
-            let has_refused = error.to_string().contains("exit status: 1") && !log.contains("BUG REPORT");
-            if has_refused { Box::new(Refusal(log)) } else { format!("{error}\n{log}").into() }
-        })?;
+        let server = Server::start_in(directory, &location, &parameters(port, &more)).map_err(
+            |error| -> Box<dyn error::Error> {
+                let log = error.to_string();
+                let has_refused = log.contains("has ended: exit status") && !log.contains("BUG REPORT");
+                if has_refused { Box::new(Refusal(log)) } else { log.into() }
+            },
+        )?;
         let mut reader = Reader {
             make,
             client: Client(server.connect()?),
@@ -356,7 +401,6 @@ impl Reader {
             log: File::open(log_path)?,
             unchecked_log: String::new(),
             server,
-            _directory: directory,
         };
         if reader.is_replica {
             primary.await_in_step(&mut reader)?;
@@ -384,6 +428,13 @@ impl Reader {
     /// Whether a server of another make has had a full sync since the last call.
     pub fn has_had_full_sync(&mut self) -> bool {
         self.read_log().contains("Full resync from")
+    }
+
+    /// Whether the server has logged failed commands, and each was an expiry time beyond the limit of Redis.
+    pub fn has_refused_only_far_times(&mut self) -> bool {
+        self.read_log();
+        let mut failures = self.unchecked_log.lines().filter(|line| line.contains("CRITICAL")).peekable();
+        failures.peek().is_some() && failures.all(|line| line.contains("invalid expire time in 'hpexpireat'"))
     }
 
     /// Fails if the server has counted or logged a failed command. Only the polls of this test get LOADING.
