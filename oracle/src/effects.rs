@@ -44,8 +44,8 @@ pub struct Tolerance {
     /// docs/differences.md: SORT with BY, and the searches for places, are replicated as the results that they store.
     pub sorts_by_weights: bool,
     pub stores_places: bool,
-    /// docs/differences.md: a score is replicated in decimal digits.
-    pub spells_numbers: bool,
+    /// docs/differences.md: a write with a hexadecimal score, a range of names or a negative offset is replicated as its result.
+    pub members_are_ambiguous: bool,
     /// docs/differences.md: ENTRIESREAD is replicated as the count that the group has got.
     pub counts_read_entries: bool,
     /// The keys are spread over shards, each with a digest of its own.
@@ -80,11 +80,9 @@ impl Tolerance {
             stores_places: is_said(b"GEOSEARCHSTORE")
                 || is_said(b"STOREDIST")
                 || is_said(b"STORE") && (is_said(b"GEORADIUS") || is_said(b"GEORADIUSBYMEMBER")),
-            spells_numbers: sequence
-                .steps
-                .iter()
-                .flat_map(|step| &step.words)
-                .any(|word| is_unusual_number(word)),
+            members_are_ambiguous: is_said(b"ZREMRANGEBYLEX")
+                || is_said(b"ZRANGESTORE") && (is_said(b"BYLEX") || is_said(b"LIMIT"))
+                || sequence.steps.iter().flat_map(|step| &step.words).any(|word| is_unusual_number(word)),
             counts_read_entries: is_said(b"ENTRIESREAD"),
             is_sharded: false,
             members_count: is_said(b"AGGREGATE") && is_said(b"COUNT"),
@@ -128,7 +126,7 @@ fn normalise(stream: Vec<Request>, tolerance: Tolerance) -> Vec<Request> {
             b"SORT" | b"DEL" | b"RPUSH" if tolerance.sorts_by_weights => {}
             b"ZADD" | b"DEL" if tolerance.stores_places => {}
             name if tolerance.stores_places && name.starts_with(b"GEO") => {}
-            name if tolerance.spells_numbers && (name.starts_with(b"Z") || name == b"DEL") => {}
+            name if tolerance.members_are_ambiguous && (name.starts_with(b"Z") || name == b"DEL") => {}
             b"XGROUP" if tolerance.counts_read_entries => {}
             // docs/differences.md: series and filters are created with all their options. The final states are compared.
             b"TS.CREATE" | b"BF.RESERVE" | b"CF.RESERVE" => {}

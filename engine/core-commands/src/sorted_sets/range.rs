@@ -11,7 +11,7 @@ use squall_resp::Args;
 use squall_store::ZSet;
 
 use super::bounds::{Bounds, RangeBy};
-use super::{reply_members, store};
+use super::{reply_members, store, store_as_members};
 
 /// What a command fixes about its range.
 #[derive(Clone, Copy)]
@@ -68,6 +68,10 @@ pub(super) fn zrangestore(context: &mut DataContext<'_>) -> CommandResult {
         for (member, score) in zset.range(query.ranks(&zset), false) {
             result.insert(member.as_bytes(&mut digits), score, limits);
         }
+    }
+    // Servers disagree on a negative offset, and on a range of names among different scores.
+    if query.limit.0 < 0 || matches!(query.bounds, Bounds::Lex(..)) {
+        return store_as_members(context, target, result, "zrangestore");
     }
     store(context, target, result, "zrangestore")
 }

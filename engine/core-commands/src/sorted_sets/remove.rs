@@ -33,7 +33,10 @@ pub(super) fn remove_range(context: &mut DataContext<'_>, by: RangeBy, event: &'
     let ranks = ranks.unwrap_or(0..0);
     let removed = ranks.len();
     context.data.record_write(db, key, removed as u64, EventClass::ZSet, event);
-    if removed > 0 && context.args.skip(2).iter().any(is_unusual_number) {
+    // Servers disagree on a range of names among different scores.
+    let is_ambiguous =
+        matches!(bounds, Bounds::Lex(..)) || context.args.skip(2).iter().any(is_unusual_number);
+    if removed > 0 && is_ambiguous {
         let [first, last] = [ranks.start, ranks.end - 1].map(|rank| rank.to_string().into_bytes());
         context.data.propagation.replace(&[b"ZREMRANGEBYRANK", key, &first, &last]);
     }
