@@ -199,6 +199,9 @@ impl Replication {
     /// Notes a part of the primary's stream. `last_write` is the offset after its last write, if it has one.
     pub(in crate::replication) fn note_stream(&mut self, last_write: Option<u64>, now: Mono) {
         if let Some(offset) = last_write {
+            // The log may have begun anew since the settled write was noted in it, which matters from this write on.
+            let previous = self.tracker.lineage.as_ref().and_then(Lineage::last_write);
+            self.tracker.is_unlogged |= previous.is_some() && previous == self.tracker.settled_write;
             self.note_write_at(offset);
         }
         let tracker = &mut self.tracker;
