@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 52] = [
+const OWN: [(&str, &str); 53] = [
     ("threads", "1"),
     ("heavy-request-min-us", "10"),
     ("worker-busy-percent", "30"),
@@ -25,6 +25,7 @@ const OWN: [(&str, &str); 52] = [
     ("slow-read-min-elements", "5000"),
     ("group-busy-timeout", "10000"),
     ("remember-role", "yes"),
+    ("compatible-with", ""),
     ("rdb-listpack-padding", "yes"),
     ("repl-rewind", "yes"),
     ("memcached-port", "0"),

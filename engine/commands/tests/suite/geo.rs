@@ -26,7 +26,7 @@ fn geosearchstore_with_any_propagates_the_result() {
     assert_eq!(
         world.propagated(),
         "SELECT 0\nZADD g 3479099956230698 Palermo 3479447370796909 Catania\nMULTI\nDEL d\n\
-         ZADD d 3479099956230698.0 Palermo\nEXEC"
+         ZADD d 3479099956230698 Palermo\nEXEC"
     );
 }
 

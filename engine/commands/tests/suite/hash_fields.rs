@@ -94,8 +94,9 @@ fn values_and_times_in_one() {
     assert_eq!(world.ask(client, "HGETDEL h FIELDS 2 b x"), "*2\r\n$1\r\n8\r\n$-1\r\n");
     assert_eq!(
         world.propagated(),
-        "HPEXPIREAT h 1893456005000 FIELDS 1 a\nHPERSIST h FIELDS 1 a\nHSETEX h PXAT 1893456009000 FIELDS 2 a 7 b 8\n\
-         HSETEX h KEEPTTL FIELDS 1 a 9\nHSET h a 1\nHDEL h b"
+        "HPEXPIREAT h 1893456005000 FIELDS 1 a\nHPERSIST h FIELDS 1 a\n\
+         MULTI\nHSET h a 7 b 8\nHPEXPIREAT h 1893456009000 FIELDS 2 a b\nEXEC\n\
+         MULTI\nHSET h a 9\nHPEXPIREAT h 1893456009000 FIELDS 1 a\nEXEC\nHSET h a 1\nHDEL h b"
     );
 }
 
@@ -182,7 +183,7 @@ fn incrementing_a_field_keeps_its_expiry() {
     assert_eq!(world.ask(client, "HTTL h FIELDS 2 a b"), "*2\r\n:10\r\n:10\r\n");
     assert_eq!(
         world.propagated(),
-        "HPEXPIREAT h 1893456010000 FIELDS 2 a b\nHINCRBY h a 1\nHSETEX h KEEPTTL FIELDS 1 b 2.5"
+        "HPEXPIREAT h 1893456010000 FIELDS 2 a b\nHINCRBY h a 1\nMULTI\nHSET h b 2.5\nHPEXPIREAT h 1893456010000 FIELDS 1 b\nEXEC"
     );
 }
 

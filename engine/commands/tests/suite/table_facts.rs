@@ -18,7 +18,7 @@ const FACTS_OF_REDIS_8_10: &str = include_str!("facts/commands-redis-8.10.tsv");
 const FACTS_OF_VALKEY: &str = include_str!("facts/commands-valkey-9.1.tsv");
 
 /// Commands that neither server has, and SENTINEL, which only Sentinels have.
-const OWN_FAMILIES: [&str; 6] = ["group", "proxy", "ready", "sentinel", "shared", "sites"];
+const OWN_FAMILIES: [&str; 7] = ["compatibility", "group", "proxy", "ready", "sentinel", "shared", "sites"];
 const OWN_SUBCOMMANDS: [&str; 2] = ["cluster|drain", "cluster|plan"];
 /// Nothing is recorded of this version.
 const UNRECORDED: &str = "8.12.0";
