@@ -35,6 +35,9 @@ pub use self::writes::Verdict;
 /// The request whose reply [`Reader::of_hello`] reads. Any user may send it, also while the server loads or has no primary.
 pub const HELLO: [&[u8]; 2] = [b"HELLO", b"2"];
 
+/// The request whose reply [`Reader::with_databases_in`] reads.
+pub const DATABASES: [&[u8]; 4] = [b"CONFIG", b"GET", b"databases", b"cluster-databases"];
+
 /// The newest release of Redis that has been compared with Squall. A later one is taken to understand the same.
 const NEWEST_REDIS: Version = Version(8, 10);
 
@@ -44,6 +47,8 @@ pub struct Reader {
     is_valkey: bool,
     version: Version,
     modules: Modules,
+    /// How many databases it has, if it has said so.
+    databases: Option<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -95,7 +100,7 @@ impl Reader {
             probabilistic: has_modules,
             vector_sets: !is_valkey && version >= Version(8, 0),
         };
-        Reader { is_valkey, version, modules }
+        Reader { is_valkey, version, modules, databases: None }
     }
 
     /// Reads the reply to [`HELLO`]. `None` for an error, and for a server of another make that only poses as Redis.
@@ -118,7 +123,7 @@ impl Reader {
             vector_sets: !is_valkey && has("vectorset"),
         };
         let is_replica = field(reply, "role").and_then(text) == Some("replica");
-        Some(Greeting { reader: Reader { is_valkey, version, modules }, is_replica })
+        Some(Greeting { reader: Reader { is_valkey, version, modules, databases: None }, is_replica })
     }
 
     /// Whether it says that it is Redis 8 or later. Squall says so too.
@@ -130,6 +135,14 @@ impl Reader {
     #[must_use]
     pub fn with_modules_of(self, other: Reader) -> Reader {
         Reader { modules: other.modules, ..self }
+    }
+
+    /// The same reader, with the number of databases from its reply to [`DATABASES`].
+    #[must_use]
+    pub fn with_databases_in(self, reply: &Value, is_in_cluster: bool) -> Reader {
+        let name = if is_in_cluster { "cluster-databases" } else { "databases" };
+        let databases = field(reply, name).and_then(text).and_then(|count| count.parse().ok());
+        Reader { databases: databases.filter(|count| *count > 0), ..self }
     }
 
     fn is_redis_since(self, version: Version) -> bool {

@@ -18,9 +18,10 @@ impl Reader {
     /// The libraries that this reader cannot load, and one key of each database that it does not have. A server ends if a full
     /// sync brings it either.
     pub fn obstacles_beside_values(self, engine: &Engine) -> Vec<Obstacle> {
-        let libraries = engine.scripts.libraries.codes_by_name().into_iter();
-        let of_libraries = libraries.filter_map(|(name, code)| {
-            Some(Obstacle { db: 0, key: name, cause: self.objection_to_library(&code)? })
+        let libraries =
+            engine.scripts.libraries.by_name.iter().filter(|(_, library)| library.uses_server_table);
+        let of_libraries = libraries.filter_map(|(name, _)| {
+            Some(Obstacle { db: 0, key: name.clone(), cause: self.objection_to_server_table()? })
         });
         let of_databases = (1..engine.data.keyspace.databases()).filter_map(|db| {
             let cause = self.objection_to_database(&engine.config, db)?;
@@ -32,14 +33,15 @@ impl Reader {
 
     /// A replica that fails to select a database applies the following writes to the previous one.
     pub fn objection_to_database(self, config: &Config, db: usize) -> Option<String> {
-        let is_missing = db > 0 && config.cluster_enabled && !self.is_valkey_since(Version(9, 0));
-        is_missing.then(|| format!("{self} has only database 0 in a cluster"))
+        if config.cluster_enabled && !self.is_valkey_since(Version(9, 0)) {
+            return (db > 0).then(|| format!("{self} has only database 0 in a cluster"));
+        }
+        let count = self.databases.filter(|count| db >= *count)?;
+        Some(format!("the databases of this {self} end at number {}", count - 1))
     }
 
     /// Only Valkey has `server` as another name for `redis` in Lua.
-    pub(super) fn objection_to_library(self, code: &[u8]) -> Option<String> {
-        const CALL: &[u8] = b"server.register_function";
-        let is_refused = !self.is_valkey && code.windows(CALL.len()).any(|text| text == CALL);
-        is_refused.then(|| format!("{self} loads no library that calls server.register_function"))
+    pub(super) fn objection_to_server_table(self) -> Option<String> {
+        (!self.is_valkey).then(|| format!("{self} has no Lua table named server"))
     }
 }

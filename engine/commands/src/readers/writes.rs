@@ -12,6 +12,7 @@ use squall_store::rdb::{Feature, REDIS_FIELD_EXPIRY_MAX};
 use squall_store::{ModuleType, parse_i64};
 
 use super::{NEWEST_REDIS, Reader};
+use crate::state::scripts::library::Library;
 use crate::table::{CommandLookup, CommandTable, Group, Row};
 
 /// Valkey has all commands of this release of Redis, from which it was forked.
@@ -108,7 +109,9 @@ impl Reader {
                 needs_redis(Version(8, 8), find(options, &["COUNT"])?)
             }
             "geosearchstore" => unless(self.is_valkey_since(Version(9, 0)), find(3, &["BYPOLYGON"])?),
-            "function|load" => self.objection_to_library(args.at(args.len() - 1)),
+            "function|load" if Library::uses_server_table(args.at(args.len() - 1)) => {
+                self.objection_to_server_table()
+            }
             "ts.add" | "ts.madd" | "ts.createrule" => {
                 find(3, &["NAN", "-NAN", "COUNTNAN", "COUNTALL"])?;
                 self.objection_to(Feature::NanSamples)

@@ -1,6 +1,6 @@
 //! Which replica becomes the primary: the one that the primary itself follows, or else the one with the lowest priority
 //! number, then the one that has received most, then the one with the smallest run id. A replica that its primary has
-//! excluded for lack of a key comes last.
+//! excluded for lack of a key comes last, and replaces only a primary that is down.
 //!
 //! A replica is no candidate if its data may be much older than the primary's: if it was already without its primary's
 //! stream for longer than `down-after-milliseconds`, plus one period of INFO, when the primary was heard last. Only an
@@ -28,8 +28,13 @@ impl Group {
         let priority = |server: &Server| {
             server.info.configured_priority.filter(|_| !needs_fresh_data).unwrap_or(server.info.priority)
         };
+        // The offset of such a replica does not show what it lacks, and WAIT may have confirmed those writes at another one.
+        let is_excluded = |server: &Server| {
+            self.servers.values().any(|other| other.info.excluded_replicas.contains(&server.address))
+        };
         let is_candidate = |replica: &&Server| {
             self.is_reachable(core, replica)
+                && (!is_excluded(replica) || self.primary().is_down())
                 && priority(replica) > 0
                 && !self.is_foreign(replica)
                 && (!needs_fresh_data || self.has_fresh_data(core, replica))
@@ -41,12 +46,9 @@ impl Group {
         let best = candidates.min_by(|one, other| {
             let key = |server: &Server| {
                 let is_held_back = server.info.configured_priority.is_some();
-                // Its offset does not show what it lacks, and WAIT may have confirmed those writes at another replica.
-                let is_excluded =
-                    self.servers.values().any(|other| other.info.excluded_replicas.contains(&server.address));
                 (
                     !self.leads_the_primary(server),
-                    is_excluded,
+                    is_excluded(server),
                     is_held_back,
                     priority(server),
                     Reverse(server.info.offset),

@@ -139,3 +139,40 @@ fn a_replica_in_a_cluster_gets_no_write_to_a_database_that_it_lacks() {
     reader.done(&["READONLY"]);
     assert_eq!(reader.text(&["GET", "key"]).as_deref(), Some("of 0"));
 }
+
+#[test]
+fn a_replica_gets_no_write_beyond_its_number_of_databases() {
+    if !Program::Redis.is_installed() {
+        return;
+    }
+    let primary = Server::squall(&["--databases", "32"]);
+    let replica = Server::start(Program::Redis, &[]);
+    follow(&replica, &primary);
+    let mut client = primary.client();
+    for (db, acknowledging, timeout_ms) in [("15", 1, "0"), ("16", 0, "100")] {
+        client.done(&["SELECT", db]);
+        client.done(&["SET", "key", db]);
+        assert_eq!(client.integer(&["WAIT", "1", timeout_ms]), acknowledging, "database {db}");
+    }
+}
+
+#[test]
+fn only_a_library_that_reads_the_global_server_needs_valkey() {
+    let primary = Server::squall(&[]);
+    let bodies = [
+        (true, "local api = server"),
+        (true, "local server = server"),
+        (true, "local function f(a, b) return 'x' .. server.call('PING') end"),
+        (false, "-- server.call\n--[==[ ]] server ]==] local text = 'it\\'s the server' .. [[server]]"),
+        (false, "local t = { server = 1 } local u = t.server"),
+        (false, "local a, server = 1, redis local b = server"),
+        (false, "local function f(a, server) return server end"),
+    ];
+    for (needs_valkey, body) in bodies {
+        let code =
+            format!("#!lua name=server\n{body}\nredis.register_function('one', function() return 1 end)");
+        primary.client().done(&["FUNCTION", "LOAD", "REPLACE", &code]);
+        let listed = primary.client().done(&["COMPATIBILITY", "redis-8.10"]);
+        assert_eq!(listed != Value::Array(Vec::new()), needs_valkey, "{body}");
+    }
+}

@@ -13,6 +13,7 @@ use squall_resp::{Protocol, split_line};
 
 use super::channel::{EngineResponse, LibraryFunction, LoadingLibrary, ScriptRequest, VmKind};
 use super::coroutine::Step;
+use super::globals::reads_global;
 use super::register::{BAD_NAME, is_name};
 use super::vm::{Vm, compiled_bytes};
 use crate::{CommandError, CommandResult};
@@ -22,12 +23,19 @@ pub(crate) struct Library {
     pub functions: BTreeMap<Vec<u8>, LibraryFunction>,
     /// Without the values that its code has made.
     pub heap_bytes: usize,
+    pub uses_server_table: bool,
 }
 
 /// Time limit for loading a library, in time slices: half a second.
 const LOAD_SLICES_MAX: usize = 500;
 
 impl Library {
+    /// Whether the code calls the table `redis` by its other name, which only Valkey has too.
+    pub fn uses_server_table(code: &[u8]) -> bool {
+        let body = Library::parse_header(code).map_or(code, |(_, code_at)| &code[code_at..]);
+        reads_global(body, b"server")
+    }
+
     /// Parses the first line of `code`. Returns the library's name and the offset of the code after the
     /// header.
     pub fn parse_header(code: &[u8]) -> Result<(Vec<u8>, usize), CommandError> {
@@ -119,7 +127,12 @@ impl Library {
             + functions.len() * arc_bytes(size_of::<RegistryKey>())
             + btree_bytes::<Vec<u8>, LibraryFunction>(functions.len())
             + texts.map(Buffer::buffer_bytes).sum::<usize>();
-        Ok(Library { code: code.clone(), functions, heap_bytes })
+        Ok(Library {
+            code: code.clone(),
+            functions,
+            heap_bytes,
+            uses_server_table: Library::uses_server_table(code),
+        })
     }
 }
 

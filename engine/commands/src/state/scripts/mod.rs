@@ -4,7 +4,7 @@
 //! - `coroutine`: a script with its own stack; `channel`: what it and the engine tell each other;
 //! - `api`: the table `redis`, and `register` its function for a `library`; cjson and the like are in `squall-lua`;
 //! - `from_reply`, `to_reply`: convert replies to values and back; `flags`: `#!lua flags=...`;
-//! - `track_record`: whether a script is worth another thread.
+//! - `track_record`: whether a script is worth another thread; `globals`: whether a library needs Valkey's table `server`.
 //!
 //! The VM is Lua 5.1 and not LuaJIT. With LuaJIT 2.1 the order of `pairs` differs between runs, also without its compiler, so one
 //! seed would give two traces. Its compiled code calls no count hook, so SCRIPT KILL could not end a loop. There is little to gain:
@@ -15,6 +15,7 @@ pub(crate) mod channel;
 pub(crate) mod coroutine;
 pub(crate) mod flags;
 mod from_reply;
+pub(crate) mod globals;
 pub(crate) mod library;
 mod random;
 mod register;

@@ -277,7 +277,7 @@ impl Replication {
                 }
                 &Stage::Admitted(identity) => {
                     // It may have come while the replica waited for the snapshot to begin.
-                    if let Some(obstacle) = identity.obstacle(engine).filter(|_| sent.is_none()) {
+                    if let Some(obstacle) = sent.is_none().then(|| identity.obstacle(engine)).flatten() {
                         let address = replica.address.clone();
                         let reason = self.foreign.withhold_dataset(engine, &address, obstacle);
                         self.primary.disconnect(key, &reason);

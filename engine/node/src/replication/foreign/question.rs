@@ -1,5 +1,5 @@
 //! Asks a replica what it is. Its handshake does not tell: Redis names no version, and no server names its modules. So this
-//! server connects to the port that the replica has announced, and sends HELLO.
+//! server connects to the port that the replica has announced, and sends CONFIG GET for its number of databases, and HELLO.
 
 use std::io;
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use bytes::BytesMut;
 use squall_base::{Address, host_of};
 use squall_clock::{Mono, Nanos};
-use squall_commands::readers::{HELLO, Reader, configured_dialect};
+use squall_commands::readers::{DATABASES, HELLO, Reader, configured_dialect};
 use squall_commands::{Engine, Session};
 use squall_replication::{Introduction, ReplicaKey};
 use squall_resp::Value;
@@ -24,6 +24,8 @@ pub(super) struct Question {
     introduction: Introduction,
     /// `None` if the replica has no address at which it could be asked.
     link: Option<PeerLink>,
+    /// The reply before that to HELLO. It is an error if the user may not read the configuration.
+    databases: Value,
 }
 
 impl Question {
@@ -38,7 +40,7 @@ impl Question {
         let host = host_of(&session.peer_address);
         let port = introduction.address.port;
         if port == 0 || host.parse::<IpAddr>().is_err() {
-            return Question { introduction, link: None };
+            return Question { introduction, link: None, databases: Value::Null };
         }
         // `masterauth` goes only to a replica that has itself logged in as that user. Any other user with the right to
         // replicate could otherwise collect the password.
@@ -46,9 +48,10 @@ impl Question {
         let may_log_in = session.user == user.as_bytes();
         let mut link =
             PeerLink::connect(engine, effects, Purpose::Replica { may_log_in }, Address::new(host, port));
+        link.command(effects, DATABASES.into_iter());
         link.command(effects, HELLO.into_iter());
-        link.expect_replies(1, engine.data.now.mono);
-        Question { introduction, link: Some(link) }
+        link.expect_replies(2, engine.data.now.mono);
+        Question { introduction, link: Some(link), databases: Value::Null }
     }
 
     /// When the answer is overdue. `None` if none is expected.
@@ -69,15 +72,18 @@ impl Replication {
         self.question_link(id).is_some()
     }
 
-    fn question_link(&mut self, id: LinkId) -> Option<(ReplicaKey, &mut PeerLink)> {
+    fn question_link(&mut self, id: LinkId) -> Option<(ReplicaKey, &mut PeerLink, &mut Value)> {
         self.foreign.replicas.iter_mut().find_map(|(key, replica)| match &mut replica.stage {
-            Stage::Asked(question) => Some((*key, question.link.as_mut().filter(|link| link.id == id)?)),
+            Stage::Asked(question) => {
+                let Question { link, databases, .. } = &mut **question;
+                Some((*key, link.as_mut().filter(|link| link.id == id)?, databases))
+            }
             _ => None,
         })
     }
 
     pub fn question_opened(&mut self, effects: &mut Effects, id: LinkId) {
-        if let Some((_, link)) = self.question_link(id) {
+        if let Some((_, link, _)) = self.question_link(id) {
             link.opened(effects);
         }
     }
@@ -89,7 +95,7 @@ impl Replication {
         id: LinkId,
         reason: &io::Error,
     ) {
-        let Some((key, _)) = self.question_link(id) else { return };
+        let Some((key, ..)) = self.question_link(id) else { return };
         self.identify(engine, effects, key, Err(reason.to_string()));
         self.serve(engine, effects);
     }
@@ -101,12 +107,12 @@ impl Replication {
         id: LinkId,
         input: &mut BytesMut,
     ) {
-        let Some((key, link)) = self.question_link(id) else { return };
+        let Some((key, link, databases)) = self.question_link(id) else { return };
         let answer = loop {
             match link.next_reply(input) {
                 Ok(None) => return,
-                // The login has failed, which does not matter at a server without a password.
-                Ok(Some(_)) if link.deadline(ANSWER_TIMEOUT).is_some() => {}
+                // This may also be the error of a login, which does not matter at a server without a password.
+                Ok(Some(reply)) if link.deadline(ANSWER_TIMEOUT).is_some() => *databases = reply.value,
                 Ok(Some(reply)) => break Ok(reply.value),
                 Err(_) => break Err("its answer is no reply of a server".to_owned()),
             }
@@ -129,7 +135,7 @@ impl Replication {
         question.close(effects);
         let Introduction { address, version, has_rdb_channel, .. } = &question.introduction;
         let announced = version.as_deref().and_then(Reader::valkey);
-        let identity = match (answer.and_then(|reply| reader_in(&reply)), announced) {
+        let mut identity = match (answer.and_then(|reply| reader_in(&reply)), announced) {
             // The first builds of Squall could not rewind. No other server names a version and claims to be Redis 8.
             (Ok(reader), Some(_)) if reader.claims_redis_8() => {
                 self.foreign.replicas.remove(&key);
@@ -151,6 +157,8 @@ impl Replication {
                 identity
             }
         };
+        identity.reader =
+            identity.reader.with_databases_in(&question.databases, engine.config.cluster_enabled);
         if identity.is_certain {
             effects.notice(format!("replica {address} gets the forms and commands of {}", identity.reader));
         }
