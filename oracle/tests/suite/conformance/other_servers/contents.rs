@@ -85,6 +85,11 @@ fn first_difference(
             tally.count(make, "excused: vectors that differ by rounding");
             continue;
         }
+        // docs/differences.md: Redis squares the components in 32 bits, and stores NaN if that overflows.
+        if *name == VECTORS && make.release.is_some() && our_value.is_some_and(has_huge_component) {
+            tally.count(make, "excused: a vector whose length overflows");
+            continue;
+        }
         let [our_value, their_value] = [our_value, their_value].map(|value| format!("{value:?}"));
         let common =
             our_value.bytes().zip(their_value.bytes()).take_while(|(one, other)| one == other).count();
@@ -105,6 +110,11 @@ fn are_close((one, other): (&Value, &Value)) -> bool {
         (Value::Double(one), Value::Double(other)) => (one - other).abs() <= 1e-5 * one.abs().max(1.0),
         _ => one == other,
     }
+}
+
+fn has_huge_component(vectors: &Value) -> bool {
+    let is_huge = |component: &Value| matches!(component, Value::Double(number) if number.abs() > 1e18);
+    matches!(vectors, Value::Array(components) if components.iter().any(is_huge))
 }
 
 fn read(client: &mut Client, has_field_expiry: bool, databases: &Range<u32>) -> Outcome<Contents> {

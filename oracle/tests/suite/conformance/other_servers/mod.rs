@@ -101,11 +101,12 @@ fn play_rounds(rounds: &Mutex<Rounds>, tally: &Tally) {
     }
 }
 
-/// The requests of the round whose keys the message names.
+/// The requests that have the key which the message names: of the case that it names, or else of the whole round.
 fn requests_about(round: &Round, message: &str) -> String {
     let mut text = String::new();
     let is_named = |word: &Vec<u8>| message.contains(&format!(" of '{}' in database", word.escape_ascii()));
-    for case in &round.cases {
+    let failed_case = round.cases.iter().find(|case| message.starts_with(&format!("after {}.", case.name)));
+    for case in failed_case.map_or(&round.cases[..], std::slice::from_ref) {
         writeln!(text, "  {}", case.name).expect("a string takes any text");
         for request in case.requests.iter().filter(|request| request.iter().any(&is_named)) {
             writeln!(text, "    {:.200}", format_request(request)).expect("a string takes any text");
@@ -152,7 +153,8 @@ impl Judge {
         self.primary.begin_round(round)?;
         for (case, shelf) in round.cases.iter().zip(DATABASES_OF_CASES.end + 1..) {
             self.primary.play(case)?;
-            self.judge_replicas(DATABASES_OF_CASES, tally)?;
+            self.judge_replicas(DATABASES_OF_CASES, tally)
+                .map_err(|error| format!("after {}. {error}", case.name))?;
             self.primary.client.done(&format!("SELECT {}", DATABASE_OF_PAYLOADS.start))?;
             for restore in std::mem::take(&mut self.payloads) {
                 self.primary.client.call(&restore)?;

@@ -443,7 +443,12 @@ impl Reader {
         let is_counted =
             |line: &str| line.starts_with("errorstat_") && !line.starts_with("errorstat_LOADING");
         if let Some(line) = statistics.lines().find(|line| is_counted(line)) {
-            return Err(self.with_log(&line).into());
+            let calls = self.client.info("commandstats")?;
+            let failed: Vec<&str> = calls
+                .lines()
+                .filter(|line| line.contains("calls=") && !line.contains("failed_calls=0"))
+                .collect();
+            return Err(self.with_log(&format!("{line} {failed:?}")).into());
         }
         self.read_log();
         let log = std::mem::take(&mut self.unchecked_log);
