@@ -48,6 +48,8 @@ pub struct Tolerance {
     pub members_are_ambiguous: bool,
     /// docs/differences.md: ENTRIESREAD is replicated as the count that the group has got.
     pub counts_read_entries: bool,
+    /// docs/differences.md: a BF.ADD that a full filter refuses is not replicated.
+    pub filters_fill: bool,
     /// The keys are spread over shards, each with a digest of its own.
     pub is_sharded: bool,
 }
@@ -84,6 +86,7 @@ impl Tolerance {
                 || is_said(b"ZRANGESTORE") && (is_said(b"BYLEX") || is_said(b"LIMIT"))
                 || sequence.steps.iter().flat_map(|step| &step.words).any(|word| is_unusual_number(word)),
             counts_read_entries: is_said(b"ENTRIESREAD"),
+            filters_fill: is_said(b"NONSCALING") || is_said(b"EXPANSION"),
             is_sharded: false,
             members_count: is_said(b"AGGREGATE") && is_said(b"COUNT"),
             vectors_change: vectors::changes_elements(sequence.steps.iter().map(|step| step.words.clone())),
@@ -128,6 +131,7 @@ fn normalise(stream: Vec<Request>, tolerance: Tolerance) -> Vec<Request> {
             name if tolerance.stores_places && name.starts_with(b"GEO") => {}
             name if tolerance.members_are_ambiguous && (name.starts_with(b"Z") || name == b"DEL") => {}
             b"XGROUP" if tolerance.counts_read_entries => {}
+            b"BF.ADD" if tolerance.filters_fill => {}
             // docs/differences.md: series and filters are created with all their options. The final states are compared.
             b"TS.CREATE" | b"BF.RESERVE" | b"CF.RESERVE" => {}
             b"BITFIELD" if bits_fail => {}

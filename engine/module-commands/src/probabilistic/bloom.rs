@@ -93,7 +93,11 @@ pub(super) fn add(context: &mut DataContext<'_>) -> CommandResult {
     let results = add_items(context, context.args.skip(2), &Promise::configured(&context.data.config), true)?;
     match results.as_slice() {
         [Ok(is_new)] => context.reply.boolean(*is_new),
-        [Err(full), ..] => return Err(full_error(*full)),
+        [Err(full), ..] => {
+            // It would fail at a replica too, which would then take its data for different and ask for all of it.
+            context.data.propagation.suppress();
+            return Err(full_error(*full));
+        }
         _ => unreachable!("each item has a result"),
     }
     Ok(())
