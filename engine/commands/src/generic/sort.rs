@@ -170,10 +170,9 @@ fn sort_elements(context: &mut Context<'_>, may_store: bool) -> CommandResult {
     let results = apply_get_patterns(context, &texts[range], &options.get)?;
     match options.destination {
         Some(destination) => {
-            // Elements with equal weights stay in the order of their set, which is another one at each server.
-            let is_ambiguous = from_set && options.by.is_some();
             store(context, destination, &results)?;
-            if is_ambiguous {
+            // Each server leaves elements with equal weights in an order of its own.
+            if options.by.is_some() {
                 propagate_list(context, destination, &results);
             }
         }
