@@ -386,13 +386,19 @@ impl Reader {
         let more = primary.hand_over(make, source, directory.path())?;
         let location =
             make.program.map_or(ServerLocation::InProcess, |program| ServerLocation::Program(program.into()));
-        let server = Server::start_in(directory, &location, &parameters(port, &more)).map_err(
-            |error| -> Box<dyn error::Error> {
-                let log = error.to_string();
-                let has_refused = log.contains("has ended: exit status") && !log.contains("BUG REPORT");
-                if has_refused { Box::new(Refusal(log)) } else { log.into() }
-            },
-        )?;
+        let server = match Server::start_in(directory, &location, &parameters(port, &more))
+            .map_err(|error| error.to_string())
+        {
+            Ok(server) => server,
+            // Another process has taken the port since it was found free.
+            Err(log) if log.contains("Address already in use") => {
+                return Reader::start(make, source, primary);
+            }
+            Err(log) if log.contains("has ended: exit status") && !log.contains("BUG REPORT") => {
+                return Err(Refusal(log).into());
+            }
+            Err(log) => return Err(log.into()),
+        };
         let mut reader = Reader {
             make,
             client: Client(server.connect()?),
