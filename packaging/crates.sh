@@ -12,7 +12,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 # The crates as they would be published.
-internal=(--exclude squall-bench --exclude 'squall-consumer-*' --exclude squall-fuzz --exclude squall-oracle --exclude squall-testkit)
+internal=(--exclude squall-bench --exclude squall-fuzz --exclude squall-oracle --exclude squall-testkit)
 CARGO_TARGET_DIR=$work cargo package --quiet --workspace "${internal[@]}" --no-verify --allow-dirty
 mkdir -p "$work/$name/.cargo" "$work/$name/crates"
 cargo vendor --quiet --locked --versioned-dirs "$work/$name/crates" > /dev/null

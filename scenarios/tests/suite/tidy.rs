@@ -23,7 +23,6 @@ const TOP: &[&str] = &[
     "SECURITY.md",
     "bench",
     "clippy.toml",
-    "compatibility",
     "deny.toml",
     "docs",
     "engine",
@@ -240,9 +239,7 @@ fn crates_use_only_the_allowed_crates() {
     let metadata = workspace();
     let arrows = allowed_crates();
     let mut faults = Vec::new();
-    // The frozen consumers stand for programs of users. Nothing depends on them, and they use all that is released.
-    let consumers = root().join("compatibility");
-    for package in metadata.packages.iter().filter(|package| !package.manifest_path.starts_with(&consumers)) {
+    for package in &metadata.packages {
         let name = package.name.trim_start_matches("squall-").to_owned();
         let Some(allowed) = arrows.get(name.as_str()) else {
             faults.push(format!("{name}: is missing from the table of docs/architecture.md"));
