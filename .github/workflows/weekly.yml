@@ -18,7 +18,7 @@ jobs:
     env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4
-        # `.ci/upgrades` builds the previous release, and `.ci/kubernetes` installs its chart.
+        # `.ci/upgrades` builds the previous release, and `packaging/chart-tests/run` installs its chart.
         with: { fetch-depth: 0 }
       - uses: ./.github/actions/prepare
       - run: .ci/weekly

@@ -1,5 +1,5 @@
 //! Where `compatible` falls short. Each kind of difference has a function that notices it in the record of a run, so a run
-//! names only those that it has met. `.ci/imitation.py` compares the catalogue with the real servers, and accepts
+//! names only those that it has met. `tests/imitation.py` compares the catalogue with the real servers, and accepts
 //! another result only for a measure that a named difference lists.
 
 use std::collections::BTreeMap;

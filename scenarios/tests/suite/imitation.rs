@@ -183,7 +183,7 @@ fn scenarios_of_the_catalogue_end_as_on_the_real_server() {
     }
     let names = ["backlog-overflow", "chained-replicas", "crashed-primary-needs-no-full-sync"];
     let mut check = command("python3", env!("CARGO_MANIFEST_DIR"));
-    check.args(["../.ci/imitation.py", env!("CARGO_BIN_EXE_squall")]).args(names);
+    check.args(["../tests/imitation.py", env!("CARGO_BIN_EXE_squall")]).args(names);
     let said = text(&check.output().expect("Python is installed"));
     assert!(said.contains("   3 agrees"), "{said}");
 }

@@ -27,17 +27,13 @@ const TOP: &[&str] = &[
     "docs",
     "engine",
     "examples",
-    "fuzz",
-    "guest",
     "net",
-    "oracle",
     "packaging",
     "rust-toolchain.toml",
     "rustfmt.toml",
     "scenarios",
     "sim",
-    "suite",
-    "testkit",
+    "tests",
 ];
 
 /// Words without meaning for a reader.
@@ -169,9 +165,9 @@ fn unsafe_code_lives_in_the_store_in_lua_and_in_one_file_of_the_tracer() {
             || source.path.starts_with("engine/store/")
             || source.path.starts_with("engine/lua/")
             || source.text.contains("#![forbid(unsafe_code)]")
-            || source.path == "guest/src/lib.rs" && source.text.contains("#![deny(unsafe_code)]")
+            || source.path == "sim/guest/src/lib.rs" && source.text.contains("#![deny(unsafe_code)]")
     };
-    let of_tracer = sources().into_iter().filter(|source| source.path.starts_with("guest/"));
+    let of_tracer = sources().into_iter().filter(|source| source.path.starts_with("sim/guest/"));
     assert_eq!(of_tracer.map(|source| source.text.matches("allow(unsafe_code)").count()).sum::<usize>(), 1);
     let open = sources().into_iter().filter(|source| !forbids(&source));
     complain(open.map(|source| format!("{}: no `#![forbid(unsafe_code)]`", source.path)).collect());

@@ -22,7 +22,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-RECORDED = ROOT / ".ci/instructions.json"
+RECORDED = ROOT / "tests/instructions.json"
 GROWTH_MAX = 0.1
 REPETITIONS = 500
 TIMEOUT_S = 120
@@ -125,7 +125,7 @@ def main() -> None:
         change = f"{now / before[name] - 1:+.1%} from {before[name]}" if name in before else "and none are recorded"
         print(f"{name:8} {now:7} instructions, {change}")
     if grown := [name for name, then in before.items() if counts[name] > then * (1 + GROWTH_MAX)]:
-        remedy = f".ci/instructions.py --profile {arguments.profile} --record"
+        remedy = f"tests/instructions.py --profile {arguments.profile} --record"
         sys.exit(f"grown by over {GROWTH_MAX:.0%}: {', '.join(grown)}. If that is meant: {remedy}")
 
 

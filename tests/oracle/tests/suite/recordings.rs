@@ -1,4 +1,4 @@
-//! Replays the recorded replies of Redis Stack. oracle/README.md says how to record them again.
+//! Replays the recorded replies of Redis Stack. tests/oracle/README.md says how to record them again.
 #![allow(clippy::disallowed_methods, reason = "the recordings are files of this repository")]
 
 use squall_oracle::recording::replay;

@@ -4,7 +4,7 @@ import enum
 from dataclasses import dataclass
 from pathlib import Path
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples" / "suites"
+EXAMPLES = Path(__file__).resolve().parents[3] / "examples" / "suites"
 
 
 class Language(enum.Enum):

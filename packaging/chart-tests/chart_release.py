@@ -15,7 +15,7 @@ from typing import Any
 
 from kubelet import API_HOST, PROGRAM, Kubelet, Pod
 
-REPOSITORY = Path(__file__).resolve().parent.parent
+REPOSITORY = Path(__file__).resolve().parents[2]
 CHART = REPOSITORY / "packaging/helm"
 # Its name differs from the chart's, as that of most releases does.
 RELEASE = "cache"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests the direct mode of `squall test`, as a user without privileges for whom ptrace and namespaces are forbidden.
 
-usage: .ci/direct.py SQUALL [-k PATTERN]
+usage: tests/direct.py SQUALL [-k PATTERN]
 
 It needs redis-server, uvloop and the packages of examples/suites. NODE_PATH is the folder with ioredis, redis and jest.
 No test names the mode, so each also shows that it is chosen by itself. `.ci/weekly` compares it with the simulator.

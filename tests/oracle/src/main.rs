@@ -33,7 +33,7 @@ use squall_oracle::{recording, show, shrink};
 ///   squall-oracle --reference ./valkey-server              another server; only commands that it knows are sent
 ///   squall-oracle --reference ./redis-server --missing     commands that this server has, and Squall lacks
 ///   squall-oracle --squall 127.0.0.1:6379                  a running Squall, for example in a debugger
-///   squall-oracle --reference ./redis-stack --families json --seeds 1..30 --record oracle/recordings
+///   squall-oracle --reference ./redis-stack --families json --seeds 1..30 --record tests/oracle/recordings
 ///
 /// The exit status is 0 without differences, 1 with differences, and 2 if a server does not start.
 #[derive(Parser)]

@@ -13,9 +13,9 @@ It needs redis-server, and the Python packages of the examples. NODE_PATH has to
 vitest and typescript. The exit status is 1 if the verdicts are wrong, and 2 if they could not be tested.
 
 examples:
-  suite/disguises/run.py target/debug/squall --seeds 1..6
-  suite/disguises/run.py target/debug/squall --seeds 6..6 --pair lend --keep out/disguises
-  suite/disguises/run.py --list
+  scenarios/suite/disguises/run.py target/debug/squall --seeds 1..6
+  scenarios/suite/disguises/run.py target/debug/squall --seeds 6..6 --pair lend --keep out/disguises
+  scenarios/suite/disguises/run.py --list
 """
 
 import argparse

@@ -1,4 +1,4 @@
-"""A stand-in for the scheduler, the kubelet and the DNS of the control plane that `.ci/kubernetes` starts.
+"""A stand-in for the scheduler, the kubelet and the DNS of the control plane that `packaging/chart-tests/run` starts.
 
 It runs each pod's one container as a process with its own network, process ids, root folder and user. It fills the
 volumes, runs the readiness probe and the `preStop` hook, restarts the container, and reports the pod's status. It
