@@ -52,8 +52,8 @@ fn a_run_leaks_no_memory() {
 
 /// A hunt that finds panics also runs for hours.
 #[test]
+#[ignore = "slow"]
 fn a_panicked_run_leaks_no_memory() {
-    squall_testkit::slow_test!();
     let _turn = turn();
     // The test harness would keep the printed panics until the end of the test.
     let usual = std::panic::take_hook();

@@ -30,8 +30,8 @@ const BOTH_ACCEPT: &str = "both accept";
 const BOTH_REFUSE: &str = "both refuse";
 
 #[test]
+#[ignore = "slow"]
 fn no_chain_is_accepted_that_openssl_refuses() {
-    squall_testkit::slow_test!();
     if Command::new("openssl").arg("version").output().is_err() {
         return squall_testkit::skip("openssl is not installed");
     }

@@ -21,8 +21,8 @@ fn bound(measure: &str, rest: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn silence_fails_a_run_and_other_harm_is_explained() {
-    squall_testkit::slow_test!();
     if has("python3 -V") {
         let said = text(&squall(restart("").path(), &["run", "scenario.toml"]));
         for part in [
@@ -67,8 +67,8 @@ time.sleep(999)";
 }
 
 #[test]
+#[ignore = "slow"]
 fn harm_that_needs_no_fault_is_explained_without_one() {
-    squall_testkit::slow_test!();
     let run = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/timetable.py");
     let holder = |name: &str, from: u64, until: u64| {
         let steps = format!("{from} a SET lock {name} NX PX 500; {until} a DEL lock");
@@ -103,8 +103,8 @@ fn a_run_that_is_aborted_at_its_start_reports_only_the_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn expectations_bound_all_programs_or_one() {
-    squall_testkit::slow_test!();
     let bounds = [
         bound("silent-consumers", "program = 'listener'\nat_most = 1"),
         bound("lost-writes", "program = 'listener'\nat_most = 0"),
@@ -131,8 +131,8 @@ fn expectations_bound_all_programs_or_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hunt_names_harm_that_fails_no_seed() {
-    squall_testkit::slow_test!();
     if has("python3 -V") {
         let hunt = squall(
             restart(&bound("silent-consumers", "at_most = 1")).path(),
@@ -161,8 +161,8 @@ fn a_service_with_a_wrong_address_fails_the_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn server_errors_of_http_are_an_outage() {
-    squall_testkit::slow_test!();
     // The server has no PUT, and answers it with 501.
     let folder = project(
         "[[program]]\nname = 'web'\nrun = 'python3 -m http.server 80'\nbackground = true\nready.port = 80\n\

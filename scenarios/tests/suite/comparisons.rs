@@ -73,8 +73,8 @@ fn a_loss_fails_only_if_redis_does_not_have_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn redis_also_plays_the_nodes_of_a_cluster() {
-    squall_testkit::slow_test!();
     if !has_redis() {
         return;
     }

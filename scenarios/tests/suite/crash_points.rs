@@ -98,20 +98,20 @@ fn a_save_is_whole_or_has_not_happened() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn appendfsync_always_keeps_its_guarantee() {
-    squall_testkit::slow_test!();
     sweep(ALWAYS);
 }
 
 #[test]
+#[ignore = "slow"]
 fn appendfsync_everysec_keeps_its_guarantee() {
-    squall_testkit::slow_test!();
     sweep(EVERYSEC);
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_syncs_a_prefix_is_left() {
-    squall_testkit::slow_test!();
     sweep(NO);
 }
 

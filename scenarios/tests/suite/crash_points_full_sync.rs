@@ -62,8 +62,8 @@ fn a_replica_comes_back_with_one_dataset_or_the_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_primary_interrupted_during_a_full_sync_has_all_acknowledged_writes() {
-    squall_testkit::slow_test!();
     sweep(Victim::Primary);
 }
 

@@ -259,26 +259,26 @@ fn sweep(files: &'static str, begin: impl AsyncFn(&Server) + Copy + Send + 'stat
 }
 
 #[test]
+#[ignore = "slow"]
 fn snapshots_are_merged_or_stay() {
-    squall_testkit::slow_test!();
     sweep(SNAPSHOT, async |server: &Server| server.start(3, ""));
 }
 
 #[test]
+#[ignore = "slow"]
 fn append_only_files_are_merged_or_stay() {
-    squall_testkit::slow_test!();
     sweep(LOG, async |server: &Server| server.start(3, ""));
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_full_disk_the_next_snapshot_replaces_the_shards_or_they_stay() {
-    squall_testkit::slow_test!();
     sweep(SNAPSHOT, async |server: &Server| server.start_on_full_disk().await);
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_a_full_disk_the_first_log_replaces_the_shards_or_they_stay() {
-    squall_testkit::slow_test!();
     sweep(LOG, async |server: &Server| server.start_on_full_disk().await);
 }
 

@@ -87,8 +87,8 @@ fn functions_defined_in(binary: &Path) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_production_server_has_nothing_of_the_simulator_in_it() {
-    squall_testkit::slow_test!();
     let overridden = |binary: &Path| -> Vec<String> {
         let names = functions_defined_in(binary);
         names

@@ -50,8 +50,8 @@ fn variants_of(text: String) -> Result<Vec<LoadedScenario>, String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_answers_become_a_table_of_six_variants_whose_page_replays() {
-    squall_testkit::slow_test!();
     let folder = Folder::with("answers", "sentinel\n\n9\n2\n\n2\n");
     assert!(folder.squall("new mine < answers", 0).contains("`9` is none of the answers"));
     assert!(folder.squall("new mine.toml --yes", 2).contains("exists already"));

@@ -83,8 +83,8 @@ pub(crate) fn project(more: &str) -> tempfile::TempDir {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_machine_behaves_as_linux_and_keeps_its_writes_to_itself() {
-    squall_testkit::slow_test!();
     if has("python3 -V") {
         let report = assert_passes_twice_alike(GUESTS, &["one-node.toml", "--exec", "python3 linux.py"]);
         assert!(report["program"]["output"].to_string().contains("entropy ok"));
@@ -112,8 +112,8 @@ fn node_and_bullmq_replay() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn static_go_and_java_replay() {
-    squall_testkit::slow_test!();
     let built = tempfile::tempdir().expect("a folder");
     let built = built.path().display();
     if has(&format!("CGO_ENABLED=0 go build -o {built}/counter counter.go")) {
@@ -262,8 +262,8 @@ fn an_endpoint_can_close_old_connections_and_exists_beside_real_processes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn programs_crash_pause_and_see_their_clock_jump() {
-    squall_testkit::slow_test!();
     let faults = [
         ("1s", "crash", "for = \"2s\""),
         ("4s", "pause", "for = \"10s\""),
@@ -284,8 +284,8 @@ fn programs_crash_pause_and_see_their_clock_jump() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_the_faults_kill_for_good_fails_and_one_that_they_miss_is_noted() {
-    squall_testkit::slow_test!();
     let fault = "[[fault]]\nat = \"1s\"\nfault = \"crash\"\nnode = \"program\"\n[faults]\npermanent = true";
     if has("python3 -V") {
         let (folder, exec) = (project(fault), format!("{PING}; sleep 10"));
@@ -296,8 +296,8 @@ fn a_program_that_the_faults_kill_for_good_fails_and_one_that_they_miss_is_noted
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_of_another_program_starts_the_faults() {
-    squall_testkit::slow_test!();
     let folder = project(
         r#"
         [[program]]
@@ -321,8 +321,8 @@ fn a_client_of_another_program_starts_the_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_connect_timeout_works_on_a_cut_path_from_the_start() {
-    squall_testkit::slow_test!();
     let fault = "[[fault]]\nat = \"0s\"\nfor = \"30s\"\nfault = \"isolate\"\nnodes = [\"a\"]";
     let folder = project(&format!("{fault}\n[faults]\nfrom_start = true"));
     let code = "import socket, time; time.sleep(2); t = time.time(); s = socket.socket(); s.settimeout(0.5); \
@@ -334,8 +334,8 @@ fn a_connect_timeout_works_on_a_cut_path_from_the_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_own() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -367,8 +367,8 @@ fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_o
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_that_does_not_replay_names_its_first_difference() {
-    squall_testkit::slow_test!();
     // The kernel numbers its pipes for the whole computer.
     let exec = format!("{PING}; readlink /proc/self/fd/1; cat /proc/net/unix; exit 1");
     if has("python3 -V") {
@@ -389,8 +389,8 @@ fn a_run_that_does_not_replay_names_its_first_difference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_process_outlives_a_killed_run() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }

@@ -19,8 +19,8 @@ fn result_of(arguments: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hunt_gives_the_same_result_with_any_number_of_threads() {
-    squall_testkit::slow_test!();
     let alone = result_of(&["swarm", "--seeds", "1..8", "--json"]);
     assert_eq!(alone, result_of(&["swarm", "--seeds", "1..8", "--jobs", "3", "--json"]));
     assert_eq!((&alone["seeds"], &alone["failed"]), (&8.into(), &0.into()));

@@ -32,8 +32,8 @@ fn read(path: impl AsRef<Path>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_setup_with_a_replica_fails_over_under_traffic_in_half_of_its_seeds_and_recovers() {
-    squall_testkit::slow_test!();
     let slow_sentinels = "sentinel = [{ config = { down-after-milliseconds = 30000 } }]";
     let setups: [&[&str]; 9] = [
         &[PAIR],
@@ -167,8 +167,8 @@ fn a_test_without_sleeps_meets_a_failover() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_without_a_timeout_is_found_and_its_twin_passes() {
-    squall_testkit::slow_test!();
     // The first set-up loses its primary for good. The second cannot do without it, and loses only its connections.
     let setups = [&[PAIR, "endpoint = {}"][..], &["node = [{ name = 'a' }]"]];
     for setup in setups.into_iter().filter(|_| has("python3 -c pass")) {

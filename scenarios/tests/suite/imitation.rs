@@ -47,8 +47,8 @@ fn full_syncs(compatible: &str, limit: &str, settings: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_separate_channel_ends_a_loop_of_full_syncs_if_both_buffers_hold_the_stream() {
-    squall_testkit::slow_test!();
     let dual = "dual-channel-replication-enabled = true";
     for (compatible, limit, settings, loops) in [
         // The replica's buffer has a megabyte at least.
@@ -80,8 +80,8 @@ fn a_restart_keeps_the_position_of_a_snapshot_but_not_that_of_a_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_command_causes_a_failover() {
-    squall_testkit::slow_test!();
     for (compatible, promotions) in [("squall", 0.0), ("redis", 1.0)] {
         let report = played(&format!(
             "compatible = '{compatible}'
@@ -174,10 +174,10 @@ fn a_setting_is_ignored_unless_the_imitated_release_has_it() {
 /// The weekly run compares the whole catalogue.
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[test]
+#[ignore = "slow"]
 fn scenarios_of_the_catalogue_end_as_on_the_real_server() {
     use crate::guests::{command, has, text};
 
-    squall_testkit::slow_test!();
     if !has("redis-server-8.10 --version") {
         return;
     }

@@ -24,8 +24,8 @@ fn read(folder: &TempDir, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -46,8 +46,8 @@ fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hunt_names_what_it_could_not_judge_and_does_not_pass() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }

@@ -44,8 +44,8 @@ fn simulated(folder: &TempDir, command: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_modelled_call_has_the_result_that_the_real_kernel_gives() {
-    squall_testkit::slow_test!();
     if !has("cc --version") {
         return;
     }
@@ -75,8 +75,8 @@ fn every_modelled_call_has_the_result_that_the_real_kernel_gives() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_calls_that_programs_do_without_fail() {
-    squall_testkit::slow_test!();
     let code = format!(
         "import ctypes as c; call = c.CDLL(None, use_errno=True).syscall; \
          print(sorted({{(call(n, -1, 0, 0, 0, 0, 0), c.get_errno()) for n in {:?}}}))",
@@ -98,8 +98,8 @@ fn states_after(kind: &str, rounds: u32, delay: u32) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_power_loss_takes_what_is_not_synced_and_nothing_else() {
-    squall_testkit::slow_test!();
     if !has("python3 -c 'import sqlite3'") {
         return;
     }
@@ -140,8 +140,8 @@ fn a_power_loss_takes_what_is_not_synced_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn postgresql_keeps_its_commits_through_a_power_loss_only_with_fsync() {
-    squall_testkit::slow_test!();
     if !has("ls /usr/lib/postgresql/*/bin/initdb") {
         return;
     }
@@ -171,8 +171,8 @@ fn a_real_server_loses_writes_with_its_power_unless_it_syncs_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn waits_on_the_wall_clock_follow_its_jumps_and_its_drift() {
-    squall_testkit::slow_test!();
     if !has("cc --version") {
         return;
     }
@@ -190,8 +190,8 @@ fn waits_on_the_wall_clock_follow_its_jumps_and_its_drift() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn datagrams_between_machines_meet_the_faults() {
-    squall_testkit::slow_test!();
     let run = format!("run = \"python3 -S {PROGRAMS}/udp.py\"");
     let scenario = [
         format!("[[program]]\n{run}\n[[program]]\nname = \"echo\"\nbackground = true\n{run}\n{NO_JITTER}"),
@@ -208,8 +208,8 @@ fn datagrams_between_machines_meet_the_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mounts_inside_the_project_are_seen_and_take_writes_with_and_without_root() {
-    squall_testkit::slow_test!();
     let as_root = "unshare --map-root-user --mount";
     if !has(&format!("{as_root} unshare --map-user 7 --map-group 7 true")) {
         return;
@@ -229,8 +229,8 @@ fn mounts_inside_the_project_are_seen_and_take_writes_with_and_without_root() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_that_has_appeared_is_named_and_changes_no_random_number() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -255,8 +255,8 @@ fn a_run_that_does_not_replay_says_that_the_processor_cannot_hide_rdrand() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -274,8 +274,8 @@ fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_loop_of_instant_calls_lets_other_processes_run() {
-    squall_testkit::slow_test!();
     if has("python3 -V") {
         let spin = "import os\nwhile True:\n try: os.mkdir('lock'); break\n except OSError: pass";
         let script = format!("mkdir lock; (sleep 0.02; rmdir lock) & python3 -S -c \"{spin}\"; echo taken");

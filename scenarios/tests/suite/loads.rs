@@ -86,8 +86,8 @@ fn a_har_file_gives_the_requests_of_its_own_host_with_their_cookies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_openapi_description_gives_a_request_for_each_operation() {
-    squall_testkit::slow_test!();
     let version_3 = "openapi: 3.1.0
 servers: [{ url: 'https://api.example.com/{base}', variables: { base: { default: v1 } } }]
 paths:
@@ -160,8 +160,8 @@ fn a_load_that_cannot_be_read_is_refused_with_the_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_load_that_tests_nothing_makes_the_run_inconclusive() {
-    squall_testkit::slow_test!();
     if !has(NEEDS) {
         return;
     }

@@ -470,8 +470,8 @@ exports.remembers = async (db) => {
 const RACING_TEST: &str = "for (const name in app) it(name, () => app[name](db));\n";
 
 #[test]
+#[ignore = "slow"]
 fn real_code_is_the_second_client_unless_its_call_cannot_be_repeated() {
-    squall_testkit::slow_test!();
     if has(PACKAGES) {
         let result = result(mocha_project(RACING, RACING_TEST), RACES, MOCHA);
         assert_findings(&result, &["race:ignoresItsLock", "race:increment", "race:remembers", "race:sells"]);
@@ -495,8 +495,8 @@ for (const name in app) it(name, () => app[name](db));
 ";
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_call_writes_no_file_a_second_time() {
-    squall_testkit::slow_test!();
     if !has(PACKAGES) {
         return;
     }
@@ -526,8 +526,8 @@ for (const name of ['queue', 'delay', 'complain']) it(name, () => app[name](db))
 ";
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_call_writes_nothing_through_a_timer_or_the_clean_up() {
-    squall_testkit::slow_test!();
     if !has(PACKAGES) {
         return;
     }

@@ -40,8 +40,8 @@ def greet():
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repeated_call_writes_no_row_and_no_file_a_second_time() {
-    squall_testkit::slow_test!();
     if !has(PYTEST) {
         return;
     }

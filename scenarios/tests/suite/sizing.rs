@@ -186,8 +186,8 @@ fn a_run_of_the_model_reports_in_the_units_of_the_system() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_four_answers_agree_with_arithmetic() {
-    squall_testkit::slow_test!();
     let folder = folder_with(&[("mine.toml", SYSTEM)]);
     let output = squall(folder.path(), &["size", "mine.toml", "--interruption", "6s", "--json"]);
     assert!(output.status.success(), "{}", printed(&output));
@@ -246,8 +246,8 @@ fn a_setting_that_the_model_replaces_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_primary_that_refuses_writes_without_its_replica_needs_hardly_any_backlog() {
-    squall_testkit::slow_test!();
     let text = SYSTEM.replace("server = {", "server = { min-replicas-to-write = 1, repl-backlog-ttl = 10,");
     let folder = folder_with(&[("mine.toml", &text)]);
     let output = squall(folder.path(), &["size", "mine.toml", "--interruption", "12s", "--json"]);
@@ -259,8 +259,8 @@ fn a_primary_that_refuses_writes_without_its_replica_needs_hardly_any_backlog() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_own_backlog_of_a_node_does_not_hide_the_searched_one() {
-    squall_testkit::slow_test!();
     let text = SYSTEM.replace("{ name = \"a\" }", "{ name = \"a\", config.repl-backlog-size = \"500mb\" }");
     assert_ne!(text, SYSTEM);
     let folder = folder_with(&[("mine.toml", &text)]);
@@ -318,8 +318,8 @@ fn a_search_on_a_measure_that_is_not_judged_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_page_of_a_loop_of_full_syncs_names_it_and_shows_the_buffer() {
-    squall_testkit::slow_test!();
     let folder = folder_with(&[]);
     assert!(squall(folder.path(), &["run", "full-sync-loop", "--report", "page.html"]).status.success());
     let page = std::fs::read_to_string(folder.path().join("page.html")).unwrap();

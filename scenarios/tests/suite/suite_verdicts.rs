@@ -910,8 +910,8 @@ fn the_budget_ends_a_command_that_only_computes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn findings_of_an_asynchronous_view_stay_accepted_under_the_names_of_their_keys() {
-    squall_testkit::slow_test!();
     if !has("python3 -c 'import fastapi, httpx, pytest, redis'") {
         return;
     }
@@ -940,8 +940,8 @@ async def add():
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_answers_of_204_are_noted_for_a_deletion_and_accused_for_a_coupon() {
-    squall_testkit::slow_test!();
     if !has("python3 -c 'import flask, pytest, redis'") {
         return;
     }
@@ -960,8 +960,8 @@ fn two_answers_of_204_are_noted_for_a_deletion_and_accused_for_a_coupon() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_test_that_stumbles_over_the_files_of_its_last_run_is_judged() {
-    squall_testkit::slow_test!();
     if has(PYTEST) {
         let app =
             format!("import os\n{}def order():\n    os.mkdir('order')\n    add()\n", lost_update("add"));

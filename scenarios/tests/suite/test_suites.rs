@@ -309,8 +309,8 @@ fn a_scenario_adds_services_which_are_reached_at_localhost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_direct_mode_keeps_other_programs_from_the_port_of_the_users_url() {
-    squall_testkit::slow_test!();
     if !has(PYTEST) {
         return;
     }

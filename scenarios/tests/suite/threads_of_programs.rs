@@ -25,8 +25,8 @@ fn run(course: &str, threads: [&str; 2]) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thread_that_is_never_served_again_fails_beside_a_healthy_one() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }
@@ -50,8 +50,8 @@ fn a_thread_that_is_never_served_again_fails_beside_a_healthy_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thread_with_a_long_timeout_gets_the_time_to_recover() {
-    squall_testkit::slow_test!();
     if !has("python3 -V") {
         return;
     }

@@ -22,8 +22,8 @@ async fn all_are_whole(machine: &Machine) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damage_at_every_byte_is_found_out() {
-    squall_testkit::slow_test!();
     for key in [None, Key::parse(KEY)] {
         damage_each_byte(key);
     }

@@ -13,8 +13,8 @@ const SPARSE: ClusterSetup =
     ClusterSetup { nodes: 40, node_timeout_ms: 15_000, is_sparse: true, is_quick: true };
 
 #[test]
+#[ignore = "slow"]
 fn gossip_cost_per_node_does_not_grow_with_the_cluster() {
-    squall_testkit::slow_test!();
     let per_node = |setting: ClusterSetup| measure_gossip_cost(&mut setting.start(1), 10).bytes;
     let (forty, eighty) = (per_node(SPARSE), per_node(ClusterSetup { nodes: 80, ..SPARSE }));
     assert!(eighty < forty * 1.1, "{forty} bytes a second with 40 nodes, {eighty} with 80");
@@ -91,8 +91,8 @@ fn no_primary_is_replaced_for_being_slow() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_nodes_form_a_cluster_that_outlives_a_zone_and_spreads_its_primaries_again() {
-    squall_testkit::slow_test!();
     for full_mesh_nodes_max in [42, 41] {
         let options =
             Options { node_timeout: Nanos::from_secs(2), full_mesh_nodes_max, ..Options::default() };

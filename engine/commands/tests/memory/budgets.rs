@@ -152,8 +152,8 @@ fn a_long_text_takes_no_more_than_its_length() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn series_arrays_and_sketches() {
-    squall_testkit::slow_test!();
     let mut setup = vec![
         "TS.CREATE;t;LABELS;l;<x:5000>;m;1",
         "TS.MADD;t|#1|1*2000",

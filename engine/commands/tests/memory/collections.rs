@@ -60,8 +60,8 @@ fn lists() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sets() {
-    squall_testkit::slow_test!();
     check_collections("SADD", 10_000, 8, text);
     check_collections("SADD", 3_000, 200, |n| (n * 100_000).to_string());
     check_collections("SADD", 500, 300, text);

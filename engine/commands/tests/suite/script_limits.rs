@@ -48,8 +48,8 @@ fn assert_limited(squall: &mut InProcessEngine) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_collection_at_every_allocation_changes_no_reply() {
-    squall_testkit::slow_test!();
     let [mut eager, mut usual] = [(); 2].map(|()| InProcessEngine::start(Protocol::Resp2));
     // The digest of the script follows an error.
     let without_digest = |reply: String| reply.split(" script: ").next().unwrap_or_default().to_owned();
@@ -66,8 +66,8 @@ fn a_collection_at_every_allocation_changes_no_reply() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn functions_work_or_fail_at_the_limit_of_c_calls() {
-    squall_testkit::slow_test!();
     let mut squall = with_key();
     let mut outcomes = Vec::new();
     for depth in 190..202 {
@@ -87,8 +87,8 @@ fn functions_work_or_fail_at_the_limit_of_c_calls() {
 
 /// Lua's list of calls doubles, so it overflows at 16,384.
 #[test]
+#[ignore = "slow"]
 fn functions_work_or_fail_at_the_limit_of_lua_calls() {
-    squall_testkit::slow_test!();
     let mut squall = with_key();
     let mut outcomes = Vec::new();
     for depth in 16_370..16_386 {

@@ -136,8 +136,8 @@ fn scripts_propagate_their_effects_as_a_unit() {
 
 /// Scripts that exceed a limit fail, and the server continues.
 #[test]
+#[ignore = "slow"]
 fn hostile_scripts_end_in_errors() {
-    squall_testkit::slow_test!();
     let mut squall = InProcessEngine::start(Protocol::Resp2);
     for (script, expected) in [
         ("local s = 'x' while true do s = s .. s end", "not enough memory"),
@@ -257,8 +257,8 @@ fn scripts_and_libraries_can_use_the_name_server() {
 
 /// The memory limit is about what a script needs, not about what it or an earlier one has left behind.
 #[test]
+#[ignore = "slow"]
 fn scripts_run_in_the_room_that_garbage_takes() {
-    squall_testkit::slow_test!();
     let mut squall = InProcessEngine::start(Protocol::Resp2);
     squall.ask(&[b"SET".to_vec(), b"k".to_vec(), vec![b'x'; 100_000_000]]);
     let mut run = |script: &str| squall.ask(&words(&["EVAL", script, "0"])).escape_ascii().to_string();

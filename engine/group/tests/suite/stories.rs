@@ -16,8 +16,8 @@ fn begun(members: usize, persistence: Persistence) -> World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_primary_is_replaced_within_a_second() {
-    squall_testkit::slow_test!();
     let mut slowest = 0;
     for seed in 0..50 {
         let mut world = World::new(seed, 3, Persistence::Always);
@@ -226,8 +226,8 @@ fn a_primary_that_removed_its_successor_follows_it() {
 /// Any member may be the first one to tell another that there is a group, also one that has just been told itself.
 /// Nobody stands in the founder's term (the world checks that a term has one primary).
 #[test]
+#[ignore = "slow"]
 fn a_group_begins_with_one_primary_and_whole_members() {
-    squall_testkit::slow_test!();
     for seed in 0..100 {
         let mut world = World::new(seed, 3, Persistence::Always);
         // The others may have waited for as long as they wait for a primary.

@@ -169,8 +169,8 @@ fn follow(group: &mut Group, now: squall_clock::Mono, text: &mut Option<String>)
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_survives_every_message_and_talks_to_members_alone() {
-    squall_testkit::slow_test!();
     let mut led = 0;
     for seed in 0..SEEDS {
         let (mut group, mut now, mut draw) = some_member(seed);

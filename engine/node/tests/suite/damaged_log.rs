@@ -60,8 +60,8 @@ fn refused(words: &str, path: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cut_anywhere_it_is_a_prefix() {
-    squall_testkit::slow_test!();
     let without_preamble = [ON, &["--aof-use-rdb-preamble", "no"]].concat();
     prefixes(ON, &logged(ON));
     prefixes(ON, &logged_by_a_former_replica(ON));
@@ -89,8 +89,8 @@ fn prefixes(settings: &[&str], disk: &MemoryDisk) {
 
 /// One changed bit is refused, unless it looks like a torn end or changes nothing.
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_is_no_surprise() {
-    squall_testkit::slow_test!();
     let disk = logged(ON);
     let whole = disk.files[INCREMENT].clone();
     let mut refusals = 0;
@@ -115,8 +115,8 @@ fn a_flipped_bit_is_no_surprise() {
 
 /// A loss of power may remove any part of the unsynced data and leave whole groups behind the hole.
 #[test]
+#[ignore = "slow"]
 fn a_hole_in_what_was_not_synced_is_the_end() {
-    squall_testkit::slow_test!();
     let unsynced = ["--save", "", "--appendonly", "yes", "--appendfsync", "no"];
     let disk = logged(&unsynced);
     let whole = disk.files[INCREMENT].clone();

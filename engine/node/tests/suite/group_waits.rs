@@ -114,8 +114,8 @@ fn a_script_at_a_replica_goes_on_until_the_group_needs_that_replica() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_primary_that_is_deposed_during_a_script_leads_its_clients_to_the_next_one() {
-    squall_testkit::slow_test!();
     let mut mesh = quick_group(&["--busy-reply-threshold", "10", "--proxy-port", "6380"]);
     mesh.send(A, &["BLPOP", "jobs", "0"]);
     let blocked = mesh.client(A);

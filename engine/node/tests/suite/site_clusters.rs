@@ -273,8 +273,8 @@ fn swarm(seed: u64) {
 
 #[test]
 #[allow(clippy::disallowed_methods, reason = "only the number of seeds comes from the environment")]
+#[ignore = "slow"]
 fn no_increment_is_lost_while_slots_move_and_nodes_fail() {
-    squall_testkit::slow_test!();
     let seeds = std::env::var("SQUALL_LONG").map_or(3, |count| count.parse::<u64>().unwrap_or(1).max(30));
     let failed = (0..seeds).filter(|seed| std::panic::catch_unwind(|| swarm(*seed)).is_err());
     assert_eq!(failed.take(5).collect::<Vec<_>>(), [0; 0], "these seeds fail");

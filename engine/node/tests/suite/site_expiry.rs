@@ -155,8 +155,8 @@ fn merged(mesh: &mut Mesh, first_to_meet: usize, read: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn late_deletes_and_edits_reach_a_prolonged_key() {
-    squall_testkit::slow_test!();
     let (document, anew) = (r#"JSON.SET k $ {"n":[1,2],"s":1}"#, r#"JSON.SET k $ {"b":1}"#);
     for (before, late, anew, read, expected) in [
         ("HSET k a 1 b 1", "HSET k a 2 new 1; HDEL k b", "HSET k c 1", "HMGET k a b c new", "2 nil 1 1"),
@@ -226,8 +226,8 @@ fn cancel_with(before: &str, late: &str, own: &str, anew: &str) -> Mesh {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_is_changed_as_it_is_prolonged_keeps_the_writes_of_all_sites() {
-    squall_testkit::slow_test!();
     for (add, count) in [
         ("HSET k # 1", "HLEN k"),
         ("HINCRBY k f 1", "HGET k f"),

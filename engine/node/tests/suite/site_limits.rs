@@ -92,8 +92,8 @@ fn a_site_with_more_versions_than_the_limit_gets_all_writes_of_the_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sites_whose_logs_have_both_overflowed_reconcile_by_key() {
-    squall_testkit::slow_test!();
     let mesh = &mut limited(2);
     // The site that reconciles has a replica, which has to arrive at the same.
     start_as(mesh, C, "nyc", &[A]);

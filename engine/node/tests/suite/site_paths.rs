@@ -124,8 +124,8 @@ impl Path {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_table_of_the_manual_is_true_on_every_path() {
-    squall_testkit::slow_test!();
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/sites-reference.md"))
         .expect("the page");
     let rows = page.lines().skip_while(|line| !line.starts_with("| before |")).skip(2);

@@ -77,8 +77,8 @@ fn check_end(model: &mut Model, seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_plan_ends_with_complete_shards_whatever_the_slots_weigh() {
-    squall_testkit::slow_test!();
     let lumpy = |model: &mut Model| if model.below(100) == 0 { model.below(5_000_000) } else { model.below(3_000) } as u64;
     for seed in 0..600 {
         let (mut model, zones) = random_cluster(seed, lumpy);
@@ -144,8 +144,8 @@ fn with_a_spare_node_copies_lie_in_different_zones_wherever_the_zones_allow_it()
 }
 
 #[test]
+#[ignore = "slow"]
 fn servers_with_several_nodes_give_each_shard_at_most_one_and_are_used_fully() {
-    squall_testkit::slow_test!();
     for seed in 0..600 {
         let copies = 2 + seed as usize % 2;
         let mut model = Model::new(seed, copies, false, SLOTS);

@@ -225,8 +225,8 @@ fn a_repair_of_the_log_takes_the_vote_of_a_groups_member() {
 /// The log states the replication offset, PINGs included. After a kill a replica continues where it was, and a primary
 /// that was shut down takes its replicas back without a full synchronisation.
 #[test]
+#[ignore = "slow"]
 fn a_restart_from_the_log_resumes_replication() {
-    squall_testkit::slow_test!();
     let mut primary = Server::squall(&[&ON[..], &["--repl-ping-replica-period", "1"]].concat());
     let address = ["--replicaof", "127.0.0.1", &primary.port().to_string()].map(str::to_owned);
     let settings: Vec<&str> = ON.iter().copied().chain(address.iter().map(String::as_str)).collect();

@@ -390,8 +390,8 @@ fn a_flush_is_undone_without_times_in_the_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_can_keep_what_has_expired_since() {
-    squall_testkit::slow_test!();
     for options in [&LOG[..], &["--save", ""]] {
         let target = Target::folder();
         let server = Server::squall(options);

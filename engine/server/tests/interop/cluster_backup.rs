@@ -123,8 +123,8 @@ fn check(nodes: &[Server]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_busy_cluster_is_restored_into_other_shards_as_it_was_at_one_moment() {
-    squall_testkit::slow_test!();
     let options = ["--cluster-whole-databases", "1", "--save", ""];
     let (source, folder) = (cluster(3, &options), tempfile::tempdir().expect("a directory"));
     let targets = ["first", "second"].map(|name| format!("{}/{name}", path_text(folder.path())));
@@ -190,8 +190,8 @@ fn a_shard_that_has_restarted_without_its_data_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_counts_the_keys_that_have_arrived() {
-    squall_testkit::slow_test!();
     let source = cluster(1, &[]);
     await_cluster(&source);
     for number in 0..100 {

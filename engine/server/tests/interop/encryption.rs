@@ -271,8 +271,8 @@ fn the_bus_of_a_cluster_always_asks_for_a_certificate() {
 
 /// An attempt follows each second. The log says once what is wrong, and what to set.
 #[test]
+#[ignore = "slow"]
 fn a_replica_says_once_what_keeps_it_from_its_primary() {
-    squall_testkit::slow_test!();
     let (authority, port) = prepared();
     let primary = start(
         Program::Squall,

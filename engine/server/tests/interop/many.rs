@@ -121,8 +121,8 @@ fn parts_of_the_dataset() -> Vec<Things> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn parts_of_the_dataset_are_saved_logged_and_replicated() {
-    squall_testkit::slow_test!();
     let with_log = [&MAXMEMORY[..], &["--appendonly", "yes", "--auto-aof-rewrite-percentage", "0"]].concat();
     for things in squall_testkit::sample(3, parts_of_the_dataset()) {
         let primary = Server::squall(&with_log);
@@ -184,8 +184,8 @@ fn users_are_saved_and_loaded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_client_has_subscriptions_watched_keys_and_prefixes() {
-    squall_testkit::slow_test!();
     let cases = [
         (&["SUBSCRIBE|c{}"], "pubsub_channels", &["UNSUBSCRIBE|c{}"]),
         (&["PSUBSCRIBE|c{}:*"], "pubsub_patterns", &["PUNSUBSCRIBE|c{}:*"]),

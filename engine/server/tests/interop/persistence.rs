@@ -10,8 +10,8 @@ use crate::load::WriteLoad;
 const SAVE_POINTS: [&str; 2] = ["--save", "3600 1"];
 
 #[test]
+#[ignore = "slow"]
 fn a_polite_end_saves_where_save_points_are_set() {
-    squall_testkit::slow_test!();
     for signal in ["TERM", "INT"] {
         let mut server = Server::squall(&SAVE_POINTS);
         let load = WriteLoad::start(&server, 5);

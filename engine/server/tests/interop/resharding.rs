@@ -142,8 +142,8 @@ fn logs_that_are_not_loaded_are_set_aside_and_can_still_be_opened() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unmerged_shards_are_checked_and_backed_up() {
-    squall_testkit::slow_test!();
     let checks = [("--check-aof", "appendonlydir/appendonly.aof.manifest"), ("--check-rdb", "dump.rdb")];
     for ((name, files), (check, checked)) in FORMS.into_iter().zip(checks) {
         let data = earlier(name);

@@ -133,15 +133,15 @@ const ON_TWO_KINDS: &[Command] = &[Put(STRING), Increment(X), Put(Y), Remove(X),
 const ON_EXPIRY: &[Command] = &[Put(X), Put(Y), Remove(X), Expire(Some(5)), Expire(None), Delete];
 
 #[test]
+#[ignore = "slow"]
 fn every_order_of_writes_to_a_string() {
-    squall_testkit::slow_test!();
     explore(3, 3, ON_A_STRING, 0);
     explore(2, 4, ON_A_STRING, 2);
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_order_of_writes_to_two_kinds_and_to_the_expiry() {
-    squall_testkit::slow_test!();
     explore(2, 3, ON_TWO_KINDS, 0);
     explore(2, 3, ON_EXPIRY, 0);
 }
@@ -173,8 +173,8 @@ const ON_ITEMS: &[Command] = &[
 const ON_A_DOCUMENT: &[Command] = &[Put(DOCUMENT), Edit(Action::Insert(0)), Delete, Put(X)];
 
 #[test]
+#[ignore = "slow"]
 fn every_order_of_edits() {
-    squall_testkit::slow_test!();
     explore_from(World::with_document(2), 3, ON_MEMBERS, 2);
     explore_from(World::with_document(2), 3, ON_ITEMS, 2);
     explore(2, 3, ON_A_DOCUMENT, 0);
@@ -182,8 +182,8 @@ fn every_order_of_edits() {
 
 /// More writes than can be tried in every order. The state is written and read in between.
 #[test]
+#[ignore = "slow"]
 fn random_orders_of_many_edits() {
-    squall_testkit::slow_test!();
     let deeper = [Edit(Action::Insert(2)), Edit(Action::RemoveItem(1)), Edit(Action::Remove(b"n"))];
     let mixes = [
         [ON_MEMBERS, &deeper[2..]].concat(),

@@ -436,16 +436,16 @@ fn every_excuse_has_a_pair_of_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_excuse_covers_its_reason_and_no_similar_violation() {
-    squall_testkit::slow_test!();
     let errors = in_parallel(all(), |pair| pair.errors()).concat();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "slow"]
 fn every_excuse_of_real_processes_covers_its_reason_and_no_similar_violation() {
-    squall_testkit::slow_test!();
     let mut pairs = of_guests();
     pairs.retain(|(needed, _)| crate::guests::has(needed));
     let errors = in_parallel(pairs, |(_, pair)| pair.errors()).concat();

@@ -230,8 +230,8 @@ fn every_measure_reports_the_truth() {
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "slow"]
 fn every_measure_reports_the_truth_about_programs() {
-    squall_testkit::slow_test!();
     if crate::guests::has("python3 -V") {
         let errors =
             in_parallel(squall_testkit::sample(8, programs::all()), |calibration| calibration.errors())

@@ -249,16 +249,16 @@ fn every_measure_has_a_run_that_cannot_judge_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_measure_has_a_value_that_its_run_cannot_tell() {
-    squall_testkit::slow_test!();
     let errors = in_parallel(all(), |run| run.errors()).concat();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "slow"]
 fn no_measure_has_a_value_that_the_traffic_of_programs_cannot_tell() {
-    squall_testkit::slow_test!();
     if crate::guests::has("python3 -V") {
         let errors = in_parallel(of_programs(), |run| run.errors()).concat();
         assert!(errors.is_empty(), "{}", errors.join("\n"));

@@ -5,8 +5,8 @@ use squall_oracle::recording::replay;
 use squall_oracle::server::ServerLocation;
 
 #[test]
+#[ignore = "slow"]
 fn replies_equal_the_recorded_ones() {
-    squall_testkit::slow_test!();
     let folder =
         std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/recordings")).expect("the folder exists");
     let mut paths: Vec<_> = folder.map(|entry| entry.expect("it can be listed").path()).collect();

@@ -404,14 +404,14 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sites_with_the_same_writes_have_the_same_data() {
-    squall_testkit::slow_test!();
     play_all(seeds(2));
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_that_meet_at_one_place_converge() {
-    squall_testkit::slow_test!();
     let mut units = 0;
     for (seed, patterns) in seeds(8).flat_map(|seed| CROWDED.iter().map(move |patterns| (seed, patterns))) {
         let random = &mut Random::from_seed(seed);
@@ -426,14 +426,14 @@ fn writes_that_meet_at_one_place_converge() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_keep_expiring_converge() {
-    squall_testkit::slow_test!();
     converge_while_expiring(&[CROWDED, COLLECTING].concat(), seeds(3), 8);
 }
 
 #[test]
+#[ignore = "slow"]
 fn namesakes_that_keep_expiring_converge() {
-    squall_testkit::slow_test!();
     const NAMESAKES: &[&[&str]] = &[
         &["SET k @ PX 1", "SET k @ PX 2", "SET k @ PX 9", "SET k @", "INCR k", "DEL k"],
         &["SET k @ PX 1", "SET k @ PX 1", "SET k @ PX 3"],
@@ -462,8 +462,8 @@ fn namesakes_that_keep_expiring_converge() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_are_prolonged_and_created_again_converge() {
-    squall_testkit::slow_test!();
     const SUCCESSORS: &[&[&str]] = &[
         &["DEL k; SET k @ PX 2", "SET k @ PX 1", "SET k @ KEEPTTL", "DEL k; INCR k", "INCR k", "DEL k"],
         &["DEL k; SADD k @", "SPOP k 9; SADD k @", "SADD k @", "SADD c @; RENAME c k", "SPOP k"],
@@ -474,8 +474,8 @@ fn keys_that_are_prolonged_and_created_again_converge() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn fields_that_keep_expiring_converge() {
-    squall_testkit::slow_test!();
     const FIELDS: &[&str] = &[
         "HINCRBY k f #",
         "HINCRBY k f #; HPEXPIRE k 2 FIELDS 1 f",
@@ -512,14 +512,14 @@ fn converge_while_expiring(cases: &[&[&'static str]], seeds: std::ops::Range<u64
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_write_that_commutes_is_lost() {
-    squall_testkit::slow_test!();
     compare_with_one_server(COMMUTING, seeds(3), |_| {});
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_write_that_commutes_is_lost_to_a_cancelled_expiry() {
-    squall_testkit::slow_test!();
     compare_with_one_server(COMMUTING, seeds(2), Sites::expire_apart);
 }
 

@@ -13,8 +13,8 @@ use crate::mesh::{A, B, C, Mesh, port, seconds};
 const FILLER_KEYS: usize = 200;
 
 #[test]
+#[ignore = "slow"]
 fn data_survives_dumps_files_and_replication() {
-    squall_testkit::slow_test!();
     for_each(|case, _| {
         let mut mesh = Mesh::of(3, &[SETTINGS, &["--appendonly", "yes"]].concat());
         mesh.replica_of(B, A);
@@ -92,8 +92,8 @@ fn a_rewind_undoes_all_that_the_old_primary_changed() {
 /// The target reads nothing for a while, so the copy stops in a filler: in a later database of the slot of the keys, or in a
 /// later slot. The second half of the requests comes meanwhile.
 #[test]
+#[ignore = "slow"]
 fn a_slot_migration_carries_all_that_changes_meanwhile() {
-    squall_testkit::slow_test!();
     for_sample(5, |case, _| {
         let stays = |request: &&Request| {
             row_of(request)

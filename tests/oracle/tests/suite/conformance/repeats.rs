@@ -24,8 +24,8 @@ fn server() -> Mesh {
 
 /// Each command is tried once, and once more in each case where it names a large key.
 #[test]
+#[ignore = "slow"]
 fn repeated_arguments_do_not_multiply_data() {
-    squall_testkit::slow_test!();
     let (mut tried, mut refused) = (BTreeSet::new(), BTreeSet::new());
     for_each(|case, _| {
         let mut mesh = server();

@@ -66,8 +66,8 @@ struct Judge {
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_arrives_at_redis_and_valkey_or_fails_loudly() {
-    squall_testkit::slow_test!();
     let first_judge = match Judge::start() {
         Ok(judge) => judge,
         Err(error) => {
