@@ -1,6 +1,6 @@
 //! The small types that the protocols, the node and its host all need: addresses, log levels, hash slots, glob
 //! patterns, formatted numbers, size classes, budgets, counts of work, digests, invariants, hashes of
-//! passwords, and errors without passwords.
+//! passwords, errors without passwords, and the text of users' files.
 #![forbid(unsafe_code)]
 
 mod address;
@@ -13,6 +13,7 @@ pub mod invariants;
 pub mod number_format;
 mod secrets;
 mod slot;
+pub mod text;
 pub mod work;
 
 pub use address::{Address, host_of, is_local};
