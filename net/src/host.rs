@@ -137,28 +137,6 @@ pub trait Host: Clone + 'static {
         None
     }
 
-    /// Renamed to `configure_tls`.
-    #[deprecated(note = "renamed to `configure_tls`")]
-    fn secure(&self, settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {
-        self.configure_tls(settings)
-    }
-
-    /// Renamed to `connect_tls`.
-    #[deprecated(note = "renamed to `connect_tls`")]
-    fn connect_secured(
-        &self,
-        address: &Address,
-        source: Option<&str>,
-    ) -> impl Future<Output = io::Result<Self::Stream>> + 'static {
-        self.connect_tls(address, source)
-    }
-
-    /// Renamed to `spawn_watchdog`.
-    #[deprecated(note = "renamed to `spawn_watchdog`")]
-    fn watch(&self, look: impl FnMut() -> Option<Nanos> + Send + 'static) -> bool {
-        self.spawn_watchdog(look)
-    }
-
     /// Fills `buffer` with unpredictable bytes. In a simulated world they follow from the seed.
     fn entropy(&self, buffer: &mut [u8]);
 
@@ -200,12 +178,6 @@ pub trait Stream: AsyncRead + AsyncWrite + Unpin + 'static {
         Self: Sized,
     {
         Err(workers_unsupported())
-    }
-
-    /// Renamed to `raw_writer`.
-    #[deprecated(note = "renamed to `raw_writer`")]
-    fn voice(&self) -> Option<Box<dyn RawWriter>> {
-        self.raw_writer()
     }
 
     /// The names in the peer's certificate, once some data has been read. `None` if the peer has sent no certificate.

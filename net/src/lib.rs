@@ -20,17 +20,14 @@
 //! assert!(rested >= Nanos::from_millis(5));
 //! # std::io::Result::Ok(())
 //! ```
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 #![warn(missing_docs)]
 
 mod address;
 mod host;
-mod old_names;
 pub mod real;
 mod tls;
 
 pub use address::{Address, Endpoint};
 pub use host::{DetachedStream, Disk, DiskFile, Host, Listener, OpenMode, RawWriter, Stream};
-#[allow(deprecated, reason = "the old name is offered on purpose")]
-pub use old_names::Voice;
 pub use tls::{CertificateExpiry, CertifiedNames, ClientCertificates, Identity, SessionCache, TlsSettings};

@@ -34,7 +34,6 @@ pub struct CertifiedNames {
 
 /// When the certificates in use expire, in seconds since 1970.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct CertificateExpiry {
     /// The host's certificate.
     pub server: i64,
@@ -42,13 +41,6 @@ pub struct CertificateExpiry {
     pub client: Option<i64>,
     /// The first to expire among the issuers of these two. Other CA certificates do not count.
     pub authority: Option<i64>,
-}
-
-impl CertificateExpiry {
-    /// For a host that knows only its own certificate.
-    pub fn new(server: i64) -> CertificateExpiry {
-        CertificateExpiry { server, client: None, authority: None }
-    }
 }
 
 /// Limits of the session cache, which shortens the handshakes of returning clients.
@@ -77,9 +69,9 @@ pub struct TlsSettings {
     pub dials: bool,
     /// `TLSv1.2`, `TLSv1.3` or both, separated by spaces; empty: both.
     pub protocols: String,
-    /// TLS 1.2 suites as a cipher list of OpenSSL; empty: all.
+    /// TLS 1.2 suites as a cipher list of OpenSSL; empty: AES-GCM and ChaCha20.
     pub ciphers: String,
-    /// TLS 1.3 suites in the same form.
+    /// The names of TLS 1.3 suites, separated by colons; empty: OpenSSL's default.
     pub cipher_suites: String,
     /// Whether this host's order of suites wins over the client's.
     pub prefer_own_order: bool,

@@ -11,6 +11,7 @@ use squall_net::{
     Address, ClientCertificates, Disk, DiskFile, Endpoint, Host, Identity, Listener, OpenMode, Stream,
     TlsSettings,
 };
+use squall_testkit::Authority;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 fn tcp(host: &str, port: u16) -> Endpoint {
@@ -244,19 +245,10 @@ fn spawned_tasks_run_concurrently() {
 
 /// Settings with a certificate and its CA, written to the host's directory.
 fn tls_settings(directory: &Path) -> TlsSettings {
-    let key = rcgen::KeyPair::generate().expect("a key");
-    let mut params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
-    params.distinguished_name.push(rcgen::DnType::CommonName, "authority");
-    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let issuer_key = rcgen::KeyPair::generate().expect("a key");
-    let authority = params.self_signed(&issuer_key).expect("a certificate");
-    let issuer = rcgen::Issuer::new(params, issuer_key);
-    let params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).expect("a name");
-    let certificate = params.signed_by(&key, &issuer).expect("a certificate");
-    for (name, text) in
-        [("ca.crt", authority.pem()), ("a.crt", certificate.pem()), ("a.key", key.serialize_pem())]
-    {
-        std::fs::write(directory.join(name), text).expect("written");
+    let authority = Authority::create();
+    authority.certify("a");
+    for name in ["ca.crt", "a.crt", "a.key"] {
+        std::fs::copy(authority.path(name), directory.join(name)).expect("copied");
     }
     TlsSettings {
         identity: Identity {

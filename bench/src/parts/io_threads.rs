@@ -93,7 +93,7 @@ fn start(
     threads: &str,
     has_tls: bool,
 ) -> Result<(Server, Option<Tls>), Failure> {
-    let tls = has_tls.then(Tls::prepare).transpose()?;
+    let tls = has_tls.then(Tls::prepare);
     let of_tls = tls.as_ref().map(Tls::arguments).unwrap_or_default();
     let arguments: Vec<&str> =
         ["--io-threads", threads].into_iter().chain(of_tls.iter().map(String::as_str)).collect();

@@ -8,7 +8,9 @@ mod network;
 #[doc(hidden)]
 pub mod platform;
 mod stream;
-mod tls;
+// For the simulator and for `squall-server --check-certificate`. It is no stable interface.
+#[doc(hidden)]
+pub mod tls;
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -26,12 +28,6 @@ use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 pub use disk::{RealDisk, RealFile};
 pub use network::RealListener;
 pub use stream::RealStream;
-// For the simulator's TLS. They have types of rustls, so they are no stable interface.
-#[doc(hidden)]
-pub use tls::{certified_names, tls_server_config};
-// For `squall-server --check-certificate`. They are no stable interface.
-#[doc(hidden)]
-pub use tls::{Authorities, PeerRole};
 
 use crate::{Address, CertificateExpiry, DetachedStream, Endpoint, Host, TlsSettings};
 use tls::{SharedTlsConfigs, TlsConfigs};

@@ -64,11 +64,10 @@ impl RealStream {
 }
 
 impl Socket {
-    /// Calls `look` with the TCP connection, plain or under TLS. Returns `None` after a failed handshake, and a Unix
-    /// connection as the error.
-    fn with_tcp<R>(&self, look: impl FnOnce(&TcpStream) -> R) -> Result<Option<R>, &UnixStream> {
+    /// Calls `look` with the TCP connection, plain or under TLS. Returns a Unix connection as the error.
+    fn with_tcp<R>(&self, look: impl FnOnce(&TcpStream) -> R) -> Result<R, &UnixStream> {
         match self {
-            Socket::Tcp(stream) => Ok(Some(look(stream))),
+            Socket::Tcp(stream) => Ok(look(stream)),
             Socket::Tls(stream) => Ok(stream.with_tcp(look)),
             Socket::Unix(stream) => Err(stream),
         }
@@ -77,20 +76,16 @@ impl Socket {
 
 impl Stream for RealStream {
     fn peer(&self) -> String {
-        if let Socket::Tls(stream) = &self.socket
-            && let Some(peer) = stream.failed_peer()
-        {
-            return tcp_name(Some(Ok(peer)));
-        }
-        match self.socket.with_tcp(TcpStream::peer_addr) {
-            Ok(address) => tcp_name(address),
-            Err(stream) => unix_name(stream),
+        match &self.socket {
+            Socket::Tcp(stream) => tcp_name(stream.peer_addr().ok()),
+            Socket::Tls(stream) => tcp_name(stream.peer()),
+            Socket::Unix(stream) => unix_name(stream),
         }
     }
 
     fn local(&self) -> String {
         match self.socket.with_tcp(TcpStream::local_addr) {
-            Ok(address) => tcp_name(address),
+            Ok(address) => tcp_name(address.ok()),
             Err(stream) => unix_name(stream),
         }
     }
@@ -115,10 +110,7 @@ impl Stream for RealStream {
     }
 
     fn set_keepalive(&self, idle: Option<Nanos>) -> io::Result<()> {
-        match self.socket.with_tcp(|stream| set_tcp_keepalive(stream, idle)) {
-            Ok(Some(outcome)) => outcome,
-            Ok(None) | Err(_) => Ok(()),
-        }
+        self.socket.with_tcp(|stream| set_tcp_keepalive(stream, idle)).unwrap_or(Ok(()))
     }
 }
 
@@ -201,8 +193,8 @@ impl AsyncWrite for RealStream {
     }
 }
 
-fn tcp_name(address: Option<io::Result<SocketAddr>>) -> String {
-    address.and_then(Result::ok).map_or_else(|| "?:0".to_owned(), |address| address.to_string())
+fn tcp_name(address: Option<SocketAddr>) -> String {
+    address.map_or_else(|| "?:0".to_owned(), |address| address.to_string())
 }
 
 /// The peer of a Unix socket has no name, so the absolute path of the server's socket stands for it.

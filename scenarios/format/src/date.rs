@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
-use x509_parser::pem::Pem;
+use squall_net::real::tls::{read_certificates, unix_seconds};
 
 use crate::access::TLS_PATHS;
 use crate::file::Scenario;
@@ -86,9 +86,7 @@ fn newest_below(path: &Path, depth: u32) -> Option<i64> {
 fn newest_in(path: &Path) -> Option<i64> {
     // Paths are guessed from names. Reading a pipe could block, and a large file would delay the run.
     path.metadata().ok().filter(|file| file.is_file() && file.len() <= FILE_BYTES_MAX)?;
-    let text = std::fs::read(path).ok()?;
-    let starts = Pem::iter_from_buffer(&text)
-        .map_while(Result::ok)
-        .filter_map(|pem| Some(pem.parse_x509().ok()?.validity().not_before.timestamp()));
+    let certificates = read_certificates(path).ok()?;
+    let starts = certificates.iter().filter_map(|certificate| unix_seconds(certificate.not_before()));
     starts.filter(|start| *start <= Timestamp::now().as_second()).max()
 }

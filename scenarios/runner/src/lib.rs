@@ -11,7 +11,7 @@
 //! - [`measures`]: what a run means; [`excuses`]: what the checkers let pass;
 //! - [`comparison`]: how a run compares with that of another server;
 //! - [`rules`]: the measures and the checks of configurations with which a scenario is read.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod backups;
 pub mod comparison;

@@ -14,12 +14,14 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods, reason = "it talks to real servers, over sockets and in real time")]
 
+mod authority;
 mod cases;
 mod connection;
 pub mod omissions;
 mod port;
 mod server;
 
+pub use authority::{Authority, TlsClient};
 pub use cases::{in_parallel, leaves_out_slow_test, sample};
 pub use connection::{Connection, ReplicationStream, Request, decode_frame, parse_command};
 pub use omissions::skip;

@@ -3,13 +3,11 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::sync::Arc;
 
+use openssl::x509::X509;
 use squall_resp::Value;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use squall_testkit::{Authority, TlsClient};
 
-use crate::certificates::Authority;
 use crate::dataset::await_equal;
 use crate::harness::{PATIENCE, Program, Server, eventually, free_port, installed, run};
 
@@ -50,18 +48,11 @@ fn cli(authority: &Authority, port: u16, certificate: Option<&str>, words: &[&st
     String::from_utf8_lossy(&said).trim().to_owned()
 }
 
-type TlsClient = StreamOwned<ClientConnection, TcpStream>;
-
 /// A client without a certificate that trusts the authority.
 pub fn connect(authority: &Authority, port: u16) -> TlsClient {
-    let mut roots = RootCertStore::empty();
-    roots.add(authority.certificate("ca.crt")).expect("an authority");
-    let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
-    let name = ServerName::try_from("localhost").expect("a name");
-    let session = ClientConnection::new(Arc::new(config), name).expect("a session");
     let stream = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
     stream.set_read_timeout(Some(PATIENCE)).expect("set");
-    StreamOwned::new(session, stream)
+    authority.connect(stream)
 }
 
 pub fn ping(client: &mut TlsClient) {
@@ -71,8 +62,8 @@ pub fn ping(client: &mut TlsClient) {
     assert_eq!(&answer, b"+PONG\r\n");
 }
 
-pub fn shown_certificate(client: &TlsClient) -> CertificateDer<'static> {
-    client.conn.peer_certificates().expect("the handshake is over")[0].clone().into_owned()
+pub fn shown_certificate(client: &TlsClient) -> X509 {
+    client.ssl().peer_certificate().expect("the handshake is over")
 }
 
 #[test]
@@ -181,6 +172,35 @@ fn renewed_certificates_are_shown_to_those_who_come_later() {
 }
 
 #[test]
+#[ignore = "slow, and needs openssl"]
+fn a_session_is_resumed_within_its_lifetime_if_the_cache_is_on() {
+    let (authority, port) = prepared();
+    let server = start(Program::Squall, &options(&authority, port, &[]));
+    let address = format!("127.0.0.1:{port}");
+    let [certificate, key, session] =
+        ["server.crt", "server.key", "session"].map(|name| authority.file(name));
+    // The reply to QUIT follows the tickets, so the client has stored its session when it ends.
+    let is_resumed = |protocol: &str, option: &str| {
+        let client = ["s_client", "-ign_eof", "-no-CAfile", "-connect", &address, protocol];
+        let files = ["-cert", &certificate, "-key", &key, option, &session];
+        let output = run("openssl", &[client, files].concat(), b"QUIT\r\n");
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(said.contains("+OK"), "{said}");
+        said.contains("Reused, ")
+    };
+    for protocol in ["-tls1_2", "-tls1_3"] {
+        server.client().done(&["CONFIG", "SET", "tls-session-cache-timeout", "300"]);
+        assert_eq!([is_resumed(protocol, "-sess_out"), is_resumed(protocol, "-sess_in")], [false, true]);
+        server.client().done(&["CONFIG", "SET", "tls-session-cache-timeout", "1"]);
+        assert!(!is_resumed(protocol, "-sess_out"));
+        std::thread::sleep(std::time::Duration::from_millis(2100));
+        assert!(!is_resumed(protocol, "-sess_in"), "{protocol}");
+    }
+    server.client().done(&["CONFIG", "SET", "tls-session-cache-timeout", "300", "tls-session-caching", "no"]);
+    assert_eq!([is_resumed("-tls1_2", "-sess_out"), is_resumed("-tls1_2", "-sess_in")], [false, false]);
+}
+
+#[test]
 fn a_key_may_be_encrypted() {
     if !installed("openssl") {
         return;
@@ -214,6 +234,8 @@ fn what_cannot_be_used_is_named() {
         ("tls-ca-cert-dir", "/nowhere", "/nowhere"),
         ("tls-protocols", "TLSv1.1", "TLSv1.1"),
         ("tls-ciphers", "AES128-SHA", "AES128-SHA"),
+        ("tls-ciphers", "aNULL:@SECLEVEL=0", "aNULL"),
+        ("tls-ciphers", "ALL\0", "ALL"),
         ("tls-ciphersuites", "TLS_NONE", "TLS_NONE"),
     ];
     let mut client = server.client();
@@ -265,7 +287,7 @@ fn the_bus_of_a_cluster_always_asks_for_a_certificate() {
         // The server refuses after the client's part of the handshake, so the refusal is read.
         let refusal = stranger.write_all(b"RCmb").and_then(|()| stranger.read(&mut [0]));
         let refusal = refusal.expect_err("a client without a certificate is refused").to_string();
-        assert!(refusal.contains("CertificateRequired"), "{mode}: {refusal}");
+        assert!(refusal.contains("certificate required"), "{mode}: {refusal}");
     }
 }
 

@@ -13,7 +13,6 @@
 )]
 
 mod append_log;
-mod certificates;
 mod client;
 mod dataset;
 mod dataset_guard;

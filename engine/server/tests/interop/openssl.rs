@@ -85,7 +85,7 @@ fn certificates_without_extensions_are_believed() {
         primary.log_text().lines().any(|line| {
             line.contains("A client at 127.0.0.1:")
                 && line.contains("was not let in")
-                && line.contains("certificate: UnknownIssuer")
+                && line.contains("signed certificate ('CN=all', issued by 'CN=all')")
         })
     });
 }

@@ -3,9 +3,9 @@
 use std::process::{Child, Command, Stdio};
 
 use squall_resp::Value;
+use squall_testkit::Authority;
 use tempfile::TempDir;
 
-use crate::certificates::Authority;
 use crate::client::Client;
 use crate::encryption::{connect, ping, shown_certificate};
 use crate::harness::{

@@ -5,8 +5,8 @@ use std::fs;
 use std::process::Output;
 
 use squall_resp::Value;
+use squall_testkit::Authority;
 
-use crate::certificates::Authority;
 use crate::harness::{PATIENCE, Program, Server, eventually, free_port, path_text, run};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");

@@ -72,7 +72,7 @@ fn acceptable_clients(pki: &Pki) -> Vec<String> {
     for root in ["p256", "p384", "p521", "rsa"] {
         cases.extend(["-sha256", "-sha384", "-sha512"].map(|hash| (root, P256, LEAF, hash)));
     }
-    for key in [P384, P521, RSA, "ed25519"] {
+    for key in [P384, P521, RSA, RSA_PSS, "ed25519"] {
         cases.extend([LEAF, VERSION_1].map(|extensions| ("p256", key, extensions, "")));
     }
     let mut names = Vec::new();
@@ -195,7 +195,6 @@ fn the_same_clients_are_let_in() {
         "below-two",
         &[(&format!("{AUTHORITY},pathlen:1"), "-sha512"), (AUTHORITY, "")],
     ));
-    pki.issue("pss-key", "p256", RSA_PSS, LEAF, "");
     let mut refused = unacceptable_clients(&pki);
     let [acceptable, unacceptable] = clients_of_configured_issuers(&pki);
     accepted.extend(acceptable);
@@ -212,11 +211,12 @@ fn the_same_clients_are_let_in() {
                 }
             }
         }
-        // rustls asks for such a key only in TLS 1.3, which is the last of the protocols.
-        assert!(pki.is_served(server.port, "p256", "pss-key"), "{:?}", server.program);
     }
     assert_eq!(wrong, [""; 0]);
-    for cause in ["'CN=below-a-leaf-0' may not sign certificates", "unknown critical extension 1.2.3.4"] {
+    for cause in [
+        "invalid CA certificate ('CN=below-a-leaf-0'",
+        "unhandled critical extension ('CN=unknown-extension'",
+    ] {
         eventually(format!("the log has {cause:?}"), || servers[1].server.log_text().contains(cause));
     }
 }
@@ -251,9 +251,7 @@ fn the_same_files_make_a_server() {
     for server in start_both(&pki, "bundle") {
         for (name, ..) in cases {
             server.must_set(&pki.parameters(name, "bundle"));
-            // rustls cannot sign with such a key in TLS 1.2.
-            let protocols = if name == "pss" { &PROTOCOLS[1..] } else { &PROTOCOLS[..] };
-            for protocol in protocols {
+            for protocol in PROTOCOLS {
                 server.must_set(&["tls-protocols", protocol]);
                 if !pki.is_served(server.port, "root", "server") {
                     wrong.push(format!("{:?} {protocol} {name}, for redis-cli", server.program));

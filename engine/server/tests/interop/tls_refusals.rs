@@ -8,9 +8,8 @@ use crate::pki::{AUTHORITY, LEAF, P256, Pki};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 
-/// What the log says of the certificate `mail`.
-const NO_CLIENT: &str = "the certificate of 'CN=mail' has an nsCertType without 'client'";
-const NO_SERVER: &str = "the certificate of 'CN=mail' has an nsCertType without 'server'";
+/// What the log says of the certificate `mail`, in either role.
+const UNSUITABLE: &str = "certificate purpose ('CN=mail', issued by 'CN=root')";
 
 /// A root with the certificates `good` and `mail`, or `None` if the test is skipped.
 fn prepared() -> Option<Pki> {
@@ -33,6 +32,12 @@ fn start(program: Program, options: &[String], more: &str) -> Server {
 
 fn await_line(server: &Server, text: &str) {
     eventually(format!("the log has {text:?}"), || server.log_text().contains(text));
+}
+
+/// Waits for a line of the log that has `text`, and says why the certificate `mail` is refused.
+fn await_refusal(server: &Server, text: &str) {
+    let is_there = || server.log_text().lines().any(|line| line.contains(text) && line.contains(UNSUITABLE));
+    eventually(format!("the log has a refusal with {text:?}"), is_there);
 }
 
 /// The exit status and all output of `squall-server`.
@@ -62,7 +67,7 @@ fn only_hashed_names_of_the_directory_count_and_the_log_names_the_others() {
     pki.openssl("rehash ca");
     copy("stray.crt", "ca/stray.crt");
     copy("stray.crt", "ca/00000000.0");
-    let ignored = ["ca/old.crt.retired'", "ca/stray.crt'", "ca/00000000.0'"];
+    let ignored = ["ca/old.crt.retired'", "ca/stray.crt'"];
     let (status, said) = check();
     assert!(status == Some(0) && ignored.iter().all(|file| said.contains(file)), "{said}");
     // As in OpenSSL, a colon separates directories, and is no part of a name.
@@ -89,7 +94,7 @@ fn only_hashed_names_of_the_directory_count_and_the_log_names_the_others() {
     server.client().done(&["CONFIG", "SET", "tls-ca-cert-dir", &pki.file("ca")]);
     await_line(&server, "ca/later.crt'");
     let log = server.log_text();
-    assert_eq!(ignored.map(|file| log.matches(file).count()), [1; 3], "{log}");
+    assert_eq!(ignored.map(|file| log.matches(file).count()), [1; 2], "{log}");
     assert!(!log.contains("ca/root.crt"), "{log}");
 }
 
@@ -102,20 +107,23 @@ fn a_certificate_can_be_checked_without_a_server() {
     pki.openssl("x509 -in root.crt -addreject clientAuth -out banned.crt");
     pki.join("banned.crt", "", &["banned.crt", "root.crt"]);
     pki.join("hidden.crt", "# retired\n\u{feff}", &["root.crt"]);
-    pki.join("zero.crt", "\0\n", &["root.crt"]);
+    pki.issue("weak", "root", P256, LEAF, "-sha1");
     let root = fs::read_to_string(pki.file("root.crt")).expect("it has been made");
+    let wide: Vec<u8> = format!("\u{feff}{root}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(pki.file("wide.crt"), wide).expect("written");
     pki.join("glued.crt", root.trim_end(), &["team.crt"]);
     for (role, file, authorities, status, text) in [
         ("client", "good", "root", 0, "good.crt: accepted from a client"),
         ("server", "chain", "root", 0, "chain.crt: accepted from a server"),
-        ("client", "chain", "root", 1, "'CN=web' has an extendedKeyUsage without clientAuth"),
-        ("server", "web", "root", 1, "is issued by 'CN=team', which is not among the configured"),
-        ("server", "web", "team", 1, "they have to include the root"),
+        ("client", "chain", "root", 1, "certificate purpose ('CN=web'"),
+        ("server", "web", "root", 1, "local issuer certificate ('CN=web', issued by 'CN=team')"),
+        ("server", "web", "team", 1, "unable to get issuer certificate ('CN=team', issued by 'CN=root')"),
         ("client", "absent", "root", 2, "absent.crt"),
         ("client", "good", "banned", 2, "'BEGIN TRUSTED CERTIFICATE' is not read"),
-        ("client", "good", "hidden", 2, "stray byte-order mark"),
-        ("client", "good", "zero", 2, "zero byte"),
-        ("client", "good", "glued", 2, "a line break is missing"),
+        ("client", "good", "hidden", 2, "there is no certificate in it"),
+        ("client", "good", "wide", 0, "good.crt: accepted from a client"),
+        ("client", "weak", "root", 1, "digest algorithm too weak ('CN=weak'"),
+        ("client", "good", "glued", 2, "a certificate in it is damaged"),
         ("guest", "good", "root", 2, "Usage"),
     ] {
         let configuration = pki.file("squall.conf");
@@ -146,14 +154,14 @@ fn renew(pki: &Pki, server: &Server) {
 #[test]
 fn replicas_and_primaries_name_the_cause() {
     let Some(pki) = prepared() else { return };
-    for (is_replica_good, cause) in [(true, NO_SERVER), (false, NO_CLIENT)] {
+    for is_replica_good in [true, false] {
         let [(good, _), (bad, _)] = start_pair(&pki, |other, is_good| match is_good == is_replica_good {
             true => format!("--tls-replication yes --replicaof 127.0.0.1 {other}"),
             false => "--tls-replication yes".to_owned(),
         });
-        await_line(&good, cause);
+        await_line(&good, UNSUITABLE);
         // A server that connects to others also judges its own certificate.
-        await_line(&bad, &format!("mail.crt' from a server: {NO_SERVER}"));
+        await_refusal(&bad, "mail.crt' from a server");
         let replica = if is_replica_good { &good } else { &bad };
         assert_eq!(replica.info("master_link_status"), "down");
         renew(&pki, &bad);
@@ -173,9 +181,8 @@ fn the_cluster_bus_names_the_cause() {
     };
     meet(&good, bad_port, buses[1]);
     meet(&bad, good_port, buses[0]);
-    await_line(&good, &format!("127.0.0.1:{} has failed: invalid peer certificate: {NO_SERVER}", buses[1]));
-    await_line(&good, NO_CLIENT);
-    assert!(good.log_text().contains("A peer at 127.0.0.1:"));
+    await_refusal(&good, &format!("127.0.0.1:{} has failed: invalid peer certificate", buses[1]));
+    await_refusal(&good, "A peer at 127.0.0.1:");
     let received = || good.client().text(&["CLUSTER", "INFO"]).expect("a text");
     assert!(received().contains("cluster_stats_messages_received:0"));
     renew(&pki, &bad);
@@ -192,8 +199,8 @@ fn sites_name_the_cause() {
             "--appendonly yes --tls-replication yes --site-id {own} --site-peers {peer}=127.0.0.1:{other}"
         )
     });
-    await_line(&good, NO_SERVER);
-    await_line(&good, NO_CLIENT);
+    await_refusal(&good, "nyc");
+    await_refusal(&good, "was not let in");
     renew(&pki, &bad);
     eventually("a write arrives", || {
         bad.client().ask(&["SET", "key", "value"]);
@@ -214,8 +221,8 @@ fn a_sentinel_names_the_cause() {
     let more = format!("--sentinel --tls-replication yes --tls-ca-cert-dir {}", pki.file("ca"));
     let sentinel = start(Program::Squall, &options, &more);
     await_line(&sentinel, "ca/notes' of tls-ca-cert-dir is ignored");
-    await_line(&sentinel, NO_SERVER);
+    await_refusal(&sentinel, "has failed");
     assert_eq!(["good", "mail"].map(|name| pki.is_served(port, "root", name)), [true, false]);
-    await_line(&sentinel, NO_CLIENT);
+    await_refusal(&sentinel, "was not let in");
     assert_eq!(primary.info("connected_clients"), "1");
 }

@@ -1,60 +1,90 @@
-//! The configured CA certificates: those of `tls-ca-cert-file`, and those that OpenSSL would find in `tls-ca-cert-dir`.
+//! The configured CA certificates: those of `tls-ca-cert-file`, and those that OpenSSL finds in `tls-ca-cert-dir`.
 //!
-//! OpenSSL looks for an issuer under the names `HASH.0`, `HASH.1` and so on, where `HASH` is the hash of its subject; see
-//! SSL_CTX_load_verify_locations(3). Operators rely on that: they retire a CA by renaming its file, and keep other
-//! certificates in the same directory.
+//! In a directory, OpenSSL looks for an issuer under the names `HASH.0`, `HASH.1` and so on, where `HASH` is the hash of
+//! its subject; see SSL_CTX_load_verify_locations(3). It says nothing about other files, so this module names them.
 #![allow(clippy::disallowed_methods, reason = "this is where real files are reached")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::chain::{self, PeerRole};
+use openssl::ssl::SslFiletype;
+use openssl::stack::Stack;
+use openssl::x509::store::{X509Lookup, X509StoreBuilder};
+use openssl::x509::verify::X509VerifyParam;
+use openssl::x509::{X509, X509PurposeId, X509StoreContext};
+
 use super::files::{self, file_error};
-use super::x509::Certificate;
+use super::{certificate, context};
 use crate::TlsSettings;
 
 /// The CA certificates that peers are checked against.
-#[derive(Debug, Default)]
 pub struct Authorities {
-    /// The order matters: of several that could have issued a certificate, the first is taken.
-    pub(super) certificates: Vec<Certificate>,
+    pub(super) of_file: Vec<X509>,
+    pub(super) directories: Vec<String>,
+    /// OpenSSL's security level, which sets the weakest key and signature that a chain may have.
+    pub(super) security_level: u32,
     ignored: Vec<String>,
 }
 
+/// The side of a connection on which a certificate is shown.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PeerRole {
+    /// The side that connects.
+    Client,
+    /// The side that accepts.
+    Server,
+}
+
+impl PeerRole {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            PeerRole::Client => "client",
+            PeerRole::Server => "server",
+        }
+    }
+}
+
+/// What OpenSSL makes of a chain.
+pub(super) struct Verdict {
+    pub refusal: Option<String>,
+    /// The path from the certificate's issuer to the root, as far as it was found.
+    pub issuers: Vec<X509>,
+}
+
 impl Authorities {
-    /// Reads the CA file and the CA directory of `settings`; relative paths start at `directory`. Blocks on the disk.
+    /// Reads the CA file and lists the CA directory of `settings`; relative paths start at `directory`. Blocks on the disk.
     pub fn load(directory: &Path, settings: &TlsSettings) -> io::Result<Authorities> {
-        let mut authorities = Authorities::default();
-        if !settings.authorities_file.is_empty() {
-            let file = directory.join(&settings.authorities_file);
-            authorities.certificates = files::read_authorities(&file)?;
-            if authorities.is_empty() {
-                return Err(file_error(&file, "there is no authority's certificate in it that can be used"));
-            }
+        let of_file = match settings.authorities_file.as_str() {
+            "" => Vec::new(),
+            name => files::read_certificates(&directory.join(name))?,
+        };
+        let mut directories = Vec::new();
+        let mut ignored = Vec::new();
+        let mut has_certificates = !of_file.is_empty();
+        // OpenSSL reads the setting as a list, so it never looks into a directory with a colon in its name.
+        for name in settings.authorities_directory.split(':').filter(|name| !name.is_empty()) {
+            let path = directory.join(name);
+            let (hashed, others) = files_in(&path).map_err(|error| file_error(&path, error))?;
+            has_certificates |= !hashed.is_empty();
+            ignored.extend(ignored_files(&hashed, &others));
+            directories.push(path.to_string_lossy().into_owned());
         }
-        if !settings.authorities_directory.is_empty() {
-            let named = directory.join(&settings.authorities_directory);
-            // OpenSSL reads the setting as a list, so it would never look into a directory with a colon in its name.
-            for name in settings.authorities_directory.split(':').filter(|name| !name.is_empty()) {
-                authorities.add_directory(&directory.join(name))?;
-            }
-            if authorities.is_empty() {
-                let why =
-                    "there is no authority's certificate in it under the name that 'openssl rehash' gives it";
-                let lines: Vec<&str> = [why].into_iter().chain(authorities.ignored()).collect();
-                return Err(file_error(&named, lines.join(". ")));
-            }
+        if !directories.is_empty() && !has_certificates {
+            let why =
+                "there is no authority's certificate in it under the name that 'openssl rehash' gives it";
+            ignored.insert(0, why.to_owned());
+            return Err(file_error(&directory.join(&settings.authorities_directory), ignored.join(". ")));
         }
-        Ok(authorities)
+        Ok(Authorities { of_file, directories, security_level: context::security_level(settings)?, ignored })
     }
 
     /// Whether no CA is configured.
     pub fn is_empty(&self) -> bool {
-        self.certificates.is_empty()
+        self.of_file.is_empty() && self.directories.is_empty()
     }
 
-    /// One sentence for each file of the CA directory that is ignored, wholly or in part.
+    /// One sentence for each file of the CA directory that OpenSSL ignores because of its name.
     pub fn ignored(&self) -> impl Iterator<Item = &str> {
         self.ignored.iter().map(String::as_str)
     }
@@ -62,82 +92,67 @@ impl Authorities {
     /// Judges the chain in a PEM file as a handshake would at `now`, in seconds since 1970. The inner error says why the
     /// chain is refused.
     pub fn check_file(&self, file: &Path, role: PeerRole, now: i64) -> io::Result<Result<(), String>> {
-        let sent = files::read_chain(&std::path::absolute(file)?)?;
-        let verdict = chain::check(&sent[0], &sent[1..], &self.certificates, role, now);
-        Ok(verdict.map_err(|refusal| refusal.to_string()))
+        let sent = files::read_certificates(&std::path::absolute(file)?)?;
+        Ok(self.verify(&sent[0], &sent[1..], role, now)?.refusal.map_or(Ok(()), Err))
     }
 
-    fn add_directory(&mut self, directory: &Path) -> io::Result<()> {
-        let mut unread = files_in(directory).map_err(|error| file_error(directory, error))?;
-        let hashes = unread.keys().filter_map(|name| name.strip_suffix(".0")).filter(|stem| is_hash(stem));
-        let hashes: Vec<String> = hashes.map(str::to_owned).collect();
-        let in_file = self.certificates.len();
-        let mut link_targets = BTreeSet::new();
-        for hash in hashes {
-            for number in 0_u32.. {
-                let Some(file) = unread.remove(&format!("{hash}.{number}")) else { break };
-                let found = if file.is_file() { files::read_authorities(&file)? } else { Vec::new() };
-                if found.is_empty() {
-                    self.ignore(&file, "is ignored: it leads to no certificate");
-                    break;
-                }
-                link_targets.extend(fs::canonicalize(&file));
-                for certificate in found {
-                    self.add_from_directory(certificate, &file, &hash, in_file);
-                }
-            }
+    /// Asks OpenSSL about a certificate and the intermediates that are sent with it, outside of a handshake.
+    pub(super) fn verify(
+        &self,
+        certificate: &X509,
+        intermediates: &[X509],
+        role: PeerRole,
+        now: i64,
+    ) -> io::Result<Verdict> {
+        let mut parameters = X509VerifyParam::new()?;
+        parameters.set_time(now);
+        parameters.set_auth_level(self.security_level.cast_signed());
+        parameters.set_purpose(match role {
+            PeerRole::Client => X509PurposeId::SSL_CLIENT,
+            PeerRole::Server => X509PurposeId::SSL_SERVER,
+        })?;
+        let mut store = self.store()?;
+        store.set_param(&parameters)?;
+        let mut sent = Stack::new()?;
+        intermediates.iter().try_for_each(|intermediate| sent.push(intermediate.clone()))?;
+        Ok(X509StoreContext::new()?.init(&store.build(), certificate, &sent, |verification| {
+            let refusal = (!verification.verify_cert()?).then(|| certificate::refusal(verification));
+            let issuers = verification.chain().into_iter().flatten().skip(1).map(ToOwned::to_owned).collect();
+            Ok(Verdict { refusal, issuers })
+        })?)
+    }
+
+    /// These certificates and no others: the CAs of the operating system do not count.
+    pub(super) fn store(&self) -> io::Result<X509StoreBuilder> {
+        let mut store = X509StoreBuilder::new()?;
+        for certificate in &self.of_file {
+            store.add_cert(certificate.clone())?;
         }
-        for (name, file) in unread {
-            if fs::canonicalize(&file).is_ok_and(|target| link_targets.contains(&target)) {
-                continue;
-            }
-            let is_numbered = name
-                .split_once('.')
-                .is_some_and(|(stem, number)| is_hash(stem) && number.parse::<u32>().is_ok());
-            let why = match is_numbered {
-                true => "is ignored: a file with the same hash and a lower number is missing",
-                false => "is ignored: only the names that 'openssl rehash' makes count, and none leads to it",
-            };
-            self.ignore(&file, why);
+        for directory in &self.directories {
+            store.add_lookup(X509Lookup::hash_dir())?.add_dir(directory, SslFiletype::PEM)?;
         }
-        Ok(())
-    }
-
-    /// The first `in_file` certificates are those of the CA file.
-    fn add_from_directory(&mut self, certificate: Certificate, file: &Path, hash: &str, in_file: usize) {
-        let subject = &certificate.subject;
-        let of_file = &self.certificates[..in_file];
-        let why = if subject.hash() != hash {
-            format!("the name of its file has to begin with {}", subject.hash())
-        } else if of_file.iter().any(|known| known.encoded == certificate.encoded) {
-            return;
-        } else if of_file.iter().any(|known| known.subject == *subject) {
-            // OpenSSL does not look into the directory for a subject that it knows already.
-            "tls-ca-cert-file or an earlier directory has another one with that subject".to_owned()
-        } else {
-            return self.certificates.push(certificate);
-        };
-        self.ignore(file, &format!("has a certificate of '{subject}' that is ignored: {why}"));
-    }
-
-    fn ignore(&mut self, file: &Path, why: &str) {
-        let file = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
-        self.ignored.push(format!("The file '{}' of tls-ca-cert-dir {why}", file.display()));
+        Ok(store)
     }
 }
 
-fn is_hash(text: &str) -> bool {
-    text.len() == 8 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+/// The files of a directory that have a name such as `9d66eef0.0`, and the others.
+fn files_in(directory: &Path) -> io::Result<(BTreeSet<PathBuf>, BTreeSet<PathBuf>)> {
+    let paths = fs::read_dir(directory)?.map(|entry| std::path::absolute(entry?.path()));
+    let files = paths.collect::<io::Result<Vec<_>>>()?.into_iter().filter(|path| !path.is_dir());
+    Ok(files.partition(|file| {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        let (hash, number) = name.split_once('.').unwrap_or_default();
+        let is_hash = hash.len() == 8 && hash.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+        is_hash && number.parse::<u32>().is_ok() && file.is_file()
+    }))
 }
 
-/// The entries of a directory by their names, without its subdirectories.
-fn files_in(directory: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
-    let mut files = BTreeMap::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if !entry.path().is_dir() {
-            files.insert(entry.file_name().to_string_lossy().into_owned(), entry.path());
-        }
-    }
-    Ok(files)
+/// Names the files to which no hashed name leads.
+fn ignored_files(hashed: &BTreeSet<PathBuf>, others: &BTreeSet<PathBuf>) -> Vec<String> {
+    let targets: BTreeSet<PathBuf> = hashed.iter().flat_map(fs::canonicalize).collect();
+    let is_linked = |file: &PathBuf| fs::canonicalize(file).is_ok_and(|target| targets.contains(&target));
+    let why = "only certificates under the names that 'openssl rehash' makes count";
+    let sentence =
+        |file: &PathBuf| format!("The file '{}' of tls-ca-cert-dir is ignored: {why}", file.display());
+    others.iter().filter(|file| !is_linked(file)).map(sentence).collect()
 }

@@ -152,7 +152,8 @@ fn refusal(scenario: &Scenario) -> Option<String> {
     });
     scenario.lockout().or_else(|| scenario.impossible_upgrade()).or_else(|| {
         with_tls.find_map(|node| {
-            let error = server_config(tls_settings(&parsed_config(scenario, node))).err()?;
+            let start = (scenario.start_micros() / 1_000_000).cast_signed();
+            let error = server_config(tls_settings(&parsed_config(scenario, node)), start).err()?;
             Some(format!("TLS of `{}` cannot be set up: {error}", node.name))
         })
     })

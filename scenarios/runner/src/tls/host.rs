@@ -4,20 +4,16 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
-use rustls::pki_types::UnixTime;
-use rustls::time_provider::TimeProvider;
-use rustls::{ServerConfig, ServerConnection};
 use send_wrapper::SendWrapper;
 use squall_clock::{Mono, Nanos, Now};
+use squall_net::real::tls::TlsConfigs;
 use squall_net::{Address, DetachedStream, Endpoint, Host, Listener, TlsSettings};
 use squall_sim::{Process, SimHost, SimListener};
 
 use super::stream::ServerStream;
-use super::{TlsPorts, server_config};
+use super::{SimulatedSession, TlsPorts, server_config};
 use crate::nodes::cpu::Core;
 use crate::nodes::server_disk::ServerDisk;
 
@@ -26,7 +22,7 @@ pub(crate) struct ServerHost {
     host: SimHost,
     disk: ServerDisk,
     ports: TlsPorts,
-    config: Rc<RefCell<Option<ServerConfig>>>,
+    config: Rc<RefCell<Option<TlsConfigs>>>,
     /// The core of this host's thread, if work takes time.
     core: Option<Rc<Core>>,
 }
@@ -35,15 +31,6 @@ pub(crate) struct ServerListener {
     listener: SimListener,
     /// The port has TLS as long as this exists.
     tls: Option<Rc<ServerHost>>,
-}
-
-#[derive(Debug)]
-struct HandshakeTime(UnixTime);
-
-impl TimeProvider for HandshakeTime {
-    fn current_time(&self) -> Option<UnixTime> {
-        Some(self.0)
-    }
 }
 
 impl ServerHost {
@@ -68,11 +55,12 @@ impl ServerHost {
     }
 
     /// A session that judges certificates by the machine's clock.
-    pub(super) fn session(&self) -> Option<ServerConnection> {
-        let mut config = self.config.borrow().clone()?;
-        let now = UnixTime::since_unix_epoch(Duration::from_micros(self.now().unix_us));
-        config.time_provider = Arc::new(HandshakeTime(now));
-        ServerConnection::new(Arc::new(config)).ok()
+    pub(super) fn session(&self) -> Option<SimulatedSession> {
+        SimulatedSession::accept(self.config.borrow().as_ref()?, self.unix_seconds()).ok()
+    }
+
+    fn unix_seconds(&self) -> i64 {
+        self.now().unix_seconds().cast_signed()
     }
 }
 
@@ -126,7 +114,8 @@ impl Host for ServerHost {
     }
 
     fn configure_tls(&self, settings: TlsSettings) -> impl Future<Output = io::Result<()>> + 'static {
-        std::future::ready(server_config(settings).map(|config| *self.config.borrow_mut() = Some(config)))
+        let loaded = server_config(settings, self.unix_seconds());
+        std::future::ready(loaded.map(|config| *self.config.borrow_mut() = Some(config)))
     }
 
     fn start_worker<F: Future<Output = ()> + 'static>(

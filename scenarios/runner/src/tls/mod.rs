@@ -3,25 +3,19 @@
 
 mod fixed_randomness;
 mod host;
+mod session;
 mod stream;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
-use std::io::{self, Read};
 use std::rc::{Rc, Weak};
 
-use rustls::{ServerConfig, ServerConnection};
 use squall_guest::Tap;
-use squall_net::TlsSettings;
-use squall_net::real::tls_server_config;
 use squall_sim::{ConnectionId, MachineId};
 
 pub(crate) use host::ServerHost;
-
-/// Reads the user's files, and fails as the real server would. No session is resumed.
-pub(crate) fn server_config(settings: TlsSettings) -> io::Result<ServerConfig> {
-    tls_server_config(fixed_randomness::provider(), &TlsSettings { session_cache: None, ..settings })
-}
+use session::SimulatedSession;
+pub(crate) use session::server_config;
 
 /// The TLS listeners of a world, and the connections of programs that they have not accepted yet.
 #[derive(Clone, Default)]
@@ -30,7 +24,7 @@ pub(crate) struct TlsPorts(Rc<RefCell<Ports>>);
 #[derive(Default)]
 struct Ports {
     listeners: BTreeMap<(MachineId, u16), Weak<ServerHost>>,
-    arriving: BTreeMap<ConnectionId, (ServerConnection, Replies)>,
+    arriving: BTreeMap<ConnectionId, (SimulatedSession, Replies)>,
 }
 
 /// The plain text on its way to a program. Each part has the position at which it ends in the encrypted stream.
@@ -57,7 +51,7 @@ impl TlsPorts {
 struct Decrypting {
     tap: Box<dyn Tap>,
     /// Derives the same keys as the server's session, so it can read requests that never arrive.
-    twin: RefCell<ServerConnection>,
+    twin: RefCell<SimulatedSession>,
     replies: Replies,
     received: std::cell::Cell<usize>,
 }
@@ -66,7 +60,7 @@ impl Tap for Decrypting {
     fn sent(&self, bytes: &[u8]) {
         let mut plain = Vec::new();
         // The server's session reports the same error.
-        let _ = decrypt(&mut self.twin.borrow_mut(), bytes, &mut plain);
+        let _ = self.twin.borrow_mut().decrypt(bytes, &mut plain);
         if !plain.is_empty() {
             self.tap.sent(&plain);
         }
@@ -87,18 +81,4 @@ impl Tap for Decrypting {
             self.tap.received(bytes);
         }
     }
-}
-
-/// Appends what the client has said to `plain`. Returns whether it has ended the session.
-fn decrypt(session: &mut ServerConnection, mut bytes: &[u8], plain: &mut Vec<u8>) -> io::Result<bool> {
-    while !bytes.is_empty() {
-        session.read_tls(&mut bytes)?;
-        let refused = |error| io::Error::new(io::ErrorKind::PermissionDenied, format!("TLS: {error}"));
-        session.process_new_packets().map_err(refused)?;
-        // An open session ends this read with `WouldBlock`, after all that it has. Only a closed one ends it well.
-        if session.reader().read_to_end(plain).is_ok() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

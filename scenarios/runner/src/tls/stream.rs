@@ -1,21 +1,18 @@
 //! A connection of a simulated server, in clear or with TLS.
 
-use std::io::{self, IoSlice, Write};
+use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 
-use rustls::ServerConnection;
 use send_wrapper::SendWrapper;
 use squall_clock::Nanos;
 use squall_driver::work::{self, Work};
-use squall_net::real::certified_names;
 use squall_net::{CertifiedNames, DetachedStream, RawWriter, Stream};
 use squall_sim::SimStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{Replies, decrypt};
-
-const RECORD_BYTES: usize = 16 << 10;
+use super::Replies;
+use super::session::{RECORD_BYTES, SimulatedSession};
 
 pub(crate) struct ServerStream {
     socket: SimStream,
@@ -23,7 +20,7 @@ pub(crate) struct ServerStream {
 }
 
 struct Encryption {
-    session: ServerConnection,
+    session: SimulatedSession,
     /// Plain text that the server has not read.
     input: Vec<u8>,
     has_input_ended: bool,
@@ -34,7 +31,7 @@ struct Encryption {
 }
 
 impl ServerStream {
-    pub(super) fn new(mut socket: SimStream, tls: Option<(ServerConnection, Replies)>) -> ServerStream {
+    pub(super) fn new(mut socket: SimStream, tls: Option<(SimulatedSession, Replies)>) -> ServerStream {
         let (input, output) = (Vec::new(), Vec::new());
         let tls = tls.map(|(session, replies)| {
             socket.set_encrypted();
@@ -46,9 +43,7 @@ impl ServerStream {
 
 impl Encryption {
     fn flush(&mut self, socket: &mut SimStream, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.session.wants_write() {
-            self.encrypted += self.session.write_tls(&mut self.output)?;
-        }
+        self.encrypted += self.session.take_records(&mut self.output);
         while !self.output.is_empty() {
             let written = ready!(Pin::new(&mut *socket).poll_write(context, &self.output))?;
             self.output.drain(..written);
@@ -63,7 +58,7 @@ impl Encryption {
             let mut space = [0; RECORD_BYTES];
             let mut arrived = ReadBuf::new(&mut space);
             ready!(Pin::new(&mut *socket).poll_read(context, &mut arrived))?;
-            let is_closed = decrypt(&mut self.session, arrived.filled(), &mut self.input);
+            let is_closed = self.session.decrypt(arrived.filled(), &mut self.input);
             let _ = self.flush(socket, context);
             self.has_input_ended = is_closed? || arrived.filled().is_empty();
         }
@@ -111,14 +106,15 @@ impl AsyncWrite for ServerStream {
         let Some(tls) = tls else { return Pin::new(socket).poll_write(context, data).map_ok(count_write) };
         // A server may speak first, to turn a client away. No read drives the handshake then, so the write has to. The
         // second test is needed because `fill` also waits after it has completed the handshake.
-        if tls.session.is_handshaking()
+        if tls.session.is_handshaking()?
             && tls.fill(socket, context)?.is_pending()
-            && tls.session.is_handshaking()
+            && tls.session.is_handshaking()?
         {
             return Poll::Pending;
         }
         ready!(tls.flush(socket, context))?;
-        let len = tls.session.writer().write(&data[..data.len().min(RECORD_BYTES)])?;
+        let len = data.len().min(RECORD_BYTES);
+        tls.session.encrypt(&data[..len])?;
         socket.tell_tap(|tap, now| tap.wrote(now, &data[..len]));
         let _ = tls.flush(socket, context)?;
         tls.replies.borrow_mut().extend((len > 0).then(|| (tls.encrypted, data[..len].to_vec())));
@@ -146,7 +142,7 @@ impl AsyncWrite for ServerStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.tls.iter_mut().for_each(|tls| tls.session.send_close_notify());
+        self.tls.iter_mut().for_each(|tls| tls.session.close());
         ready!(self.as_mut().poll_flush(context))?;
         Pin::new(&mut self.socket).poll_shutdown(context)
     }
@@ -171,7 +167,7 @@ impl Stream for ServerStream {
     }
 
     fn certified_names(&self) -> Option<CertifiedNames> {
-        certified_names(self.tls.as_ref()?.session.peer_certificates()?.first()?)
+        self.tls.as_ref()?.session.certified_names()
     }
 
     fn set_keepalive(&self, idle: Option<Nanos>) -> io::Result<()> {
@@ -183,7 +179,7 @@ impl Drop for ServerStream {
     /// After a crash the socket is closed already, so the client sees a truncated stream.
     fn drop(&mut self) {
         if let Some(tls) = &mut self.tls {
-            tls.session.send_close_notify();
+            tls.session.close();
             let _ = tls.flush(&mut self.socket, &mut Context::from_waker(Waker::noop()));
         }
     }

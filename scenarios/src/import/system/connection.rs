@@ -3,16 +3,17 @@
 use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use openssl::ssl::{self, SslConnector, SslMethod};
+use openssl::x509::store::X509StoreBuilder;
+use percent_encoding::percent_decode_str;
+use squall_net::real::tls::{read_certificates, read_private_key};
 use squall_resp::{Value, decode, encode_command};
 use squall_scenario_format::access::DEFAULT_PORT;
+use url::Url;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// `INFO ALL` has some tens of kilobytes.
@@ -41,7 +42,7 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) fn open(url: &str, tls: &TlsFiles) -> Result<Connection, String> {
         let (scheme, rest) = url.split_once("://").unwrap_or_default();
-        // A password may contain any character, even if it should have been escaped.
+        // A password may contain any character, even if it should have been escaped. So only the rest is parsed.
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
         let place = place.split('?').next().unwrap_or_default();
         let mut connection = match scheme {
@@ -55,22 +56,18 @@ impl Connection {
     }
 
     fn over_tcp(place: &str, tls: Option<&TlsFiles>) -> Result<Connection, String> {
-        let authority = place.split('/').next().unwrap_or_default();
-        let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
-            Some((host, port)) => (host, port.parse().map_err(|_| "the port of the URL is no number")?),
-            None => (authority, DEFAULT_PORT),
-        };
-        if host.is_empty() {
-            return Err("the URL names no host, as redis://localhost:6379 does".to_owned());
-        }
+        let url =
+            Url::parse(&format!("redis://{place}")).map_err(|error| format!("the URL is wrong: {error}"))?;
+        let host = url.host_str().ok_or("the URL names no host, as redis://localhost:6379 does")?;
+        let port = url.port().unwrap_or(DEFAULT_PORT);
         let address = format!("{host}:{port}");
         let host = host.trim_matches(['[', ']']);
         let socket = connect(host, port).map_err(|error| format!("{address}: {error}"))?;
         let Some(files) = tls else { return Ok(Connection { stream: Box::new(socket), address }) };
-        let name = ServerName::try_from(host.to_owned()).map_err(|error| format!("{address}: {error}"))?;
-        let session = ClientConnection::new(Arc::new(files.client_config()?), name);
-        let session = session.map_err(|error| format!("{address}: {error}"))?;
-        Ok(Connection { stream: Box::new(StreamOwned::new(session, socket)), address })
+        let connector = files.connector().map_err(|error| error.to_string())?;
+        let stream =
+            connector.connect(host, socket).map_err(|error| format!("{address}: {}", tls_failure(error)))?;
+        Ok(Connection { stream: Box::new(stream), address })
     }
 
     fn over_unix_socket(path: &str) -> Result<Connection, String> {
@@ -138,49 +135,47 @@ fn connect(host: &str, port: u16) -> std::io::Result<TcpStream> {
 }
 
 fn explained(error: std::io::Error) -> String {
-    use std::io::ErrorKind::{ConnectionReset, InvalidData, TimedOut, WouldBlock};
+    use std::io::ErrorKind::{ConnectionReset, TimedOut, WouldBlock};
     match error.kind() {
         WouldBlock | TimedOut => format!("no reply within {} s", TIMEOUT.as_secs()),
         ConnectionReset => "the server has closed the connection; a port with TLS needs rediss://".to_owned(),
-        InvalidData => format!("TLS has failed: {error}; see --cacert, --cert and --key"),
+        // In TLS 1.3, a server refuses the client's certificate only after the client's part of the handshake.
+        _ if error.get_ref().is_some_and(|cause| cause.is::<ssl::Error>()) => tls_failure(error),
         _ => error.to_string(),
     }
 }
 
+fn tls_failure(error: impl std::fmt::Display) -> String {
+    format!("TLS has failed: {error}; see --cacert, --cert and --key")
+}
+
 /// Replaces the escapes of a URL, such as `%40`.
 fn unescaped(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let digits = part.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) => bytes.extend([byte].into_iter().chain(part[2..].bytes())),
-            None => bytes.extend([b'%'].into_iter().chain(part.bytes())),
-        }
-    }
-    bytes
+    percent_decode_str(text).collect()
 }
 
 impl TlsFiles {
-    fn client_config(&self) -> Result<ClientConfig, String> {
-        let mut trusted = RootCertStore::empty();
-        trusted.add_parsable_certificates(match &self.cacert {
-            Some(path) => certificates(path)?,
-            None => rustls_native_certs::load_native_certs().certs,
-        });
-        let builder = ClientConfig::builder().with_root_certificates(trusted);
-        let Some((cert, key)) = self.cert.as_ref().zip(self.key.as_ref()) else {
-            return Ok(builder.with_no_client_auth());
-        };
-        let secret =
-            PrivateKeyDer::from_pem_file(key).map_err(|error| format!("{}: {error}", key.display()))?;
-        builder
-            .with_client_auth_cert(certificates(cert)?, secret)
-            .map_err(|error| format!("{}: {error}", key.display()))
+    /// A client that checks the server's name, and trusts `cacert`, or else the CAs of the operating system.
+    fn connector(&self) -> std::io::Result<SslConnector> {
+        let mut connector = SslConnector::builder(SslMethod::tls_client())?;
+        if let Some(file) = &self.cacert {
+            let mut trusted = X509StoreBuilder::new()?;
+            for certificate in read_certificates(&std::path::absolute(file)?)? {
+                trusted.add_cert(certificate)?;
+            }
+            connector.set_cert_store(trusted.build());
+        }
+        if let Some((cert, key)) = self.cert.as_ref().zip(self.key.as_ref()) {
+            let mut chain = read_certificates(&std::path::absolute(cert)?)?;
+            connector.set_certificate(&chain.remove(0))?;
+            for intermediate in chain {
+                connector.add_extra_chain_cert(intermediate)?;
+            }
+            let secret = read_private_key(&std::path::absolute(key)?, "")?;
+            let mismatch =
+                |_| std::io::Error::other(format!("{}: it is not the key of --cert", key.display()));
+            connector.set_private_key(&secret).map_err(mismatch)?;
+        }
+        Ok(connector.build())
     }
-}
-
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
-    all.map_err(|error| format!("{}: {error}", path.display()))
 }

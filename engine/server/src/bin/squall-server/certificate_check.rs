@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use squall_net::real::{Authorities, PeerRole};
+use squall_net::real::tls::{Authorities, PeerRole};
 
 use crate::{config_check, log};
 

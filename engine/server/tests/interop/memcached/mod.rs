@@ -7,8 +7,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use squall_resp::Value;
+use squall_testkit::Authority;
 
-use crate::certificates::Authority;
 use crate::dataset::await_equal;
 use crate::harness::{PATIENCE, Program, Server, eventually, free_port, installed, words};
 
