@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use squall_scenarios::{Scenario, SquallRules};
 
-use crate::guests::{has, project, report, squall, text};
+use crate::guests::{project, report, require, squall, text};
 
 /// The node restarts empty. The writer loses five writes, and the subscriber does not come back.
 pub(crate) fn restart(more: &str) -> tempfile::TempDir {
@@ -21,24 +21,24 @@ fn bound(measure: &str, rest: &str) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn silence_fails_a_run_and_other_harm_is_explained() {
-    if has("python3 -V") {
-        let said = text(&squall(restart("").path(), &["run", "scenario.toml"]));
-        for part in [
-            "FAILED, with 5 writes lost, 1 consumer silent",
-            "failed     listener fell silent: it has had no subscription to `news` since 1.0",
-            "writer: SET <i>0</i> v at a → OK (lost)",
-            "a: restarts without any data",
-            "writer was not served for 2.0",
-            "replayed   the same",
-        ] {
-            assert!(said.contains(part), "{part}\n{said}");
-        }
+    require("python3 -V");
+    let said = text(&squall(restart("").path(), &["run", "scenario.toml"]));
+    for part in [
+        "FAILED, with 5 writes lost, 1 consumer silent",
+        "failed     listener fell silent: it has had no subscription to `news` since 1.0",
+        "writer: SET <i>0</i> v at a → OK (lost)",
+        "a: restarts without any data",
+        "writer was not served for 2.0",
+        "replayed   the same",
+    ] {
+        assert!(said.contains(part), "{part}\n{said}");
     }
 }
 
 #[test]
+#[ignore = "needs ptrace, redis-cli and Python"]
 fn a_subscriber_that_subscribes_again_but_reads_no_more_is_silent() {
     let listener = "import socket, time
 def subscribe():
@@ -51,9 +51,7 @@ try:
 except OSError: pass
 connection = subscribe()
 time.sleep(999)";
-    if !has("python3 -V && redis-cli --version") {
-        return;
-    }
+    require("python3 -V && redis-cli --version");
     // The faster publisher fills the listener's socket, so that nothing arrives at the end of the run.
     for pause in ["1", "0.2"] {
         let folder = project(&format!(
@@ -67,7 +65,7 @@ time.sleep(999)";
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn harm_that_needs_no_fault_is_explained_without_one() {
     let run = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/timetable.py");
     let holder = |name: &str, from: u64, until: u64| {
@@ -77,33 +75,32 @@ fn harm_that_needs_no_fault_is_explained_without_one() {
     let reset =
         "[[fault]]\nat = '500ms'\nfault = 'reset'\nfrom = ['two']\nto = ['a']\n[faults]\njitter = '0s'";
     let folder = project(&[&holder("one", 100, 2_000), &holder("two", 1_000, 1_200), reset].concat());
-    if has("python3 -V") {
-        let anomaly = &report(&folder, &["scenario.toml", "--no-replay-check"])["anomalies"][0];
-        assert_eq!(anomaly["measure"], "mutual-exclusion-violations");
-        assert!(
-            anomaly["needs_no_fault"] == true && !anomaly["steps"].to_string().contains("reset"),
-            "{anomaly:#}"
-        );
-    }
+    require("python3 -V");
+    let anomaly = &report(&folder, &["scenario.toml", "--no-replay-check"])["anomalies"][0];
+    assert_eq!(anomaly["measure"], "mutual-exclusion-violations");
+    assert!(
+        anomaly["needs_no_fault"] == true && !anomaly["steps"].to_string().contains("reset"),
+        "{anomaly:#}"
+    );
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn a_run_that_is_aborted_at_its_start_reports_only_the_cause() {
     let folder = project(&format!(
         "[[program]]\nname = 'web'\nrun = 'redis-cli -h a INCR n; exit 3'\nbackground = true\nready.port = 80\n\
          [[program]]\nname = 'test'\nrun = 'sleep 99'\n{}",
         bound("lost-writes", "at_most = 0")
     ));
-    if has("redis-cli --version") {
-        let result = report(&folder, &["scenario.toml", "--no-replay-check"]);
-        assert_eq!(result["harms"], json!([]));
-        assert_eq!(result["failures"][0], "the faults never began, because web did not get ready");
-        assert_eq!(result["failures"].as_array().map(Vec::len), Some(2), "{}", result["failures"]);
-    }
+    require("redis-cli --version");
+    let result = report(&folder, &["scenario.toml", "--no-replay-check"]);
+    assert_eq!(result["harms"], json!([]));
+    assert_eq!(result["failures"][0], "the faults never began, because web did not get ready");
+    assert_eq!(result["failures"].as_array().map(Vec::len), Some(2), "{}", result["failures"]);
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn expectations_bound_all_programs_or_one() {
     let bounds = [
         bound("silent-consumers", "program = 'listener'\nat_most = 1"),
@@ -111,15 +108,14 @@ fn expectations_bound_all_programs_or_one() {
         bound("lost-writes", "at_most = 4"),
         bound("failed-connections", "program = 'writer'\nat_most = 9"),
     ];
-    if has("python3 -V") {
-        assert_eq!(
-            report(restart(&bounds.concat()).path(), &["scenario.toml", "--no-replay-check"])["failures"],
-            json!([
-                "lost-writes is 5; at most 4 expected",
-                "failed-connections of writer is 10; at most 9 expected"
-            ])
-        );
-    }
+    require("python3 -V");
+    assert_eq!(
+        report(restart(&bounds.concat()).path(), &["scenario.toml", "--no-replay-check"])["failures"],
+        json!([
+            "lost-writes is 5; at most 4 expected",
+            "failed-connections of writer is 10; at most 9 expected"
+        ])
+    );
     for (measure, program, message) in [
         ("lost-writes", "nobody", "no program called `nobody`"),
         ("restarts", "writer", "not measured for programs"),
@@ -131,50 +127,47 @@ fn expectations_bound_all_programs_or_one() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_hunt_names_harm_that_fails_no_seed() {
-    if has("python3 -V") {
-        let hunt = squall(
-            restart(&bound("silent-consumers", "at_most = 1")).path(),
-            &["hunt", "scenario.toml", "--seeds", "1..2", "--json"],
-        );
-        let found: Value = serde_json::from_slice(&hunt.stdout).unwrap_or_else(|_| panic!("{}", text(&hunt)));
-        let first = &found["anomalies"][0];
-        assert!(found["failed"] == 0 && first["measure"] == "lost-writes" && first["count"] == 2, "{found}");
-    }
+    require("python3 -V");
+    let hunt = squall(
+        restart(&bound("silent-consumers", "at_most = 1")).path(),
+        &["hunt", "scenario.toml", "--seeds", "1..2", "--json"],
+    );
+    let found: Value = serde_json::from_slice(&hunt.stdout).unwrap_or_else(|_| panic!("{}", text(&hunt)));
+    let first = &found["anomalies"][0];
+    assert!(found["failed"] == 0 && first["measure"] == "lost-writes" && first["count"] == 2, "{found}");
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn a_service_with_a_wrong_address_fails_the_run() {
     let run = "while sleep 1; do redis-cli -h a -p 7000 PING; done";
     let folder =
         project(&format!("[[program]]\nrun = '{run}'\nbackground = true\n[recovery]\nwithin = '3s'"));
-    if has("redis-cli --version") {
-        assert_eq!(
-            report(folder.path(), &["scenario.toml", "--no-replay-check"])["failures"],
-            json!(["no node has ever served program: cannot connect to a:7000"])
-        );
-        let said =
-            text(&squall(folder.path(), &["run", "scenario.toml", "--exec", "redis-cli PING; sleep 99"]));
-        assert!(said.contains("FAILED") && said.contains("looked for Redis at localhost"), "{said}");
-    }
+    require("redis-cli --version");
+    assert_eq!(
+        report(folder.path(), &["scenario.toml", "--no-replay-check"])["failures"],
+        json!(["no node has ever served program: cannot connect to a:7000"])
+    );
+    let said = text(&squall(folder.path(), &["run", "scenario.toml", "--exec", "redis-cli PING; sleep 99"]));
+    assert!(said.contains("FAILED") && said.contains("looked for Redis at localhost"), "{said}");
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn server_errors_of_http_are_an_outage() {
     // The server has no PUT, and answers it with 501.
     let folder = project(
         "[[program]]\nname = 'web'\nrun = 'python3 -m http.server 80'\nbackground = true\nready.port = 80\n\
          [[program]]\nafter = ['web']\nrun = 'for m in GET PUT PUT; do curl -sX $m web; sleep 4; done'",
     );
-    if has("python3 -V") && has("curl -V") {
-        let said = text(&squall(folder.path(), &["run", "scenario.toml", "--no-replay-check"]));
-        for part in
-            ["with 1 program not served at the end", "HTTP (1 × 200, 2 × 501)", "gets HTTP 501 from web"]
-        {
-            assert!(said.contains(part), "{part}\n{said}");
-        }
+    require("python3 -V");
+    require("curl -V");
+    let said = text(&squall(folder.path(), &["run", "scenario.toml", "--no-replay-check"]));
+    for part in ["with 1 program not served at the end", "HTTP (1 × 200, 2 × 501)", "gets HTTP 501 from web"]
+    {
+        assert!(said.contains(part), "{part}\n{said}");
     }
 }
 
@@ -191,14 +184,14 @@ fn a_scenario_that_is_written_out_keeps_its_bounds_on_programs() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn a_file_can_bound_the_program_of_exec() {
     let folder = project(&bound("acknowledged-writes", "at_least = 2"));
     let alone = squall(folder.path(), &["run", "scenario.toml"]);
     assert!(alone.status.code() == Some(2) && text(&alone).contains("or use --exec"), "{}", text(&alone));
-    if has("redis-cli --version") {
-        assert_eq!(
-            report(folder.path(), &["scenario.toml", "--exec", "redis-cli -h a INCR n"])["failures"],
-            json!(["acknowledged-writes is 1; at least 2 expected"])
-        );
-    }
+    require("redis-cli --version");
+    assert_eq!(
+        report(folder.path(), &["scenario.toml", "--exec", "redis-cli -h a INCR n"])["failures"],
+        json!(["acknowledged-writes is 1; at least 2 expected"])
+    );
 }

@@ -19,11 +19,10 @@ const SECOND_PRIMARY: &str = "'promote', node = 'b'";
 const EMPTY_PRIMARY: [&str; 3] =
     ["'stop', node = 'a'", "'start', node = 'a', empty = true", "'wait', for = '2s'"];
 
-fn has_redis() -> bool {
+/// Without guests, these tests fail when they play Redis.
+fn require_redis() {
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-    return crate::guests::has("redis-server-8.10 --version");
-    #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
-    false
+    crate::guests::require("redis-server-8.10 --version");
 }
 
 /// A client appends five times a second at the primary `a`, whose replica is `b`. The orders begin after eight seconds.
@@ -59,10 +58,9 @@ fn a_run_that_recovers_with_its_writes_needs_no_rival() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn a_loss_fails_only_if_redis_does_not_have_it() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let alone = played(WITH_REDIS, &[FLUSH_ONLY_SQUALL]);
     assert_eq!(outcome(&alone), Some("worse"), "{alone}");
     assert!(alone.failures[0].text.ends_with("recovers and loses no write"), "{alone}");
@@ -75,9 +73,7 @@ fn a_loss_fails_only_if_redis_does_not_have_it() {
 #[test]
 #[ignore = "slow"]
 fn redis_also_plays_the_nodes_of_a_cluster() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     for (flush, expected) in [(FLUSH, "no-worse"), (FLUSH_ONLY_SQUALL, "worse")] {
         let order = flush.replace("node = 'a'", "node = 'a1'");
         let text = format!(
@@ -94,10 +90,9 @@ fn redis_also_plays_the_nodes_of_a_cluster() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn nodes_have_to_recover_only_where_those_of_redis_do() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let alone = played(WITH_REDIS, &[STOP_WRITES_OF_SQUALL]);
     assert_eq!(outcome(&alone), Some("worse"), "{alone}");
     assert!(!alone.passed() && !alone.is_inconclusive(), "{alone}");
@@ -107,10 +102,9 @@ fn nodes_have_to_recover_only_where_those_of_redis_do() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn where_neither_recovers_a_writable_primary_still_counts() {
-    if !has_redis() {
-        return;
-    }
+    require_redis();
     let report = played(WITH_REDIS, &["'stop', node = 'b'", STOP_WRITES_OF_SQUALL]);
     assert_eq!(outcome(&report), Some("worse"), "{report}");
     assert!(report.to_string().contains("takes writes but does not recover"), "{report}");
@@ -126,19 +120,19 @@ fn an_unconditional_recovery_gets_neither_a_comparison_nor_a_remedy() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn a_comparison_that_cannot_be_made_is_named() {
     let loss = played(WITHOUT_RIVAL, &[FLUSH]);
     assert!(loss.to_string().contains("compared   not-compared: no-such-server is not installed"), "{loss}");
     let unrecovered = played(WITHOUT_RIVAL, &[SECOND_PRIMARY]);
     assert_eq!(unrecovered.nothing_tested, Some(NothingTested::NotCompared), "{unrecovered}");
     assert!(!unrecovered.passed(), "{unrecovered}");
-    if has_redis() {
-        let unplayable = played(WITH_REDIS, &["'back-up', node = 'a'", FLUSH]);
-        assert!(
-            unplayable.to_string().contains("cannot play the scenario: the order `back up a`"),
-            "{unplayable}"
-        );
-    }
+    require_redis();
+    let unplayable = played(WITH_REDIS, &["'back-up', node = 'a'", FLUSH]);
+    assert!(
+        unplayable.to_string().contains("cannot play the scenario: the order `back up a`"),
+        "{unplayable}"
+    );
 }
 
 #[test]
@@ -175,12 +169,14 @@ fn the_command_line_refuses_a_missing_rival_and_counts_the_comparisons_of_all_se
 
 /// Plays the orders on Squall and on Redis, each with its configuration in a file.
 fn played_on_both(config_file: &str, orders: &[&str]) -> Vec<Report> {
-    let servers = ["squall"].into_iter().chain(has_redis().then_some("redis-server-8.10"));
+    require_redis();
+    let servers = ["squall", "redis-server-8.10"].into_iter();
     let settings = servers.map(|server| format!("config_file = '{config_file}'\nbinaries = ['{server}']"));
     settings.map(|settings| played(&settings, orders)).collect()
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn a_rewritten_file_lasts_until_it_is_made_afresh() {
     let rewrite = [
         "'send', node = 'b', words = ['CONFIG', 'SET', 'replica-read-only', 'no']",
@@ -199,6 +195,7 @@ fn a_rewritten_file_lasts_until_it_is_made_afresh() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn edited_files_give_the_roles_of_the_next_start() {
     let orders = [
         "'stop', node = 'a'",
@@ -219,6 +216,7 @@ fn edited_files_give_the_roles_of_the_next_start() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn only_the_named_files_are_removed() {
     for (files, is_lost) in [("data", true), ("log", true), ("snapshot", false), ("decisions", false)] {
         let remove = format!("'remove-files', node = 'a', files = '{files}'");
@@ -237,6 +235,7 @@ fn only_the_named_files_are_removed() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Redis 8.10"]
 fn a_move_from_redis_brings_its_keys() {
     let check = "'send', node = 'a', words = ['RENAME', 'before:99', 'last']";
     let orders =

@@ -9,7 +9,7 @@
 use squall_sim::random::{chance, seeded_rng};
 use squall_testkit::{in_parallel, sample};
 
-use crate::guests::{has, report};
+use crate::guests::{report, require};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/guests/disguises");
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/bugs");
@@ -131,10 +131,9 @@ fn combination(pair: &Pair, seed: u64) -> String {
 }
 
 #[test]
+#[ignore = "needs ptrace, Python and Node.js"]
 fn disguised_bugs_never_pass_and_disguised_twins_are_never_accused() {
-    if !has("python3 -c 'import redis' && node -e 'require(\"ioredis\")'") {
-        return;
-    }
+    require("python3 -c 'import redis' && node -e 'require(\"ioredis\")'");
     let pairs = pairs();
     let last_seed = if std::env::var_os("SQUALL_LONG").is_some() { 10 } else { 1 };
     let cases = (1..=last_seed).flat_map(|seed| pairs.iter().map(move |pair| (pair, seed)));

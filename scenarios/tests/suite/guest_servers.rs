@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use serde_json::Value;
 
 use crate::determinism::server_binary;
-use crate::guests::{has, project, report};
+use crate::guests::{project, report, require};
 
 const REDIS: &str = "redis-server --version";
 /// The replica `b` of the node `a`.
@@ -34,10 +34,9 @@ fn send(at_ms: u64, node: &str, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn the_lag_of_real_servers_is_the_latency_of_their_link() {
-    if !has(REDIS) {
-        return;
-    }
+    require(REDIS);
     let far = "[[zone]]\nname = 'near'\nmachines = ['a']\n[[zone]]\nname = 'far'\nmachines = ['b']\n\
                [[route]]\nbetween = ['near', 'far']\nlink.latency = '40ms'\n[[clients]]\n[faults]\nduration = '2s'\n";
     for servers in [&["redis-server"][..], &["redis-server", "squall"], &["squall", "redis-server"]] {
@@ -50,10 +49,9 @@ fn the_lag_of_real_servers_is_the_latency_of_their_link() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn a_real_replica_that_returns_empty_has_lagged_while_it_was_down() {
-    if !has(REDIS) {
-        return;
-    }
+    require(REDIS);
     let loss = "[[clients]]\nwork.write_to = ['a']\n[faults]\nduration = '5s'\n\
                 [[fault]]\nat = '1s'\nfor = '3s'\nfault = 'power-loss'\nnode = 'b'\nempty_disk = true\n";
     let report = run(&format!("{REPLICA}{loss}"), &["redis-server"], "");
@@ -62,10 +60,9 @@ fn a_real_replica_that_returns_empty_has_lagged_while_it_was_down() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn a_write_lags_while_its_real_replica_is_disconnected() {
-    if !has(REDIS) {
-        return;
-    }
+    require(REDIS);
     // The replica cannot log in from before the write at 1 s until 3 s, and tries again each second.
     let orders = [
         send(400, "b", "CONFIG SET masterauth wrong"),
@@ -80,10 +77,9 @@ fn a_write_lags_while_its_real_replica_is_disconnected() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn replicas_are_compared_in_what_a_digest_leaves_out() {
-    if !has(REDIS) {
-        return;
-    }
+    require(REDIS);
     let data = [
         "XADD jobs 1-1 f v",
         "XGROUP CREATE jobs workers 0",
@@ -118,10 +114,9 @@ fn replicas_are_compared_in_what_a_digest_leaves_out() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn a_hyperloglog_is_counted_as_uncompared_and_differs_from_another_string() {
-    if !has(REDIS) {
-        return;
-    }
+    require(REDIS);
     let after = |change: &str| {
         let orders = [send(100, "a", "PFADD visitors ada"), send(500, "b", change)].concat();
         run(&format!("{REPLICA}{orders}[faults]\nduration = '1s'"), &["redis-server", "squall"], "")
@@ -134,37 +129,36 @@ fn a_hyperloglog_is_counted_as_uncompared_and_differs_from_another_string() {
 
 /// The threads read their CPU time through rustix, which needs `__vdso_getcpu`.
 #[test]
+#[ignore = "needs ptrace"]
 fn the_real_server_runs_with_threads() {
     let server = server_binary().to_str().expect("the path is text");
-    if has("true") {
-        let report = run("[server]\nthreads = 4\n[[clients]]\n[faults]\nduration = '1s'", &[server], "");
-        assert_eq!(report["passed"], true, "{}", report["failures"]);
-    }
+    require("true");
+    let report = run("[server]\nthreads = 4\n[[clients]]\n[faults]\nduration = '1s'", &[server], "");
+    assert_eq!(report["passed"], true, "{}", report["failures"]);
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn an_old_redis_gets_no_setting_that_it_does_not_know() {
     let as_redis_6 = "[ $1 = --version ] && echo 'Redis server v=6.2.5' && exit\n\
                       grep enable-debug-command $1 && exit 1\n\
                       exec redis-server $1 --enable-debug-command yes";
-    if has(REDIS) {
-        let report = run("[faults]\nduration = '1s'", &["./stand-in"], as_redis_6);
-        assert_eq!(report["passed"], true, "{}", report["failures"]);
-    }
+    require(REDIS);
+    let report = run("[faults]\nduration = '1s'", &["./stand-in"], as_redis_6);
+    assert_eq!(report["passed"], true, "{}", report["failures"]);
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn a_server_that_cannot_restart_shows_its_last_lines() {
     let starts_once = "[ $1 = --version ] && exec redis-server $1\n\
                        [ -e started ] && echo 'corrupted cluster config file' && exit 1\n\
                        : > started; exec redis-server $1";
-    if has(REDIS) {
-        let crash =
-            "[[fault]]\nat = '1s'\nfor = '1s'\nfault = 'crash'\nnode = 'a'\n[recovery]\nwithin = '3s'";
-        let failure = run(crash, &["./stand-in"], starts_once)["failures"][0].to_string();
-        assert!(
-            failure.contains("(exit status: 1) after these lines: corrupted cluster config file"),
-            "{failure}"
-        );
-    }
+    require(REDIS);
+    let crash = "[[fault]]\nat = '1s'\nfor = '1s'\nfault = 'crash'\nnode = 'a'\n[recovery]\nwithin = '3s'";
+    let failure = run(crash, &["./stand-in"], starts_once)["failures"][0].to_string();
+    assert!(
+        failure.contains("(exit status: 1) after these lines: corrupted cluster config file"),
+        "{failure}"
+    );
 }

@@ -39,26 +39,21 @@ pub(crate) fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stderr[..], &output.stdout].concat()).into_owned()
 }
 
-/// Whether this computer can run guests, and the shell command succeeds.
+/// Fails the test unless this computer can run guests, and the shell command succeeds.
 ///
-/// A command that has succeeded is not run again, because many tests ask for the same slow imports. A failure is not
-/// remembered, so that each test which is skipped says why.
-pub(crate) fn has(needed: &str) -> bool {
+/// A command that has succeeded is not run again, because many tests ask for the same slow imports.
+#[track_caller]
+pub(crate) fn require(needed: &str) {
     static SUCCEEDED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let succeeded = || SUCCEEDED.lock().expect("nothing panics with this lock");
     if succeeded().contains(needed) {
-        return true;
+        return;
     }
-    let trial = squall(GUESTS, &["run", "one-node.toml", "--exec", "true", "--no-replay-check"]);
-    let found =
-        command("sh", GUESTS).args(["-c", needed]).output().is_ok_and(|output| output.status.success());
-    let is_allowed = !text(&trial).contains("this system does not allow");
-    if !(found && is_allowed) {
-        squall_testkit::skip(&if found { text(&trial) } else { format!("`{needed}` fails") });
-        return false;
-    }
+    let found = command("sh", GUESTS).args(["-c", needed]).output().expect("sh can be run");
+    assert!(found.status.success(), "`{needed}` fails: {}", text(&found));
+    let trial = text(&squall(GUESTS, &["run", "one-node.toml", "--exec", "true", "--no-replay-check"]));
+    assert!(!trial.contains("this system does not allow"), "{trial}");
     succeeded().insert(needed.to_owned());
-    true
 }
 
 pub(crate) fn report(folder: impl AsRef<Path>, arguments: &[&str]) -> Value {
@@ -83,57 +78,55 @@ pub(crate) fn project(more: &str) -> tempfile::TempDir {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_machine_behaves_as_linux_and_keeps_its_writes_to_itself() {
-    if has("python3 -V") {
-        let report = assert_passes_twice_alike(GUESTS, &["one-node.toml", "--exec", "python3 linux.py"]);
-        assert!(report["program"]["output"].to_string().contains("entropy ok"));
-        assert!(!Path::new(GUESTS).join("written-by-a-guest").exists());
-    }
+    require("python3 -V");
+    let report = assert_passes_twice_alike(GUESTS, &["one-node.toml", "--exec", "python3 linux.py"]);
+    assert!(report["program"]["output"].to_string().contains("entropy ok"));
+    assert!(!Path::new(GUESTS).join("written-by-a-guest").exists());
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn python_replays_with_threads_and_with_asyncio_and_another_seed_differs() {
-    if has(REDIS_PY) {
-        assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", "python3 counter.py asyncio"]);
-        let threads = ["failover.toml", "--exec", "python3 counter.py threads"];
-        let (one, other) =
-            (assert_passes_twice_alike(GUESTS, &threads), [&threads[..], &["--seed", "2"]].concat());
-        assert_ne!(one["program"]["output"], report(GUESTS, &other)["program"]["output"]);
-    }
+    require(REDIS_PY);
+    assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", "python3 counter.py asyncio"]);
+    let threads = ["failover.toml", "--exec", "python3 counter.py threads"];
+    let (one, other) =
+        (assert_passes_twice_alike(GUESTS, &threads), [&threads[..], &["--seed", "2"]].concat());
+    assert_ne!(one["program"]["output"], report(GUESTS, &other)["program"]["output"]);
 }
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn node_and_bullmq_replay() {
-    if has("node -e 'require(\"ioredis\"); require(\"bullmq\")'") {
-        assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", "node counter.js"]);
-        assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", "node bullmq.js"]);
-    }
+    require("node -e 'require(\"ioredis\"); require(\"bullmq\")'");
+    assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", "node counter.js"]);
+    assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", "node bullmq.js"]);
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace, Go and Java"]
 fn static_go_and_java_replay() {
     let built = tempfile::tempdir().expect("a folder");
     let built = built.path().display();
-    if has(&format!("CGO_ENABLED=0 go build -o {built}/counter counter.go")) {
-        assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", &format!("{built}/counter")]);
-    }
-    if has(&format!("javac -d {built} Counter.java")) {
-        assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", &format!("java -cp {built} Counter")]);
-    }
+    require(&format!("CGO_ENABLED=0 go build -o {built}/counter counter.go"));
+    assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", &format!("{built}/counter")]);
+    require(&format!("javac -d {built} Counter.java"));
+    assert_passes_twice_alike(GUESTS, &["failover.toml", "--exec", &format!("java -cp {built} Counter")]);
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_celery_worker_survives_a_loss_of_power_only_with_keepalive() {
-    if has("python3 -c 'import celery, redis'") {
-        assert_passes_twice_alike(GUESTS, &["celery.toml#base"]);
-        let without = report(GUESTS, &["celery.toml#no-keepalive", "--no-replay-check"]);
-        assert!(without["failures"][0].to_string().contains("the worker has stopped working"), "{without}");
-    }
+    require("python3 -c 'import celery, redis'");
+    assert_passes_twice_alike(GUESTS, &["celery.toml#base"]);
+    let without = report(GUESTS, &["celery.toml#no-keepalive", "--no-replay-check"]);
+    assert!(without["failures"][0].to_string().contains("the worker has stopped working"), "{without}");
 }
 
 #[test]
+#[ignore = "needs ptrace, Python and Node.js"]
 fn test_runners_work() {
     let folder = project("");
     let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).expect("a file");
@@ -150,33 +143,32 @@ fn test_runners_work() {
         ("python3 -c 'import pytest, redis'", "python3 -m pytest", "1 passed"),
         (IOREDIS, "npm test", "pass 1"),
     ] {
-        if has(needed) {
-            let report = assert_passes_twice_alike(&folder, &["scenario.toml", "--exec", runner]);
-            assert!(report["program"]["output"].to_string().contains(passed), "{report}");
-        }
+        require(needed);
+        let report = assert_passes_twice_alike(&folder, &["scenario.toml", "--exec", runner]);
+        assert!(report["program"]["output"].to_string().contains(passed), "{report}");
     }
 }
 
 #[test]
+#[ignore = "needs ptrace, Valkey and redis-server"]
 fn real_servers_fail_over_with_sentinels_and_in_a_mixed_cluster() {
-    if has("redis-server --version && valkey-server --version") {
-        let report = assert_passes_twice_alike(GUESTS, &["failover.toml", "--server", "redis-server"]);
-        assert!(report["story"].to_string().contains("b was promoted"), "{}", report["story"]);
-        let mixed = ["--server", "valkey-server", "--server", "squall", "cluster.toml"];
-        let report = assert_passes_twice_alike(GUESTS, &mixed);
-        assert!(report["servers"].to_string().ends_with("on a1, a3, b2; Squall on the others\""), "{report}");
-        assert_eq!(report["measures"]["promotions"], 1);
-    }
+    require("redis-server --version && valkey-server --version");
+    let report = assert_passes_twice_alike(GUESTS, &["failover.toml", "--server", "redis-server"]);
+    assert!(report["story"].to_string().contains("b was promoted"), "{}", report["story"]);
+    let mixed = ["--server", "valkey-server", "--server", "squall", "cluster.toml"];
+    let report = assert_passes_twice_alike(GUESTS, &mixed);
+    assert!(report["servers"].to_string().ends_with("on a1, a3, b2; Squall on the others\""), "{report}");
+    assert_eq!(report["measures"]["promotions"], 1);
 }
 
 #[test]
+#[ignore = "needs ptrace, Valkey and redis-server"]
 fn an_upgrade_starts_another_server_on_the_same_disk() {
     let refused = squall(GUESTS, &["run", "upgrade.toml"]);
     assert!(text(&refused).contains("`a` has to run a real server"), "{}", text(&refused));
-    if has("redis-server --version && valkey-server --version") {
-        let report = assert_passes_twice_alike(GUESTS, &["upgrade.toml", "--server", "redis-server"]);
-        assert!(report["servers"].to_string().contains(", then valkey-server"), "{report}");
-    }
+    require("redis-server --version && valkey-server --version");
+    let report = assert_passes_twice_alike(GUESTS, &["upgrade.toml", "--server", "redis-server"]);
+    assert!(report["servers"].to_string().contains(", then valkey-server"), "{report}");
 }
 
 /// Only the weekly run plays them.
@@ -194,10 +186,9 @@ fn the_upgrades_from_the_previous_release_are_valid() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_bug_within_10_ms_is_found_shrunk_and_replayed_from_its_page() {
-    if !has(REDIS_PY) {
-        return;
-    }
+    require(REDIS_PY);
     let folder = tempfile::tempdir().expect("a folder");
     for name in ["double_charge.py", "double_charge.toml"] {
         std::fs::copy(Path::new(BUGS).join(name), folder.path().join(name)).expect("a copy");
@@ -230,39 +221,40 @@ fn a_bug_within_10_ms_is_found_shrunk_and_replayed_from_its_page() {
 }
 
 #[test]
+#[ignore = "needs ptrace, Python and Node.js"]
 fn the_other_examples_fail_and_their_fixes_pass() {
     for (needed, file, program, message) in [
         (REDIS_PY, "stuck_worker.toml", "python3 stuck_worker.py", "the worker takes none"),
         (IOREDIS, "read_only.toml", "node read_only.js", "READONLY"),
     ] {
-        if has(needed) {
-            let report = report(BUGS, &[file]);
-            assert!(report["failures"][0].to_string().contains(message), "{report}");
-            assert_eq!(report["replayed"]["same"], true);
-            assert_passes_twice_alike(BUGS, &[file, "--exec", &format!("{program} --fixed")]);
-        }
+        require(needed);
+        let report = report(BUGS, &[file]);
+        assert!(report["failures"][0].to_string().contains(message), "{report}");
+        assert_eq!(report["replayed"]["same"], true);
+        assert_passes_twice_alike(BUGS, &[file, "--exec", &format!("{program} --fixed")]);
     }
 }
 
 #[test]
+#[ignore = "needs ptrace, redis-server and Node.js"]
 fn an_endpoint_can_close_old_connections_and_exists_beside_real_processes() {
-    if has(IOREDIS) && has("redis-server --version") {
-        let scenario = std::fs::read_to_string(Path::new(BUGS).join("read_only.toml")).expect("the example");
-        let folder = project("");
-        let file = folder.path().join("scenario.toml");
-        std::fs::write(&file, scenario.replace("[endpoint]", "[endpoint]\ncloses_connections = true"))
-            .expect("a file");
-        assert_passes_twice_alike(BUGS, &[&file.to_string_lossy()]);
-        let real = squall(
-            BUGS,
-            &["real", "read_only.toml", "--server", "redis-server", "--exec", "node read_only.js --fixed"],
-        );
-        assert!(real.status.success(), "{}", text(&real));
-    }
+    require(IOREDIS);
+    require("redis-server --version");
+    let scenario = std::fs::read_to_string(Path::new(BUGS).join("read_only.toml")).expect("the example");
+    let folder = project("");
+    let file = folder.path().join("scenario.toml");
+    std::fs::write(&file, scenario.replace("[endpoint]", "[endpoint]\ncloses_connections = true"))
+        .expect("a file");
+    assert_passes_twice_alike(BUGS, &[&file.to_string_lossy()]);
+    let real = squall(
+        BUGS,
+        &["real", "read_only.toml", "--server", "redis-server", "--exec", "node read_only.js --fixed"],
+    );
+    assert!(real.status.success(), "{}", text(&real));
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn programs_crash_pause_and_see_their_clock_jump() {
     let faults = [
         ("1s", "crash", "for = \"2s\""),
@@ -276,27 +268,25 @@ fn programs_crash_pause_and_see_their_clock_jump() {
     let program =
         format!("[[program]]\nname = \"worker\"\ncount = 2\nrun = '''{run}'''\n[faults]\njitter = \"0s\"\n");
     let folder = project(&(program + &faults.concat()));
-    if has("python3 -V") {
-        let report = assert_passes_twice_alike(&folder, &["scenario.toml"]);
-        assert_eq!(report["programs"][0]["output"], serde_json::json!(["00:05", "00", "1"]));
-        assert_eq!(report["programs"][1]["output"], serde_json::json!(["00:14", "01", "2"]));
-    }
+    require("python3 -V");
+    let report = assert_passes_twice_alike(&folder, &["scenario.toml"]);
+    assert_eq!(report["programs"][0]["output"], serde_json::json!(["00:05", "00", "1"]));
+    assert_eq!(report["programs"][1]["output"], serde_json::json!(["00:14", "01", "2"]));
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_program_that_the_faults_kill_for_good_fails_and_one_that_they_miss_is_noted() {
     let fault = "[[fault]]\nat = \"1s\"\nfault = \"crash\"\nnode = \"program\"\n[faults]\npermanent = true";
-    if has("python3 -V") {
-        let (folder, exec) = (project(fault), format!("{PING}; sleep 10"));
-        let report = report(&folder, &["scenario.toml", "--exec", &exec]);
-        assert!(report["failures"][0].to_string().contains("never finished"), "{report}");
-        assert!(report["program"]["note"].to_string().contains("no connection"), "{report}");
-    }
+    require("python3 -V");
+    let (folder, exec) = (project(fault), format!("{PING}; sleep 10"));
+    let report = report(&folder, &["scenario.toml", "--exec", &exec]);
+    assert!(report["failures"][0].to_string().contains("never finished"), "{report}");
+    assert!(report["program"]["note"].to_string().contains("no connection"), "{report}");
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_client_of_another_program_starts_the_faults() {
     let folder = project(
         r#"
@@ -313,32 +303,28 @@ fn a_client_of_another_program_starts_the_faults() {
     );
     let client =
         "import time, urllib.request as r\nfor _ in range(5): time.sleep(0.9); r.urlopen('http://web')";
-    if has("python3 -V") {
-        let report = report(&folder, &["scenario.toml", "--exec", &format!("python3 -c \"{client}\"")]);
-        let failures = report["failures"].as_array().expect("a list");
-        assert!(failures.len() == 1 && failures[0].to_string().contains("Connection refused"), "{report}");
-    }
+    require("python3 -V");
+    let report = report(&folder, &["scenario.toml", "--exec", &format!("python3 -c \"{client}\"")]);
+    let failures = report["failures"].as_array().expect("a list");
+    assert!(failures.len() == 1 && failures[0].to_string().contains("Connection refused"), "{report}");
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_connect_timeout_works_on_a_cut_path_from_the_start() {
     let fault = "[[fault]]\nat = \"0s\"\nfor = \"30s\"\nfault = \"isolate\"\nnodes = [\"a\"]";
     let folder = project(&format!("{fault}\n[faults]\nfrom_start = true"));
     let code = "import socket, time; time.sleep(2); t = time.time(); s = socket.socket(); s.settimeout(0.5); \
                 print(s.connect_ex(('a', 6379)) != 0, round(time.time() - t, 2))";
-    if has("python3 -V") {
-        let report = report(&folder, &["scenario.toml", "--exec", &format!("python3 -c \"{code}\"")]);
-        assert_eq!(report["program"]["output"], serde_json::json!(["True 0.5"]));
-    }
+    require("python3 -V");
+    let report = report(&folder, &["scenario.toml", "--exec", &format!("python3 -c \"{code}\"")]);
+    assert_eq!(report["program"]["output"], serde_json::json!(["True 0.5"]));
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_own() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     let folder = project("[[program]]\nrun = \"true\"\nstuck_after = \"1s\"");
     let socket = folder.path().join("real.sock");
     let _real_server = std::os::unix::net::UnixListener::bind(&socket).expect("a socket");
@@ -367,33 +353,27 @@ fn a_program_that_cannot_be_simulated_gets_a_verdict_and_an_exit_status_of_its_o
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_run_that_does_not_replay_names_its_first_difference() {
     // The kernel numbers its pipes for the whole computer.
     let exec = format!("{PING}; readlink /proc/self/fd/1; cat /proc/net/unix; exit 1");
-    if has("python3 -V") {
-        let folder = project("");
-        let replayed = &report(&folder, &["scenario.toml", "--exec", &exec])["replayed"];
-        let difference = replayed["first_difference"].to_string();
-        assert!(
-            difference.contains("program printed `") && difference.contains("/proc/net/unix"),
-            "{replayed}"
-        );
-        let shrunk = squall(&folder, &["shrink", "scenario.toml", "--exec", &exec]);
-        assert!(
-            text(&shrunk).contains("does not replay") && shrunk.status.code() == Some(2),
-            "{}",
-            text(&shrunk)
-        );
-    }
+    require("python3 -V");
+    let folder = project("");
+    let replayed = &report(&folder, &["scenario.toml", "--exec", &exec])["replayed"];
+    let difference = replayed["first_difference"].to_string();
+    assert!(difference.contains("program printed `") && difference.contains("/proc/net/unix"), "{replayed}");
+    let shrunk = squall(&folder, &["shrink", "scenario.toml", "--exec", &exec]);
+    assert!(
+        text(&shrunk).contains("does not replay") && shrunk.status.code() == Some(2),
+        "{}",
+        text(&shrunk)
+    );
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn no_process_outlives_a_killed_run() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     let folder = project("[recovery]\nwithin = \"100000s\"");
     let marker = format!("{}", folder.path().display());
     let exec = format!("setsid sh -c 'while sleep 1; do :; done' {marker} & {PING}; sleep 90000");

@@ -8,7 +8,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::guests::{has, report, squall, text};
+use crate::guests::{report, require, squall, text};
 
 const PAIR: &str = "node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }]";
 const CLIENT: &str = "clients = [{ work = { rate = 2 } }]";
@@ -68,12 +68,12 @@ fn a_summary_begins_with_what_was_not_tested_and_lists_no_probes() {
 }
 
 #[test]
+#[ignore = "needs ptrace"]
 fn a_hunt_whose_seeds_all_test_nothing_is_inconclusive() {
     let idle = "program = [{ run = 'sleep 1000', background = true, ready = { run = 'true' } }]";
-    if has("sleep 0") {
-        let (status, summary) = hunt(&project(&[PAIR, idle]), &["--seeds", "1..2"]);
-        assert_eq!((status, &summary["inconclusive"], &summary["failed"]), (Some(7), &json!(2), &json!(0)));
-    }
+    require("sleep 0");
+    let (status, summary) = hunt(&project(&[PAIR, idle]), &["--seeds", "1..2"]);
+    assert_eq!((status, &summary["inconclusive"], &summary["failed"]), (Some(7), &json!(2), &json!(0)));
 }
 
 #[test]
@@ -84,14 +84,14 @@ fn a_hunt_with_only_servers_is_inconclusive_if_it_is_strict() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn a_command_that_is_always_refused_is_not_tested() {
     let counter = "program = [{ background = true, run = 'redis-cli -u $REDIS_URL set n text; \
         while true; do redis-cli -u $REDIS_URL incr n; sleep 1; done' }]";
-    if has("redis-cli --version") {
-        let run = report(project(&[PAIR, counter, "faults.duration = '5s'"]), &["s.toml"]);
-        let untested = run["not_tested"].to_string();
-        assert!(untested.contains("INCR of") && !untested.contains("SET of"), "{untested}");
-    }
+    require("redis-cli --version");
+    let run = report(project(&[PAIR, counter, "faults.duration = '5s'"]), &["s.toml"]);
+    let untested = run["not_tested"].to_string();
+    assert!(untested.contains("INCR of") && !untested.contains("SET of"), "{untested}");
 }
 
 #[test]
@@ -142,14 +142,14 @@ fn harm_is_saved_shrunk_and_reported_but_fails_only_a_strict_hunt() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn the_end_of_the_time_ends_a_seed_that_would_take_hours() {
     let endless =
         "faults.duration = '86400s'\nfault = [{ at = '1s', for = '1s', fault = 'pause', node = 'b' }]";
     let folder = project(&[PAIR, "clients = [{ count = 20 }]", endless]);
     let mut options = vec![vec!["--for", "500ms"]];
-    if has("redis-server --version") {
-        options.push(vec!["--for", "1s", "--cpu", "--server", "redis-server"]);
-    }
+    require("redis-server --version");
+    options.push(vec!["--for", "1s", "--cpu", "--server", "redis-server"]);
     for options in options {
         let (status, summary) = hunt(&folder, &options);
         assert_eq!((status, &summary["seeds"]), (Some(7), &json!(0)), "{summary}");
@@ -157,21 +157,22 @@ fn the_end_of_the_time_ends_a_seed_that_would_take_hours() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn a_test_without_sleeps_meets_a_failover() {
     let suite = "program = [{ run = 'for n in $(seq 20); do until redis-cli -e -u $REDIS_URL set n $n; do sleep 1; done; done' }]";
-    if has("redis-cli --version") {
-        let (status, summary) = hunt(&project(&[PAIR, "endpoint = {}", suite]), &["--seeds", "1..4"]);
-        assert_eq!(status, Some(0), "{}", summary["findings"]);
-        assert!(summary["failovers_under_traffic"].as_u64() >= Some(2), "{summary}");
-    }
+    require("redis-cli --version");
+    let (status, summary) = hunt(&project(&[PAIR, "endpoint = {}", suite]), &["--seeds", "1..4"]);
+    assert_eq!(status, Some(0), "{}", summary["findings"]);
+    assert!(summary["failovers_under_traffic"].as_u64() >= Some(2), "{summary}");
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_program_without_a_timeout_is_found_and_its_twin_passes() {
     // The first set-up loses its primary for good. The second cannot do without it, and loses only its connections.
     let setups = [&[PAIR, "endpoint = {}"][..], &["node = [{ name = 'a' }]"]];
-    for setup in setups.into_iter().filter(|_| has("python3 -c pass")) {
+    require("python3 -c pass");
+    for setup in setups {
         let service = "program = [{ background = true, run = 'python3 -S writer.py' }]";
         let folder = project(&[setup, &[service]].concat());
         let writer = include_str!("../guests/writer.py");
@@ -191,13 +192,15 @@ fn a_program_without_a_timeout_is_found_and_its_twin_passes() {
 }
 
 #[test]
+#[ignore = "needs ptrace, Python and Node.js"]
 fn the_bugs_of_the_example_applications_are_found_without_their_placed_faults() {
     let bugs = [
         ("double_charge", "py", "python3 -c 'import redis'", "the account has b'51'"),
         ("stuck_worker", "py", "python3 -c 'import redis'", "the worker takes none"),
         ("read_only", "js", "node -e 'require(\"ioredis\")'", "READONLY"),
     ];
-    for (name, extension, _, symptom) in bugs.into_iter().filter(|(_, _, needed, _)| has(needed)) {
+    for (name, extension, needed, symptom) in bugs {
+        require(needed);
         let placed = read(format!("{BUGS}/{name}.toml"));
         let end = ["[[fault]]", "[[operator]]"].iter().filter_map(|table| placed.find(table)).min();
         let folder = project(&[&placed[..end.expect("the example has faults or orders")]]);
@@ -213,8 +216,10 @@ fn the_bugs_of_the_example_applications_are_found_without_their_placed_faults() 
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn a_client_that_ignores_redirections_has_an_outage_that_never_ends() {
-    for (option, outages) in [("", 1), ("-c", 0)].into_iter().filter(|_| has("redis-cli --version")) {
+    require("redis-cli --version");
+    for (option, outages) in [("", 1), ("-c", 0)] {
         let writer = format!("while true; do redis-cli {option} -h a1 set b 1; sleep 1; done");
         let folder = project(&[
             "cluster = { primaries = 3, replicas = 1 }",
@@ -227,8 +232,10 @@ fn a_client_that_ignores_redirections_has_an_outage_that_never_ends() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn work_that_waits_for_an_orphaned_lock_has_stopped_only_if_the_lock_has_no_lease() {
-    for (lease, loops) in [("ex 600", 0), ("", 1)].into_iter().filter(|_| has("redis-cli --version")) {
+    require("redis-cli --version");
+    for (lease, loops) in [("ex 600", 0), ("", 1)] {
         // The server is down when the lock should be released for the tenth time.
         let worker = format!(
             "while true; do if redis-cli -h a set lock me nx {lease} | grep -q OK; then \
@@ -268,13 +275,15 @@ fn a_hunt_names_what_the_simulated_clients_of_any_workload_have_suffered() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn healthy_nodes_converge_beside_a_service_that_keeps_writing() {
     let service =
         "program = [{ background = true, run = 'redis-cli -h a -r -1 -i 0.03 incr n > /dev/null' }]";
     let far_replica = "zone = [{ name = 'east', machines = ['a'] }, { name = 'west', machines = ['b'] }]\n\
         route = [{ between = ['east', 'west'], link = { latency = '40ms' } }]";
     let sites = "site = [{ name = 'fra', nodes = ['a'], latency = '40ms' }, { name = 'nyc', nodes = ['x'] }]";
-    for setup in [&[PAIR, far_replica][..], &[sites]].into_iter().filter(|_| has("redis-cli --version")) {
+    require("redis-cli --version");
+    for setup in [&[PAIR, far_replica][..], &[sites]] {
         let folder = project(&[setup, &[service, "faults.duration = '2s'"]].concat());
         let run = report(folder, &["s.toml", "--no-replay-check"]);
         assert_eq!((&run["failures"], &run["harms"]), (&json!([]), &json!([])), "{setup:?}");

@@ -174,13 +174,11 @@ fn a_setting_is_ignored_unless_the_imitated_release_has_it() {
 /// The weekly run compares the whole catalogue.
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Redis 8.10"]
 fn scenarios_of_the_catalogue_end_as_on_the_real_server() {
-    use crate::guests::{command, has, text};
+    use crate::guests::{command, require, text};
 
-    if !has("redis-server-8.10 --version") {
-        return;
-    }
+    require("redis-server-8.10 --version");
     let names = ["backlog-overflow", "chained-replicas", "crashed-primary-needs-no-full-sync"];
     let mut check = command("python3", env!("CARGO_MANIFEST_DIR"));
     check.args(["../tests/imitation.py", env!("CARGO_BIN_EXE_squall")]).args(names);

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::guests::{has, project, report, squall, text};
+use crate::guests::{project, report, require, squall, text};
 
 /// A program with these steps, whose replies are lost from 1 s to 1.4 s.
 fn deaf_program(steps: &str, more: &str) -> TempDir {
@@ -24,11 +24,9 @@ fn read(folder: &TempDir, name: &str) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     let bound = |limit: u64| format!("[[expect]]\nmeasure = 'doubled-writes'\nat_most = {limit}");
     for (more, options, reason) in [
         (String::new(), &[][..], Value::Null),
@@ -46,11 +44,9 @@ fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_hunt_names_what_it_could_not_judge_and_does_not_pass() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     let folder = deaf_program(&format!("{UNCLEAR_RETRY}; 2500 a PING; 2600 a close; 2700 a MONITOR"), "");
     let hunt = ["hunt", "scenario.toml", "--seeds", "1", "--junit", "hunt.xml", "--min-judged"];
     let output = squall(&folder, &[&hunt[..], &["50"]].concat());
@@ -69,10 +65,9 @@ fn a_hunt_names_what_it_could_not_judge_and_does_not_pass() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_study_has_no_value_for_what_was_not_judged() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     let study = ["study", "./scenario.toml", "--vary", "links.latency=1ms", "--seeds", "1", "--measure"];
     let output = squall(
         deaf_program(UNCLEAR_RETRY, ""),
@@ -119,10 +114,9 @@ fn a_study_names_each_parameter_that_has_changed_no_run() {
 }
 
 #[test]
+#[ignore = "needs ptrace"]
 fn a_study_has_no_value_for_a_program_that_cannot_start() {
-    if !has("true") {
-        return;
-    }
+    require("true");
     for background in [false, true] {
         let folder = project(&format!("[[program]]\nrun = './missing'\nbackground = {background}"));
         let vary = ["--vary", "links.latency=1ms", "--seeds", "2", "--measure", "lost-writes"];

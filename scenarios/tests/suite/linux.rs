@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use squall_testkit::{in_parallel, sample};
 use tempfile::TempDir;
 
-use crate::guests::{PING, assert_passes_twice_alike, has, project, report, squall, text};
+use crate::guests::{PING, assert_passes_twice_alike, project, report, require, squall, text};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/guests/linux");
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall");
@@ -44,11 +44,9 @@ fn simulated(folder: &TempDir, command: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace"]
 fn every_modelled_call_has_the_result_that_the_real_kernel_gives() {
-    if !has("cc --version") {
-        return;
-    }
+    require("cc --version");
     let folder = project("");
     compile(&folder, "calls");
     let simulated = simulated(&folder, "./calls");
@@ -75,16 +73,15 @@ fn every_modelled_call_has_the_result_that_the_real_kernel_gives() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn the_calls_that_programs_do_without_fail() {
     let code = format!(
         "import ctypes as c; call = c.CDLL(None, use_errno=True).syscall; \
          print(sorted({{(call(n, -1, 0, 0, 0, 0, 0), c.get_errno()) for n in {:?}}}))",
         squall_guest::refused_calls()
     );
-    if has("python3 -V") {
-        assert_eq!(simulated(&project(""), &format!("python3 -S -c '{code}'")), ["[(-1, 22), (-1, 38)]"]);
-    }
+    require("python3 -V");
+    assert_eq!(simulated(&project(""), &format!("python3 -S -c '{code}'")), ["[(-1, 22), (-1, 38)]"]);
 }
 
 /// Every state in which `power_loss.py` has found each of its cases.
@@ -98,11 +95,9 @@ fn states_after(kind: &str, rounds: u32, delay: u32) -> Value {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_power_loss_takes_what_is_not_synced_and_nothing_else() {
-    if !has("python3 -c 'import sqlite3'") {
-        return;
-    }
+    require("python3 -c 'import sqlite3'");
     // Of each case: the state if nothing is lost, the one if all that can be is, and those between.
     let possible = json!({
         "sync": ["nnn"], "syncfs": ["nnn"], "writeback": ["nnn"], "fsync": ["nnn"], "fdatasync": ["nnn"], "O_SYNC": ["nnn"],
@@ -140,11 +135,9 @@ fn a_power_loss_takes_what_is_not_synced_and_nothing_else() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and PostgreSQL"]
 fn postgresql_keeps_its_commits_through_a_power_loss_only_with_fsync() {
-    if !has("ls /usr/lib/postgresql/*/bin/initdb") {
-        return;
-    }
+    require("ls /usr/lib/postgresql/*/bin/initdb");
     let faults = [2, 5, 8, 11, 14, 17].map(|at| fault(at, "power-loss", "node = \"program\"; for = \"1s\""));
     let folder = project(&(faults.concat() + NO_JITTER));
     let counts = simulated(&folder, &format!("sh {PROGRAMS}/postgres.sh"));
@@ -153,10 +146,9 @@ fn postgresql_keeps_its_commits_through_a_power_loss_only_with_fsync() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn a_real_server_loses_writes_with_its_power_unless_it_syncs_them() {
-    if !has("redis-server --version") {
-        return;
-    }
+    require("redis-server --version");
     let faults = [1, 3, 5].map(|at| fault(at, "power-loss", "node = \"a\"; for = \"500ms\"")).concat();
     let exec = "for i in 1 2 3 4; do redis-cli -h a incr n; sleep 2; done";
     for (policy, keeps_all) in [("always", true), ("no", false)] {
@@ -171,11 +163,9 @@ fn a_real_server_loses_writes_with_its_power_unless_it_syncs_them() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace"]
 fn waits_on_the_wall_clock_follow_its_jumps_and_its_drift() {
-    if !has("cc --version") {
-        return;
-    }
+    require("cc --version");
     for (kind, more, absolute, notified) in [
         ("clock-jump", "by_ms = -20000", "absolute 30", "cancelled 2"),
         ("clock-jump", "by_ms = 3600000", "absolute 2", "cancelled 2"),
@@ -190,7 +180,7 @@ fn waits_on_the_wall_clock_follow_its_jumps_and_its_drift() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn datagrams_between_machines_meet_the_faults() {
     let run = format!("run = \"python3 -S {PROGRAMS}/udp.py\"");
     let scenario = [
@@ -199,21 +189,18 @@ fn datagrams_between_machines_meet_the_faults() {
         fault(3, "crash", "node = \"echo\"; for = \"1s\""),
         fault(5, "power-loss", "node = \"echo\"; for = \"1s\""),
     ];
-    if has("python3 -V") {
-        let folder = project(&scenario.concat());
-        let report = assert_passes_twice_alike(&folder, &["scenario.toml"]);
-        let expected = ["0", "TimeoutError", "2", "ConnectionRefusedError", "4", "TimeoutError", "6"];
-        assert_eq!(lines(&report["programs"][0]), expected);
-    }
+    require("python3 -V");
+    let folder = project(&scenario.concat());
+    let report = assert_passes_twice_alike(&folder, &["scenario.toml"]);
+    let expected = ["0", "TimeoutError", "2", "ConnectionRefusedError", "4", "TimeoutError", "6"];
+    assert_eq!(lines(&report["programs"][0]), expected);
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace"]
 fn mounts_inside_the_project_are_seen_and_take_writes_with_and_without_root() {
     let as_root = "unshare --map-root-user --mount";
-    if !has(&format!("{as_root} unshare --map-user 7 --map-group 7 true")) {
-        return;
-    }
+    require(&format!("{as_root} unshare --map-user 7 --map-group 7 true"));
     let files = "plain bound other/f 'a/b c/f'";
     let run = format!("{PING}; echo + | tee -a {files} made > /dev/null && echo $(cat {files} made)");
     let folder = project(&format!("[[program]]\nrun = '''{run}'''"));
@@ -229,11 +216,9 @@ fn mounts_inside_the_project_are_seen_and_take_writes_with_and_without_root() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_file_that_has_appeared_is_named_and_changes_no_random_number() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     let folder = project("");
     natively(&folder, "touch settings.py");
     let exec = format!("{PING}; python3 -S -c 'import settings, random; print(random.random())'");
@@ -244,22 +229,20 @@ fn a_file_that_has_appeared_is_named_and_changes_no_random_number() {
 }
 
 #[test]
+#[ignore = "needs ptrace"]
 fn a_run_that_does_not_replay_says_that_the_processor_cannot_hide_rdrand() {
-    if has("cc --version") {
-        // The kernel numbers its pipes for the whole computer.
-        let folder = project("[[program]]\nrun = \"readlink /proc/self/fd/1\"");
-        compile(&folder, "without_cpuid_faulting");
-        let said = natively(&folder, &format!("./without_cpuid_faulting {SQUALL} run scenario.toml; true"));
-        assert!(said.contains("NOT REPLAYABLE") && said.contains("RDRAND"), "{said}");
-    }
+    require("cc --version");
+    // The kernel numbers its pipes for the whole computer.
+    let folder = project("[[program]]\nrun = \"readlink /proc/self/fd/1\"");
+    compile(&folder, "without_cpuid_faulting");
+    let said = natively(&folder, &format!("./without_cpuid_faulting {SQUALL} run scenario.toml; true"));
+    assert!(said.contains("NOT REPLAYABLE") && said.contains("RDRAND"), "{said}");
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     let folder = project(&format!("[[program]]\nrun = {:?}", format!("{PING}; od -N8 /dev/urandom")));
     let numbers = |arguments: &[&str]| lines(&report(&folder, arguments)["program"]);
     let own = numbers(&["scenario.toml", "--report", "page.html"]);
@@ -274,11 +257,10 @@ fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_loop_of_instant_calls_lets_other_processes_run() {
-    if has("python3 -V") {
-        let spin = "import os\nwhile True:\n try: os.mkdir('lock'); break\n except OSError: pass";
-        let script = format!("mkdir lock; (sleep 0.02; rmdir lock) & python3 -S -c \"{spin}\"; echo taken");
-        assert_eq!(simulated(&project(""), &script), ["taken"]);
-    }
+    require("python3 -V");
+    let spin = "import os\nwhile True:\n try: os.mkdir('lock'); break\n except OSError: pass";
+    let script = format!("mkdir lock; (sleep 0.02; rmdir lock) & python3 -S -c \"{spin}\"; echo taken");
+    assert_eq!(simulated(&project(""), &script), ["taken"]);
 }

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::guests::{has, project, report, squall, text};
+use crate::guests::{project, report, require, squall, text};
 
 const NEEDS: &str = "python3 -V && curl -V";
 
@@ -37,26 +37,27 @@ fn assert_receives(folder: &TempDir, wanted: &[Value]) {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_list_may_have_plain_lines_headers_and_commands_of_curl() {
     let list = "\u{feff}# a comment\r\n/caf\u{e9}?a[]=1\r\npost /orders {\"item\": 7}\r\n\r\n###\r\n@id = 3\r\n\
         PUT http://localhost:8000/users/{{id}} HTTP/1.1\r\nX-Token: old\r\n\r\nname=it's\r\n\r\n\
         curl -s localhost:8000/notes \\\r\n  -H 'X-Token: old' --data-raw $'two\\nlines' | jq .\r\n";
     let folder = stack(200, "file = 'requests.txt', headers.x-token = 'given'", &[("requests.txt", list)]);
-    if has(NEEDS) {
-        assert_receives(
-            &folder,
-            &[
-                json!({ "line": "GET /caf%C3%A9?a[]=1", "host": "localhost" }),
-                json!({ "line": "POST /orders", "body": "{\"item\": 7}", "content-type": "application/json" }),
-                json!({ "line": "PUT /users/3", "body": "name=it's", "x-token": "given" }),
-                json!({ "line": "POST /notes", "body": "two\nlines", "x-token": "given" }),
-                json!({ "line": "GET /caf%C3%A9?a[]=1" }),
-            ],
-        );
-    }
+    require(NEEDS);
+    assert_receives(
+        &folder,
+        &[
+            json!({ "line": "GET /caf%C3%A9?a[]=1", "host": "localhost" }),
+            json!({ "line": "POST /orders", "body": "{\"item\": 7}", "content-type": "application/json" }),
+            json!({ "line": "PUT /users/3", "body": "name=it's", "x-token": "given" }),
+            json!({ "line": "POST /notes", "body": "two\nlines", "x-token": "given" }),
+            json!({ "line": "GET /caf%C3%A9?a[]=1" }),
+        ],
+    );
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_har_file_gives_the_requests_of_its_own_host_with_their_cookies() {
     let pair = |name: &str, value: &str| json!({ "name": name, "value": value });
     let get = |url: &str| json!({ "method": "GET", "url": url, "headers": [pair(":path", "/"), pair("Cookie", "session=old")] });
@@ -73,20 +74,19 @@ fn a_har_file_gives_the_requests_of_its_own_host_with_their_cookies() {
         { "request": get("https://shop.example.com/cart?x=1") },
     ] } });
     let folder = stack(200, "file = 'shop.har'", &[("shop.har", &har.to_string())]);
-    if has(NEEDS) {
-        assert_receives(
-            &folder,
-            &[
-                json!({ "line": "GET /", "cookie": "session=old" }),
-                json!({ "line": "POST /login", "body": "user=a+b", "origin": "http://localhost", "cookie": "session=old; theme=dark" }),
-                json!({ "line": "GET /cart?x=1", "cookie": "session=fresh" }),
-            ],
-        );
-    }
+    require(NEEDS);
+    assert_receives(
+        &folder,
+        &[
+            json!({ "line": "GET /", "cookie": "session=old" }),
+            json!({ "line": "POST /login", "body": "user=a+b", "origin": "http://localhost", "cookie": "session=old; theme=dark" }),
+            json!({ "line": "GET /cart?x=1", "cookie": "session=fresh" }),
+        ],
+    );
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace"]
 fn an_openapi_description_gives_a_request_for_each_operation() {
     let version_3 = "openapi: 3.1.0
 servers: [{ url: 'https://api.example.com/{base}', variables: { base: { default: v1 } } }]
@@ -111,30 +111,28 @@ Order: { allOf: [{ $ref: '#/Base' }, { properties: { sizes: { type: array, items
             { "name": "pet", "in": "body", "schema": { "$ref": "#/definitions/Pet" } },
         ] },
     } }, "definitions": { "Pet": { "example": { "legs": 4 } } } });
-    if has(NEEDS) {
-        assert_receives(
-            &stack(200, "file = 'api.yaml'", &[("api.yaml", version_3), ("models.yaml", models)]),
-            &[
-                json!({ "line": "POST /v1/orders", "body": r#"{"mail":"user@example.com","sizes":["S"]}"# }),
-                json!({ "line": "GET /v1/orders/10?tag=a%20b&tag=c" }),
-                json!({ "line": "DELETE /v1/orders/10" }),
-            ],
-        );
-        assert_receives(
-            &stack(200, "file = 'api'", &[("api", &version_2.to_string())]),
-            &[
-                json!({ "line": "POST /api/pets/1", "body": "age=3" }),
-                json!({ "line": "PUT /api/pets/a%2Fb", "body": r#"{"legs":4}"#, "content-type": "application/json" }),
-            ],
-        );
-    }
+    require(NEEDS);
+    assert_receives(
+        &stack(200, "file = 'api.yaml'", &[("api.yaml", version_3), ("models.yaml", models)]),
+        &[
+            json!({ "line": "POST /v1/orders", "body": r#"{"mail":"user@example.com","sizes":["S"]}"# }),
+            json!({ "line": "GET /v1/orders/10?tag=a%20b&tag=c" }),
+            json!({ "line": "DELETE /v1/orders/10" }),
+        ],
+    );
+    assert_receives(
+        &stack(200, "file = 'api'", &[("api", &version_2.to_string())]),
+        &[
+            json!({ "line": "POST /api/pets/1", "body": "age=3" }),
+            json!({ "line": "PUT /api/pets/a%2Fb", "body": r#"{"legs":4}"#, "content-type": "application/json" }),
+        ],
+    );
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_load_that_cannot_be_read_is_refused_with_the_cause() {
-    if !has(NEEDS) {
-        return;
-    }
+    require(NEEDS);
     let reference = |target: &str| {
         format!("openapi: 3.0.0\npaths: {{ /a: {{ post: {{ requestBody: {{ $ref: '{target}' }} }} }} }}")
     };
@@ -160,11 +158,9 @@ fn a_load_that_cannot_be_read_is_refused_with_the_cause() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace"]
 fn a_load_that_tests_nothing_makes_the_run_inconclusive() {
-    if !has(NEEDS) {
-        return;
-    }
+    require(NEEDS);
     for (status, kind, words) in
         [(500, "every-request-failed", "every request failed"), (404, "every-request-failed", "HTTP 404")]
     {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::guests::{command, has};
+use crate::guests::{command, require};
 use crate::suite_verdicts::not_judged;
 use crate::test_suites::{finding, ids, result, write};
 
@@ -99,32 +99,32 @@ fn assert_finds_the_race_of_the_bank(manifest: &str, imports: &str, line: &str) 
 }
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn vitest_is_judged_with_the_lines_of_typescript() {
-    if has(PACKAGES) {
-        // Vitest reads the parameters of an `afterAll` in another way than those of other hooks.
-        let imports = "import { afterAll, afterEach, describe, it } from 'vitest'; afterAll(() => {});";
-        let result =
-            assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, "node_modules/.bin/vitest");
-        assert_eq!(not_judged(&result, "their environment is not node"), ["page.test.ts"]);
-        assert!(result["inconclusive"].to_string().contains("source lines were judged"), "{result:#}");
-    }
+    require(PACKAGES);
+    // Vitest reads the parameters of an `afterAll` in another way than those of other hooks.
+    let imports = "import { afterAll, afterEach, describe, it } from 'vitest'; afterAll(() => {});";
+    let result =
+        assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, "node_modules/.bin/vitest");
+    assert_eq!(not_judged(&result, "their environment is not node"), ["page.test.ts"]);
+    assert!(result["inconclusive"].to_string().contains("source lines were judged"), "{result:#}");
 }
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn mocha_is_judged_behind_an_npm_script_that_replaces_the_options_of_node() {
-    if has(PACKAGES) {
-        let manifest = r#"{"scripts": {"test": "NODE_OPTIONS=--no-warnings mocha -r tsx/cjs bank.test.ts"}}"#;
-        assert_finds_the_race_of_the_bank(manifest, "", "npm test");
-    }
+    require(PACKAGES);
+    let manifest = r#"{"scripts": {"test": "NODE_OPTIONS=--no-warnings mocha -r tsx/cjs bank.test.ts"}}"#;
+    assert_finds_the_race_of_the_bank(manifest, "", "npm test");
 }
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn the_runner_of_node_is_judged_with_es_modules() {
-    if has(PACKAGES) {
-        let imports = "import { afterEach, describe, it } from 'node:test';";
-        let line = "node --import tsx --test bank.test.ts";
-        assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, line);
-    }
+    require(PACKAGES);
+    let imports = "import { afterEach, describe, it } from 'node:test';";
+    let line = "node --import tsx --test bank.test.ts";
+    assert_finds_the_race_of_the_bank(r#"{"type": "module"}"#, imports, line);
 }
 
 const ES_MODULE: &str = r"export async function add(db) {
@@ -141,10 +141,9 @@ test.concurrent('adds', async () => {
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn jest_is_judged_with_es_modules() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     let folder = project(&[
         ("package.json", r#"{"type": "module", "jest": {"transform": {}}}"#),
         ("app.js", ES_MODULE),
@@ -163,14 +162,14 @@ test('is out of focus', () => expect(1).toBe(2));
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn jest_is_judged_with_jasmine() {
-    if has(&format!("{PACKAGES} && node -e 'require.resolve(\"jest-jasmine2\")'")) {
-        let line = "node_modules/.bin/jest --testRunner jest-jasmine2 --transform '{}'";
-        let result = result(mocha_project(LOST_UPDATE, JASMINE_TEST), RACES, line);
-        assert_eq!(ids(&result), ["race:add"], "{result:#}");
-        assert_eq!(result["coverage"]["tests"], 2);
-        assert_eq!(result["failed_tests"][0]["test"], "app.test.js > a sum > is wrong");
-    }
+    require(&format!("{PACKAGES} && node -e 'require.resolve(\"jest-jasmine2\")'"));
+    let line = "node_modules/.bin/jest --testRunner jest-jasmine2 --transform '{}'";
+    let result = result(mocha_project(LOST_UPDATE, JASMINE_TEST), RACES, line);
+    assert_eq!(ids(&result), ["race:add"], "{result:#}");
+    assert_eq!(result["coverage"]["tests"], 2);
+    assert_eq!(result["failed_tests"][0]["test"], "app.test.js > a sum > is wrong");
 }
 
 const SHAPES: &str = r"const prefix = (() => 'sum:')();
@@ -206,11 +205,11 @@ it('is compiled', () => app.compiled(db));
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_lost_update_is_found_however_its_function_returns() {
-    if has(PACKAGES) {
-        let expected = ["race:callback", "race:cancellable", "race:compiled", "race:generator", "race:work"];
-        assert_findings(&result(mocha_project(SHAPES, SHAPES_TEST), RACES, MOCHA), &expected);
-    }
+    require(PACKAGES);
+    let expected = ["race:callback", "race:cancellable", "race:compiled", "race:generator", "race:work"];
+    assert_findings(&result(mocha_project(SHAPES, SHAPES_TEST), RACES, MOCHA), &expected);
 }
 
 const REPORTS: &str = r"class Outcome {
@@ -239,12 +238,12 @@ after(() => process.exit(0));
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn only_a_failure_that_is_reported_in_no_way_is_silent() {
-    if has(PACKAGES) {
-        let result = result(mocha_project(REPORTS, REPORTS_TEST), &["--only", "silent-failure"], MOCHA);
-        assert_findings(&result, &["silent-failure:Store.hide"]);
-        assert_eq!(not_judged(&result, "unclear whether the caller can tell"), ["app.js:14"]);
-    }
+    require(PACKAGES);
+    let result = result(mocha_project(REPORTS, REPORTS_TEST), &["--only", "silent-failure"], MOCHA);
+    assert_findings(&result, &["silent-failure:Store.hide"]);
+    assert_eq!(not_judged(&result, "unclear whether the caller can tell"), ["app.js:14"]);
 }
 
 const QUEUE: &str = r"const jobs = [];
@@ -272,12 +271,12 @@ it('detach', () => app.detach(db).then(() => new Promise((resolve) => setTimeout
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_job_whose_caller_waits_must_not_fail_silently() {
-    if has(PACKAGES) {
-        let result = result(mocha_project(QUEUE, QUEUE_TEST), &["--only", "silent-failure"], MOCHA);
-        assert_findings(&result, &["silent-failure:hide", "silent-failure:submit"]);
-        assert_eq!(not_judged(&result, "background work loses"), ["app.js:15", "app.js:17"], "{result:#}");
-    }
+    require(PACKAGES);
+    let result = result(mocha_project(QUEUE, QUEUE_TEST), &["--only", "silent-failure"], MOCHA);
+    assert_findings(&result, &["silent-failure:hide", "silent-failure:submit"]);
+    assert_eq!(not_judged(&result, "background work loses"), ["app.js:15", "app.js:17"], "{result:#}");
 }
 
 const LATER: &str = r"exports.acquire = async (db) => {
@@ -299,12 +298,12 @@ it('expires', () => app.remember(db).then(() => new Promise((resolve) => setTime
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn an_unlock_in_a_closure_and_a_ttl_in_a_timer_or_in_a_disturbed_call_are_judged() {
-    if has(PACKAGES) {
-        let rules = ["--only", "foreign-unlock", "--only", "missing-ttl"];
-        let result = result(mocha_project(LATER, LATER_TEST), &rules, MOCHA);
-        assert_findings(&result, &["foreign-unlock:giveBack", "missing-ttl:count", "missing-ttl:remember"]);
-    }
+    require(PACKAGES);
+    let rules = ["--only", "foreign-unlock", "--only", "missing-ttl"];
+    let result = result(mocha_project(LATER, LATER_TEST), &rules, MOCHA);
+    assert_findings(&result, &["foreign-unlock:giveBack", "missing-ttl:count", "missing-ttl:remember"]);
 }
 
 /// After a `then`, as after a compiled `await`, the decorator is no longer on the stack.
@@ -318,22 +317,22 @@ exports.add = logged(function add(db) {
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_decorator_is_not_blamed_for_the_function_in_it() {
-    if has(PACKAGES) {
-        let result = result(mocha_project(DECORATED, "it('adds', () => app.add(db));"), RACES, MOCHA);
-        assert_findings(&result, &["race:add"]);
-    }
+    require(PACKAGES);
+    let result = result(mocha_project(DECORATED, "it('adds', () => app.add(db));"), RACES, MOCHA);
+    assert_findings(&result, &["race:add"]);
 }
 
 const CHARGE: &str = "exports.charge = (connect) => connect().incrby('charged', 5);\n";
 const RETRY_TEST: &str = "it('charges', () => require('async-retry')(() => app.charge(connect)));\n";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn the_attempts_of_a_retry_helper_are_one_operation() {
-    if has(PACKAGES) {
-        let result = result(mocha_project(CHARGE, RETRY_TEST), &["--only", "doubled-write"], MOCHA);
-        assert_findings(&result, &["doubled-write:charge"]);
-    }
+    require(PACKAGES);
+    let result = result(mocha_project(CHARGE, RETRY_TEST), &["--only", "doubled-write"], MOCHA);
+    assert_findings(&result, &["doubled-write:charge"]);
 }
 
 const ELSEWHERE_TEST: &str = r"it('adds', async () => {
@@ -344,10 +343,10 @@ const ELSEWHERE_TEST: &str = r"it('adds', async () => {
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_client_with_another_port_a_password_and_tls_is_judged() {
-    if has(PACKAGES) {
-        assert_findings(&result(mocha_project(LOST_UPDATE, ELSEWHERE_TEST), RACES, MOCHA), &["race:add"]);
-    }
+    require(PACKAGES);
+    assert_findings(&result(mocha_project(LOST_UPDATE, ELSEWHERE_TEST), RACES, MOCHA), &["race:add"]);
 }
 
 const THREAD: &str = r"const db = new (require('ioredis'))();
@@ -364,10 +363,9 @@ it('uses a thread', (done) => {
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn commands_to_a_fake_that_is_needed_and_from_a_thread_are_named_and_do_not_pass() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     let folder = mocha_project(LOST_UPDATE, UNSEEN_TEST);
     write(&folder, "thread.js", THREAD);
     let result = result(folder, RACES, MOCHA);
@@ -388,11 +386,11 @@ it('retries', async () => {
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_line_gets_a_lost_reply_with_each_setting_of_retries() {
-    if has(PACKAGES) {
-        let result = result(mocha_project(INCREMENT, TWO_CLIENTS_TEST), &["--only", "doubled-write"], MOCHA);
-        assert_findings(&result, &["doubled-write:ioredis"]);
-    }
+    require(PACKAGES);
+    let result = result(mocha_project(INCREMENT, TWO_CLIENTS_TEST), &["--only", "doubled-write"], MOCHA);
+    assert_findings(&result, &["doubled-write:ioredis"]);
 }
 
 const DUAL_STACK_TEST: &str = r"for (const address of [[0, '::'], [{ host: '::', port: 0 }]]) {
@@ -402,10 +400,10 @@ it('adds', () => app.add(db));
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_server_may_listen_at_all_addresses_of_ipv6() {
-    if has(PACKAGES) {
-        assert_findings(&result(mocha_project(LOST_UPDATE, DUAL_STACK_TEST), RACES, MOCHA), &["race:add"]);
-    }
+    require(PACKAGES);
+    assert_findings(&result(mocha_project(LOST_UPDATE, DUAL_STACK_TEST), RACES, MOCHA), &["race:add"]);
 }
 
 const FAKE_TIMERS_TEST: &str = r"it('charges', async () => {
@@ -425,10 +423,9 @@ exports.greet = async (db) => {
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_client_reconnects_in_spite_of_fake_timers_and_a_retry_that_waits_for_them_is_not_accused() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     let folder = project(&[("app.js", WAITING_RETRY), ("app.test.js", FAKE_TIMERS_TEST)]);
     let result = result(folder, &["--only", "stall", "--only", "doubled-write"], "node_modules/.bin/jest");
     assert_eq!(ids(&result), ["doubled-write:ioredis"], "{result:#}");
@@ -470,17 +467,16 @@ exports.remembers = async (db) => {
 const RACING_TEST: &str = "for (const name in app) it(name, () => app[name](db));\n";
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Node.js"]
 fn real_code_is_the_second_client_unless_its_call_cannot_be_repeated() {
-    if has(PACKAGES) {
-        let result = result(mocha_project(RACING, RACING_TEST), RACES, MOCHA);
-        assert_findings(&result, &["race:ignoresItsLock", "race:increment", "race:remembers", "race:sells"]);
-        let coverage = &result["coverage"];
-        assert_eq!(coverage["lines_judged"], coverage["lines"], "{result:#}");
-        // Only the call that remembers needs runs of its whole test.
-        assert_eq!(coverage["faults"]["second client"], 7, "{result:#}");
-        assert_eq!(coverage["faults_in_place"], 6, "{result:#}");
-    }
+    require(PACKAGES);
+    let result = result(mocha_project(RACING, RACING_TEST), RACES, MOCHA);
+    assert_findings(&result, &["race:ignoresItsLock", "race:increment", "race:remembers", "race:sells"]);
+    let coverage = &result["coverage"];
+    assert_eq!(coverage["lines_judged"], coverage["lines"], "{result:#}");
+    // Only the call that remembers needs runs of its whole test.
+    assert_eq!(coverage["faults"]["second client"], 7, "{result:#}");
+    assert_eq!(coverage["faults_in_place"], 6, "{result:#}");
 }
 
 const ROWS: &str = r"const insert = (row) => require('fs').appendFileSync('rows', `${process.env.RUN} ${row}\n`);
@@ -495,11 +491,9 @@ for (const name in app) it(name, () => app[name](db));
 ";
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Node.js"]
 fn a_repeated_call_writes_no_file_a_second_time() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     let folder = mocha_project(ROWS, ROWS_TEST);
     write(&folder, "runs", "");
     let result = result(&folder, &["--mode", "direct", "--only", "silent-failure"], MOCHA);
@@ -526,11 +520,9 @@ for (const name of ['queue', 'delay', 'complain']) it(name, () => app[name](db))
 ";
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Node.js"]
 fn a_repeated_call_writes_nothing_through_a_timer_or_the_clean_up() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     let folder = mocha_project(DEFERRED, DEFERRED_TEST);
     write(&folder, "runs", "");
     let result = result(&folder, &["--mode", "direct", "--jobs", "1", "--only", "silent-failure"], MOCHA);
@@ -548,10 +540,9 @@ const LIKES: &str = r"exports.likes = {
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn an_accepted_finding_hides_no_other_function_of_the_same_name() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     let folder = mocha_project(LIKES, "for (const name in app) it(name, () => app[name].add(db));");
     assert_eq!(result(&folder, &["--only", "race", "--accept"], MOCHA)["status"], "passed");
     write(&folder, "app.js", &(LIKES.replace("likes", "balance") + LIKES));
@@ -583,13 +574,13 @@ const ENVIRONMENT_WITH_GETTERS: &str = r"module.exports = class extends require(
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn jest_is_judged_in_a_sandbox_that_has_getters_for_the_globals() {
-    if has(PACKAGES) {
-        let folder = mocha_project(LOST_UPDATE, "it('adds', () => app.add(db));");
-        write(&folder, "jest.environment.js", ENVIRONMENT_WITH_GETTERS);
-        let line = "node_modules/.bin/jest --env ./jest.environment.js --transform '{}'";
-        assert_findings(&result(folder, RACES, line), &["race:add"]);
-    }
+    require(PACKAGES);
+    let folder = mocha_project(LOST_UPDATE, "it('adds', () => app.add(db));");
+    write(&folder, "jest.environment.js", ENVIRONMENT_WITH_GETTERS);
+    let line = "node_modules/.bin/jest --env ./jest.environment.js --transform '{}'";
+    assert_findings(&result(folder, RACES, line), &["race:add"]);
 }
 
 /// The files in which ioredis 4.9 and redis-mock 0.17 differ from later versions, around the installed ioredis.
@@ -608,10 +599,9 @@ const OLD_PACKAGES: [(&str, &str); 8] = [
 ];
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn old_versions_of_the_fakes_are_led_to_the_server() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     for client in [
         "new (require('./old/node_modules/ioredis-mock/lib'))()",
         "require('./old/node_modules/redis-mock/lib/redis-mock').createClient()",
@@ -632,10 +622,9 @@ it('adds', () => require('./app').add(db));
 ";
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn a_test_may_rely_on_a_client_having_connected_during_earlier_tests() {
-    if !has(PACKAGES) {
-        return;
-    }
+    require(PACKAGES);
     for line in [MOCHA, "node_modules/.bin/jest --transform '{}'"] {
         let folder = project(&[("app.js", LOST_UPDATE), ("app.test.js", EAGER_TEST)]);
         assert_findings(&result(folder, RACES, line), &["race:add"]);

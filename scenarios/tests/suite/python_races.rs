@@ -4,17 +4,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::guests::has;
+use crate::guests::require;
 use crate::suite_verdicts::not_judged;
 use crate::test_suites::{PYTEST, finding, ids, project, result, write};
 
 const RACES: &[&str] = &["--only", "race"];
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_call_is_repeated_up_to_its_limit_with_the_memory_and_the_entropy_of_its_test() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 import uuid
 def buy():
@@ -40,11 +39,9 @@ def greet():
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_repeated_call_writes_no_row_and_no_file_a_second_time() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 import os, sqlite3, subprocess
 run = None
@@ -92,10 +89,9 @@ def test_open_database():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_reader_gets_between_the_deletion_of_a_key_and_its_new_content() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def publish(key, name):
     db.delete(key)
@@ -124,10 +120,9 @@ def test_replace(name, key):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_race_is_not_judged_where_a_lock_in_sql_or_a_private_id_may_rule_it_out() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 import sqlite3, uuid
 def lock(sql):
@@ -174,10 +169,9 @@ def test_given_name():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_pass_names_the_pipelines_that_no_crash_has_cut() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def move(is_atomic):
     if is_atomic:
@@ -192,10 +186,9 @@ def move(is_atomic):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_cache_may_be_filled_twice_but_has_to_return_a_value() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def remember(key, load):
     value = db.get(key)
@@ -243,10 +236,9 @@ def test_add():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_counter_that_is_created_with_setnx_is_no_lock() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def create(key, seconds):
     db.setnx(key, 0)
@@ -272,10 +264,9 @@ def test_rewrite(name, seconds):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn an_accepted_race_hides_no_lost_update_in_the_same_function() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let take = r"import redis
 db = redis.Redis.from_url('redis://localhost')
 def take():
@@ -295,10 +286,9 @@ def take():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_cache_may_hold_a_one_but_a_claim_must_not_return_it_twice() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def remember(key, load):
     value = db.get(key)
@@ -323,10 +313,9 @@ def test_claim():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_key_that_two_clients_both_claim_is_no_slight_harm() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def start_once(key):
     if db.get(key):
@@ -338,10 +327,9 @@ def start_once(key):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_read_and_a_write_in_a_pipeline_without_multi_are_raced() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def redeem(key):
     return db.pipeline(transaction=False).get(key).delete(key).execute()[0]

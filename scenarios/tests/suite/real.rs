@@ -205,11 +205,10 @@ fn squall_server_gives_the_same_summary_as_the_simulator() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_server_runs_the_same_scenario() {
-    match Command::new("redis-server").arg("--version").output() {
-        Ok(_) => plays_it("redis-server"),
-        Err(_) => squall_testkit::skip("redis-server is missing"),
-    }
+    Command::new("redis-server").arg("--version").output().expect("redis-server is installed");
+    plays_it("redis-server");
 }
 
 #[test]

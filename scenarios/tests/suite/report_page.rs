@@ -32,14 +32,10 @@ struct Browser {
 }
 
 impl Browser {
-    /// `None` if no browser is installed.
-    fn open() -> Option<Browser> {
+    fn open() -> Browser {
         let driver =
             Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
-        let Ok(mut driver) = driver else {
-            squall_testkit::skip("chromedriver is missing (Debian: chromium-driver)");
-            return None;
-        };
+        let mut driver = driver.expect("chromedriver is installed (Debian: chromium-driver)");
         let output = BufReader::new(driver.stdout.take().expect("its output is read"));
         let told = output.lines().map_while(Result::ok).find(|line| line.contains("successfully on port"));
         let port = told.and_then(|line| line.trim_end_matches('.').rsplit(' ').next()?.parse::<u16>().ok());
@@ -55,7 +51,7 @@ impl Browser {
         let session = browser.post("", &capabilities);
         let id = session["sessionId"].as_str().expect("a session").to_owned();
         browser.session = format!("{}/{id}", browser.session);
-        Some(browser)
+        browser
     }
 
     fn post(&self, what: &str, body: &Value) -> Value {
@@ -112,8 +108,9 @@ const DRAWN: &str = "return document.getElementById('picture').toDataURL().lengt
 const DRAWN_BYTES_MIN: u64 = 20_000;
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_page_loads_without_errors_and_a_click_shows_an_operation() {
-    let Some(browser) = Browser::open() else { return };
+    let browser = Browser::open();
     let directory = tempfile::tempdir().expect("a directory");
     let page = page_of(Path::new("primary-partition"), "7", directory.path());
     browser.show(&page);
@@ -139,6 +136,7 @@ fn a_page_loads_without_errors_and_a_click_shows_an_operation() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_page_of_a_failed_run_shows_the_violation_and_its_proof() {
     let directory = tempfile::tempdir().expect("a directory");
     let shown = Command::new(env!("CARGO_BIN_EXE_squall")).args(["show", "primary-partition"]).output();
@@ -149,7 +147,7 @@ fn the_page_of_a_failed_run_shows_the_violation_and_its_proof() {
     #[allow(clippy::disallowed_methods, reason = "a person writes this file")]
     std::fs::write(&scenario, strict).expect("the file can be written");
     let page = page_of(&scenario, "3", directory.path());
-    let Some(browser) = Browser::open() else { return };
+    let browser = Browser::open();
     browser.show(&page);
     browser.settle();
     let failure = browser.run("return document.getElementById('failures').innerText");
@@ -170,8 +168,10 @@ fn the_page_of_a_failed_run_shows_the_violation_and_its_proof() {
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "needs ptrace, Python and Chromium"]
 fn an_anomaly_leads_to_its_operation_and_to_the_output() {
-    let Some(browser) = Browser::open().filter(|_| crate::guests::has("python3 -V")) else { return };
+    crate::guests::require("python3 -V");
+    let browser = Browser::open();
     let folder = crate::anomalies::restart("");
     browser.show(&page_of(&folder.path().join("scenario.toml"), "1", folder.path()));
     let text_of = |selector: &str| {
@@ -188,10 +188,12 @@ fn an_anomaly_leads_to_its_operation_and_to_the_output() {
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "needs ptrace, Python and Chromium"]
 fn the_page_of_a_suite_shows_a_finding_with_its_code_as_text() {
     use crate::test_suites::{PYTEST, project, squall_test};
 
-    let Some(browser) = Browser::open().filter(|_| crate::guests::has(PYTEST)) else { return };
+    crate::guests::require(PYTEST);
+    let browser = Browser::open();
     let app =
         "def add(n):\n    total = int(db.get('<img src=x>') or 0) + n\n    db.set('<img src=x>', total)\n";
     let folder = project(app, "def test_add():\n    app.add(5)\n");

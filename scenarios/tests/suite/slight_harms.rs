@@ -3,7 +3,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
 
-use crate::guests::has;
+use crate::guests::require;
 use crate::test_suites::{PYTEST, finding, ids, project, result};
 
 /// One test for each of these functions, which begins with the statement `arrange`.
@@ -12,10 +12,9 @@ fn tests_of(functions: &[&str], arrange: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_record_that_a_crash_leaves_under_an_unknown_id_is_only_noted() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 import time, uuid
 def submit():
@@ -42,10 +41,9 @@ def submit_by_time():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn the_logged_loss_of_an_entry_of_a_capped_log_is_only_noted() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 import logging
 def append(key, is_capped=True, is_logged=True):
@@ -69,10 +67,9 @@ def say(): append('chat')
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_secret_that_two_clients_get_is_graver_than_a_record_that_both_create() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r"
 def reveal():
     secret = db.get('secret')
@@ -88,10 +85,9 @@ def create():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_clean_up_before_and_after_a_test_is_no_consumer_that_polls() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = "def clear():\n    db.delete('guests')\ndef greet():\n    db.sadd('guests', 'ada')\n";
     let tests = "setup_function = teardown_function = lambda: app.clear()\n\
                  def test_greet():\n    app.greet()\n\

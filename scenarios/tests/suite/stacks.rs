@@ -8,7 +8,7 @@ use squall_scenarios::{Scenario, SquallRules};
 use squall_sim::Fault;
 use tempfile::TempDir;
 
-use crate::guests::{assert_passes_twice_alike, has, report, squall, text};
+use crate::guests::{assert_passes_twice_alike, report, require, squall, text};
 
 const REDIS_CLI: &str = "redis-cli --version";
 const TLS: &str = "port = 0\ntls-port = 6380\ntls-cert-file = 'cert.pem'\ntls-key-file = 'key.pem'\ntls-ca-cert-file = 'cert.pem'\ntls-replication = true";
@@ -33,14 +33,15 @@ fn assert_fails_with(report: &Value, words: &str) {
 }
 
 /// Makes a key with this command of `openssl`, and a certificate of today.
-fn certify(folder: &TempDir, key: &str) -> bool {
+fn certify(folder: &TempDir, key: &str) {
     let folder = folder.path().display();
-    has(&format!(
+    require(&format!(
         "{REDIS_CLI} && cd {folder} && openssl {key} >key.pem && openssl req -x509 -key key.pem -out cert.pem -subj /CN=a"
-    ))
+    ));
 }
 
 #[test]
+#[ignore = "needs ptrace"]
 fn a_service_that_ends_fails_unless_a_restart_cures_it() {
     let folder = project(
         "program = [{ run = 'sleep 1', background = true }]
@@ -48,14 +49,14 @@ fn a_service_that_ends_fails_unless_a_restart_cures_it() {
         variant.loops.program.program.restart = true
         variant.cured.program.program = { restart = true, run = 'mkdir once || sleep 999' }",
     );
-    if has("true") {
-        assert_fails_with(&run_once(&folder, "s.toml#base"), "ended by itself with status 0");
-        assert_fails_with(&run_once(&folder, "s.toml#loops"), "keeps ending");
-        assert_passes_twice_alike(&folder, &["s.toml#cured"]);
-    }
+    require("true");
+    assert_fails_with(&run_once(&folder, "s.toml#base"), "ended by itself with status 0");
+    assert_fails_with(&run_once(&folder, "s.toml#loops"), "keeps ending");
+    assert_passes_twice_alike(&folder, &["s.toml#cured"]);
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn programs_start_in_order_and_have_to_get_ready_again() {
     let folder = project("date = '2030-05-06'
         hosts = { 'db.example' = 'db' }
@@ -69,15 +70,15 @@ fn programs_start_in_order_and_have_to_get_ready_again() {
         ]
         variant.never.program.db.ready.port = 98
         variant.once.program.web.run = 'mkdir once && touch up; sleep 999'");
-    if has("redis-server --version") {
-        let report = assert_passes_twice_alike(&folder, &["s.toml#base"]);
-        assert_eq!(report["programs"][0]["output"], json!(["2030-05-06/07"]));
-        assert_fails_with(&run_once(&folder, "s.toml#never"), "nothing listens at port 98");
-        assert_fails_with(&run_once(&folder, "s.toml#once"), "`rm up` does not succeed");
-    }
+    require("redis-server --version");
+    let report = assert_passes_twice_alike(&folder, &["s.toml#base"]);
+    assert_eq!(report["programs"][0]["output"], json!(["2030-05-06/07"]));
+    assert_fails_with(&run_once(&folder, "s.toml#never"), "nothing listens at port 98");
+    assert_fails_with(&run_once(&folder, "s.toml#once"), "`rm up` does not succeed");
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn sentinels_fail_over_behind_each_kind_of_password() {
     for (server, login) in [
         ("requirepass = 'p@ss'", "-u $REDIS_URL"),
@@ -88,15 +89,15 @@ fn sentinels_fail_over_behind_each_kind_of_password() {
         std::fs::write(folder.path().join("acl"), "user default off\nuser app on >x ~* +@all\n")
             .expect("a file");
         let exec = format!("redis-cli -h a ping; sleep 8; redis-cli --no-auth-warning {login} -h b incr n");
-        if has(REDIS_CLI) {
-            let report = report(&folder, &["s.toml", "--exec", &exec, "--no-replay-check"]);
-            assert_eq!(report["failures"], json!([]));
-            assert_eq!(report["program"]["output"], json!(["NOAUTH Authentication required.", "", "1"]));
-        }
+        require(REDIS_CLI);
+        let report = report(&folder, &["s.toml", "--exec", &exec, "--no-replay-check"]);
+        assert_eq!(report["failures"], json!([]));
+        assert_eq!(report["program"]["output"], json!(["NOAUTH Authentication required.", "", "1"]));
     }
 }
 
 #[test]
+#[ignore = "needs ptrace, redis-cli and openssl"]
 fn tls_with_a_certificate_of_today_replays_and_its_commands_are_read() {
     let cli = "redis-cli --tls --cacert cert.pem";
     let exec = format!("{cli} -u $REDIS_URL ping 2>/dev/null || echo refused; cli='{cli} --cert cert.pem --key key.pem'
@@ -104,15 +105,15 @@ fn tls_with_a_certificate_of_today_replays_and_its_commands_are_read() {
         set -- $($cli -h s1 -p 26379 sentinel get-master-addr-by-name mymaster); $cli -h $1 -p $2 get big | wc -c; echo $*");
     for (key, protocol) in [("genrsa", "TLSv1.3"), ("ecparam -genkey -name prime256v1", "TLSv1.2")] {
         let folder = project(&format!("{FAILOVER}\n[server]\n{TLS}\ntls-protocols = '{protocol}'"));
-        if certify(&folder, key) {
-            let report = assert_passes_twice_alike(&folder, &["s.toml", "--exec", &exec]);
-            assert_eq!(report["program"]["output"], json!(["refused", "100000", "100001", "10.0.0.2 6380"]));
-            assert_eq!([&report["program"]["commands"], &report["program"]["unanswered"]], [4, 1]);
-        }
+        certify(&folder, key);
+        let report = assert_passes_twice_alike(&folder, &["s.toml", "--exec", &exec]);
+        assert_eq!(report["program"]["output"], json!(["refused", "100000", "100001", "10.0.0.2 6380"]));
+        assert_eq!([&report["program"]["commands"], &report["program"]["unanswered"]], [4, 1]);
     }
 }
 
 #[test]
+#[ignore = "needs ptrace, redis-cli and openssl"]
 fn a_cluster_and_a_group_work_with_a_password_and_tls() {
     let cluster = "cluster = { primaries = 2, replicas = 1 }
         operator = [{ at = '1s', do = 'reshard', from = 'a1', to = 'a2', slots = [0, 3] }]
@@ -121,10 +122,9 @@ fn a_cluster_and_a_group_work_with_a_password_and_tls() {
         [cluster, "group = true\nnode = [{ name = 'a' }, { name = 'b' }, { name = 'c' }]\nclients = [{}]"]
     {
         let folder = project(&format!("{setup}\n[server]\n{TLS}\ntls-cluster = true\nrequirepass = 'x'"));
-        if certify(&folder, "genpkey -algorithm ed25519") {
-            let run = squall(&folder, &["run", "s.toml"]);
-            assert!(run.status.success() && !text(&run).contains("not carried out"), "{}", text(&run));
-        }
+        certify(&folder, "genpkey -algorithm ed25519");
+        let run = squall(&folder, &["run", "s.toml"]);
+        assert!(run.status.success() && !text(&run).contains("not carried out"), "{}", text(&run));
     }
 }
 
@@ -164,24 +164,23 @@ fn random_faults_give_disk_faults_only_to_nodes() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn a_hunt_draws_faults_for_a_file_without_any_and_its_finding_replays_and_shrinks() {
     let folder = project(
         "node = [{ name = 'a' }]\nprogram = [{ run = 'redis-cli -h a -r -1 -i 1 ping', background = true }]",
     );
-    if has(REDIS_CLI) {
-        assert_eq!(run_once(&folder, "s.toml")["passed"], true);
-        let hunt = squall(&folder, &["hunt", "s.toml", "--seeds", "1..20", "--until-found", "--json"]);
-        let finding = &serde_json::from_slice::<Value>(&hunt.stdout).expect("JSON")["findings"][0];
-        let replay: Vec<&str> = finding["replay"].as_str().expect("a finding").split(' ').skip(2).collect();
-        assert_eq!(report(&folder, &replay)["failures"], finding["failures"]);
-        assert!(
-            squall(&folder, &[&["shrink", "--out", "small.toml"], &replay[..]].concat()).status.success()
-        );
-        assert_fails_with(&run_once(&folder, "small.toml"), "ended with status 1");
-    }
+    require(REDIS_CLI);
+    assert_eq!(run_once(&folder, "s.toml")["passed"], true);
+    let hunt = squall(&folder, &["hunt", "s.toml", "--seeds", "1..20", "--until-found", "--json"]);
+    let finding = &serde_json::from_slice::<Value>(&hunt.stdout).expect("JSON")["findings"][0];
+    let replay: Vec<&str> = finding["replay"].as_str().expect("a finding").split(' ').skip(2).collect();
+    assert_eq!(report(&folder, &replay)["failures"], finding["failures"]);
+    assert!(squall(&folder, &[&["shrink", "--out", "small.toml"], &replay[..]].concat()).status.success());
+    assert_fails_with(&run_once(&folder, "small.toml"), "ended with status 1");
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-server"]
 fn inspect_shows_data_and_files_at_a_moment_and_changes_nothing() {
     let folder = project(
         "node = [{ name = 'a' }]
@@ -192,7 +191,8 @@ fn inspect_shows_data_and_files_at_a_moment_and_changes_nothing() {
     );
     let look = "echo $(redis-cli -s a.sock getdel n; tail -1 program/seen; wc -l <program.log; cat a/*/*.aof | grep -c ^incr
         redis-cli -s a.sock blpop none 0 | cut -c-3); exit 7";
-    for server in ["squall", "redis-server"].into_iter().filter(|_| has("redis-server --version")) {
+    require("redis-server --version");
+    for server in ["squall", "redis-server"] {
         let moments = ["inspect", "s.toml", "--server", server, "--at", "1.5s", "--at", "4.1", "--at", "end"];
         let run = squall(&folder, &[&moments[..], &["--", "sh", "-c", look]].concat());
         assert_eq!(

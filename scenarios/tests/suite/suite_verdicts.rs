@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::guests::{has, text};
+use crate::guests::{require, text};
 use crate::test_suites::{PYTEST, finding, ids, project, result, squall_test, write};
 
 /// A function with this name that loses an update of the key with the same name.
@@ -31,10 +31,9 @@ pub(crate) fn not_judged<'a>(result: &'a Value, words: &str) -> Vec<&'a str> {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_lost_update_is_found_beside_tokens_times_and_random_test_data() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import datetime, json, pickle, secrets, zlib
 raw = redis.Redis.from_url('redis://localhost')
@@ -62,10 +61,9 @@ def pickled(item):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_value_that_is_random_as_a_whole_is_not_judged_unless_the_floor_is_lowered() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import secrets
 def add(n):
@@ -92,10 +90,9 @@ def rename(name):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn operations_are_found_in_threads_and_workers_and_at_any_address() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let worker = "import threading\ndef work():\n    while db.blpop('jobs', 5):\n        in_worker()\n\
                   def start():\n    threading.Thread(target=work, daemon=True).start()\n";
     let names = ["in_database", "in_pool", "in_worker", "on_port", "on_socket"];
@@ -124,10 +121,9 @@ def test_database():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn unittest_and_django_are_judged_also_below_a_wrapper_that_drops_variables() {
-    if !has("python3 -c 'import django, pytest, redis'") {
-        return;
-    }
+    require("python3 -c 'import django, pytest, redis'");
     let tests = "import unittest\nclass Sums(unittest.TestCase):\n    def setUp(self):\n        app.reset()\n    \
                  def test_add(self):\n        app.add()\n";
     let folder = project(&format!("{}def reset():\n    db.delete('add')\n", lost_update("add")), tests);
@@ -146,10 +142,9 @@ fn unittest_and_django_are_judged_also_below_a_wrapper_that_drops_variables() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_retry_is_seen_in_a_package_and_with_a_new_id() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import again, uuid
 @again.on_error
@@ -172,10 +167,9 @@ def order():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn correct_code_in_other_styles_is_not_accused() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import json
 retrying = redis.Redis()
@@ -238,10 +232,9 @@ def test_counters():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_call_of_another_test_or_the_end_of_a_ttl_gets_between_two_requests() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import json
 def add_item(user, item):
@@ -266,10 +259,9 @@ def reply(token):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn locks_context_managers_renewals_and_marks_hide_no_bug() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import contextlib, json
 def run_alone():
@@ -334,10 +326,9 @@ def test_all():
 }
 
 #[test]
+#[ignore = "needs ptrace, redis-server, redis-cli and Python"]
 fn commands_that_get_no_fault_are_named_and_are_no_pass() {
-    if !has(&format!("{PYTEST} && command -v redis-cli && command -v redis-server")) {
-        return;
-    }
+    require(&format!("{PYTEST} && command -v redis-cli && command -v redis-server"));
     let app = "import subprocess\ndef open_shop():\n    db.set('open', 1)\n\
                def by_process(port):\n    subprocess.run(['redis-cli', '-p', port, 'SET', 'by:process', '1'], check=True)\n";
     let tests = r#"
@@ -364,22 +355,21 @@ def test_two_servers(own_server):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_first_test_whose_clean_up_needs_a_later_one_runs_with_its_file() {
-    if has(PYTEST) {
-        let tests = "import pytest\nopened = []\n@pytest.fixture(scope='module', autouse=True)\n\
+    require(PYTEST);
+    let tests = "import pytest\nopened = []\n@pytest.fixture(scope='module', autouse=True)\n\
                      def close():\n    yield\n    opened.pop()\n\
                      def test_first():\n    app.add()\ndef test_second():\n    opened.append(1)\n";
-        let result = result(project(&lost_update("add"), tests), &["--only", "race"], "pytest");
-        assert_eq!(ids(&result), ["race:add"], "{result:#}");
-        assert!(result["inconclusive"].is_null(), "{result:#}");
-    }
+    let result = result(project(&lost_update("add"), tests), &["--only", "race"], "pytest");
+    assert_eq!(ids(&result), ["race:add"], "{result:#}");
+    assert!(result["inconclusive"].is_null(), "{result:#}");
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn an_accepted_retry_of_the_client_does_not_cover_later_functions() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let count = "db = redis.Redis()\ndef count():\n    db.incr('views')\n";
     let folder = project(count, "def test_all():\n    app.count()\n    getattr(app, 'charge', int)()\n");
     let run = |options: &[&str]| result(&folder, &[&["--only", "doubled-write"], options].concat(), "pytest");
@@ -400,10 +390,9 @@ fn an_accepted_retry_of_the_client_does_not_cover_later_functions() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_ttl_hides_no_half_transfer_and_a_job_that_is_recorded_as_failed_is_not_lost() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import uuid
 def rename():
@@ -443,10 +432,9 @@ def test_call(name):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_write_that_a_worker_loses_and_a_result_that_a_retry_changes_are_no_pass() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import contextlib, threading, time
 def swallows(job):
@@ -484,10 +472,9 @@ def test_join():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn races_are_tried_in_readers_and_in_further_tests_and_spare_a_clean_up() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 def status():
     if db.sismember('done', 'j'):
@@ -543,10 +530,9 @@ def test_tag(name):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_race_is_found_after_any_kind_of_read_and_gaps_and_views_are_none() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import uuid
 def add():
@@ -604,10 +590,9 @@ def test_call(name):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_check_goes_stale_also_where_the_checked_key_stays_as_it_was() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 def join(room, user):
     db.pipeline().sadd(room, user).sadd('rooms', room).execute()
@@ -662,10 +647,9 @@ def test_archive():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn an_error_that_an_event_or_a_queue_carries_is_not_silent() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 def save(report):
     try:
@@ -688,10 +672,9 @@ def with_neither(errors):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_test_whose_client_gives_up_does_not_hide_the_retry_of_another_client() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = "def charge(client):\n    client.incrby('charged', 5)\n";
     let tests = r#"
 import redis, redis.backoff, redis.retry
@@ -708,10 +691,9 @@ def test_retries():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn the_replies_to_other_threads_do_not_vouch_for_a_dead_consumer() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 import contextlib, time
 def dies():
@@ -740,10 +722,9 @@ def test_job(name):
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn another_branch_an_empty_search_and_a_ttl_that_equals_a_count_excuse_nothing() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 def bid(amount):
     best = db.get('best')
@@ -779,10 +760,9 @@ def test_sell():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_lost_ttl_an_unusual_empty_reply_and_the_name_of_an_option_hide_no_bug() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 RESET = """local existed = redis.call('DEL', KEYS[1])
 redis.call('HSET', KEYS[1], 'user', 'ada')
@@ -828,10 +808,9 @@ def test_blocks():
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn the_write_of_a_service_is_not_hidden_by_a_later_write_or_script() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let service = r#"
 import os, redis, socket
 db = redis.Redis.from_url(os.environ['REDIS_URL'])
@@ -883,10 +862,9 @@ ready = { port = 5432 }
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_run_whose_data_cannot_be_put_back_is_no_pass() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let app = r#"
 db.set('price', 5)
 for user in db.acl_users():
@@ -902,19 +880,17 @@ def price():
 
 /// Simulated time stands still in this command. If the run waited for it, the watchdog would report it as stuck.
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn the_budget_ends_a_command_that_only_computes() {
-    if has(PYTEST) {
-        let result = result(project("", ""), &["--for", "300ms"], "while :; do :; done");
-        assert_eq!(result["inconclusive"], "the time was over before the first test", "{result:#}");
-    }
+    require(PYTEST);
+    let result = result(project("", ""), &["--for", "300ms"], "while :; do :; done");
+    assert_eq!(result["inconclusive"], "the time was over before the first test", "{result:#}");
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn findings_of_an_asynchronous_view_stay_accepted_under_the_names_of_their_keys() {
-    if !has("python3 -c 'import fastapi, httpx, pytest, redis'") {
-        return;
-    }
+    require("python3 -c 'import fastapi, httpx, pytest, redis'");
     let app = r"
 import asyncio, fastapi
 api = fastapi.FastAPI()
@@ -940,11 +916,9 @@ async def add():
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn two_answers_of_204_are_noted_for_a_deletion_and_accused_for_a_coupon() {
-    if !has("python3 -c 'import flask, pytest, redis'") {
-        return;
-    }
+    require("python3 -c 'import flask, pytest, redis'");
     let view = |name: &str| {
         format!(
             "@api.post('/{name}')\ndef {name}():\n    if not db.exists('{name}'):\n        return '', 404\n    \
@@ -960,12 +934,10 @@ fn two_answers_of_204_are_noted_for_a_deletion_and_accused_for_a_coupon() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_test_that_stumbles_over_the_files_of_its_last_run_is_judged() {
-    if has(PYTEST) {
-        let app =
-            format!("import os\n{}def order():\n    os.mkdir('order')\n    add()\n", lost_update("add"));
-        let folder = project(&app, "def test_order():\n    app.order()\n");
-        assert_eq!(ids(&result(folder, &["--only", "race"], "pytest")), ["race:add"]);
-    }
+    require(PYTEST);
+    let app = format!("import os\n{}def order():\n    os.mkdir('order')\n    add()\n", lost_update("add"));
+    let folder = project(&app, "def test_order():\n    app.order()\n");
+    assert_eq!(ids(&result(folder, &["--only", "race"], "pytest")), ["race:add"]);
 }

@@ -9,7 +9,7 @@ use std::process::Output;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::guests::{command, has, text};
+use crate::guests::{command, require, text};
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/suites");
 pub(crate) const PYTEST: &str = "python3 -c 'import pytest, redis'";
@@ -91,52 +91,51 @@ fn assert_separates(example: &str, line: &str, expected: &[&str]) -> Value {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn each_bug_of_the_python_examples_is_found_and_no_twin_is_accused() {
-    if has(FRAMEWORKS) {
-        let expected = [
-            "doubled-write:add_fine",
-            "race:book_seat",
-            "partial-operation:lend",
-            "silent-failure:reserve",
-            "missing-ttl:start_password_reset",
-            "foreign-unlock:unlock_catalogue",
-            "stall:watch_returns",
-            "race:Depot.add_weight",
-            "stall:Depot.follow_scans",
-            "race:book_room",
-            "silent-failure:unsubscribe",
-            "partial-operation:vote",
-        ];
-        assert_separates("python", "pytest", &expected);
-    }
+    require(FRAMEWORKS);
+    let expected = [
+        "doubled-write:add_fine",
+        "race:book_seat",
+        "partial-operation:lend",
+        "silent-failure:reserve",
+        "missing-ttl:start_password_reset",
+        "foreign-unlock:unlock_catalogue",
+        "stall:watch_returns",
+        "race:Depot.add_weight",
+        "stall:Depot.follow_scans",
+        "race:book_room",
+        "silent-failure:unsubscribe",
+        "partial-operation:vote",
+    ];
+    assert_separates("python", "pytest", &expected);
 }
 
 #[test]
+#[ignore = "needs ptrace and Node.js"]
 fn each_bug_of_the_jest_examples_is_found_and_no_twin_is_accused() {
-    if has(JEST) {
-        let expected = [
-            "doubled-write:ioredis",
-            "race:claimNickname",
-            "missing-ttl:markOnline",
-            "stall:onCall",
-            "silent-failure:post",
-            "foreign-unlock:Game.closeSeason",
-            "race:Game.configure",
-            "partial-operation:Game.gift",
-        ];
-        let result = assert_separates("jest", RUN_JEST, &expected);
-        // The lines have come through Babel's source map and the plugin's own changes.
-        let code = |id: &str, step: usize| finding(&result, id)["steps"][step]["code"].to_string();
-        assert!(code("race:claimNickname", 0).contains("client.hExists("), "{result:#}");
-        assert!(code("partial-operation:Game.gift", 2).contains("this.redis.rpush("), "{result:#}");
-    }
+    require(JEST);
+    let expected = [
+        "doubled-write:ioredis",
+        "race:claimNickname",
+        "missing-ttl:markOnline",
+        "stall:onCall",
+        "silent-failure:post",
+        "foreign-unlock:Game.closeSeason",
+        "race:Game.configure",
+        "partial-operation:Game.gift",
+    ];
+    let result = assert_separates("jest", RUN_JEST, &expected);
+    // The lines have come through Babel's source map and the plugin's own changes.
+    let code = |id: &str, step: usize| finding(&result, id)["steps"][step]["code"].to_string();
+    assert!(code("race:claimNickname", 0).contains("client.hExists("), "{result:#}");
+    assert!(code("partial-operation:Game.gift", 2).contains("this.redis.rpush("), "{result:#}");
 }
 
 #[test]
+#[ignore = "needs ptrace, redis-server and Python"]
 fn a_finding_replays_and_does_not_depend_on_jobs_or_on_the_server() {
-    if !has(&format!("{PYTEST} && command -v redis-server")) {
-        return;
-    }
+    require(&format!("{PYTEST} && command -v redis-server"));
     let app = "import time, uuid\ndef note(text):\n    old = db.get('notes') or ''\n    \
                db.set('notes', f'{old}{uuid.uuid4()} {time.time()} {text};')\n";
     let folder = project(
@@ -156,10 +155,9 @@ fn a_finding_replays_and_does_not_depend_on_jobs_or_on_the_server() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_suite_that_proves_nothing_is_inconclusive() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let atomic = "def add(n):\n    db.incrby('sum', n)\n";
     let adds = "def test_add():\n    app.add(1)\n";
     for (tests, options, reason) in [
@@ -184,21 +182,20 @@ fn a_suite_that_proves_nothing_is_inconclusive() {
 
 /// Otherwise accepting one of them would hide the other.
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn each_caller_that_ignores_a_reported_error_has_its_own_finding() {
-    if has(PYTEST) {
-        let app = "def save(key):\n    try:\n        return db.set(key, 1)\n    except redis.RedisError:\n        \
+    require(PYTEST);
+    let app = "def save(key):\n    try:\n        return db.set(key, 1)\n    except redis.RedisError:\n        \
                    return False\ndef log_in():\n    save('a')\ndef order():\n    save('b')\n";
-        let folder = project(app, "def test_both():\n    app.log_in()\n    app.order()\n");
-        let result = result(folder, &["--only", "silent-failure"], "pytest");
-        assert_eq!(ids(&result), ["silent-failure:log_in", "silent-failure:order"]);
-    }
+    let folder = project(app, "def test_both():\n    app.log_in()\n    app.order()\n");
+    let result = result(folder, &["--only", "silent-failure"], "pytest");
+    assert_eq!(ids(&result), ["silent-failure:log_in", "silent-failure:order"]);
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn accepted_findings_pass_and_new_ones_fail() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let folder = lost_update();
     write(&folder, "squall-accepted.toml", "# Ours.");
     assert_eq!(result(&folder, &["--accept"], "pytest")["status"], "passed");
@@ -218,10 +215,9 @@ fn accepted_findings_pass_and_new_ones_fail() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn what_the_repair_mends_is_no_finding() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let folder = project(POPPED_JOB, "def test_work():\n    app.db.rpush('jobs', 'j1')\n    app.work()\n");
     let with = |repair| result(&folder, &["--only", "partial-operation", "--repair", repair], "pytest");
     assert_eq!(ids(&with("true")), ["partial-operation:work"]);
@@ -230,46 +226,44 @@ fn what_the_repair_mends_is_no_finding() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn the_retries_of_the_client_library_are_one_finding() {
-    if has(PYTEST) {
-        let app = "from redis.backoff import NoBackoff\nfrom redis.retry import Retry\n\
+    require(PYTEST);
+    let app = "from redis.backoff import NoBackoff\nfrom redis.retry import Retry\n\
                    db = redis.Redis(retry=Retry(NoBackoff(), 1))\n\
                    def count():\n    db.incr('n')\ndef queue():\n    db.rpush('jobs', 'j')\n";
-        let result =
-            result(project(app, "def test_both():\n    app.count()\n    app.queue()\n"), &[], "pytest");
-        assert_eq!(ids(&result), ["doubled-write:redis-py"]);
-        assert_eq!(result["findings"][0]["affects"], serde_json::json!(["count", "queue"]));
-    }
+    let result = result(project(app, "def test_both():\n    app.count()\n    app.queue()\n"), &[], "pytest");
+    assert_eq!(ids(&result), ["doubled-write:redis-py"]);
+    assert_eq!(result["findings"][0]["affects"], serde_json::json!(["count", "queue"]));
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_call_that_never_ends_after_a_reset_is_a_stall() {
-    if has(PYTEST) {
-        let app = "import threading\ndef fetch():\n    try:\n        return db.get('a')\n    \
+    require(PYTEST);
+    let app = "import threading\ndef fetch():\n    try:\n        return db.get('a')\n    \
                    except redis.ConnectionError:\n        threading.Event().wait()\n";
-        let folder = project(app, "def test_fetch():\n    app.fetch()\n");
-        assert_eq!(ids(&result(folder, &[], "pytest")), ["stall:fetch"]);
-    }
+    let folder = project(app, "def test_fetch():\n    app.fetch()\n");
+    assert_eq!(ids(&result(folder, &[], "pytest")), ["stall:fetch"]);
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn tests_that_need_earlier_ones_or_a_thread_from_their_import_are_judged() {
-    if has(PYTEST) {
-        let app = format!(
-            "import threading\nworker = threading.Thread(target=threading.Event().wait, daemon=True)\nworker.start()\n{LOST_UPDATE}"
-        );
-        let tests = "def test_first():\n    app.db.set('sum', 1)\n\
+    require(PYTEST);
+    let app = format!(
+        "import threading\nworker = threading.Thread(target=threading.Event().wait, daemon=True)\nworker.start()\n{LOST_UPDATE}"
+    );
+    let tests = "def test_first():\n    app.db.set('sum', 1)\n\
                      def test_second():\n    app.add(5)\n    assert app.worker.is_alive() and app.db.get('sum') == '6'\n";
-        let result = result(project(&app, tests), &["--only", "race"], "pytest");
-        assert_eq!(result["findings"][0]["wrong"][0]["expected"], "11", "{result:#}");
-    }
+    let result = result(project(&app, tests), &["--only", "race"], "pytest");
+    assert_eq!(result["findings"][0]["wrong"][0]["expected"], "11", "{result:#}");
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
 fn any_other_command_gets_three_rules_and_is_told_so() {
-    if !has("command -v redis-cli") {
-        return;
-    }
+    require("command -v redis-cli");
     let folder = tempfile::tempdir().expect("a folder");
     let script = "redis-cli SET session:1 ada; redis-cli EXPIRE session:1 60; \
                   redis-cli SET lock:a holder1 NX EX 5; redis-cli DEL lock:a";
@@ -292,10 +286,9 @@ fn any_other_command_gets_three_rules_and_is_told_so() {
 }
 
 #[test]
+#[ignore = "needs ptrace and Python"]
 fn a_scenario_adds_services_which_are_reached_at_localhost() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     let tests = "import socket\ndef test_add():\n    socket.create_connection(('localhost', 5432)).close()\n    app.add(5)\n";
     let folder = project(LOST_UPDATE, tests);
     let service =
@@ -309,11 +302,9 @@ fn a_scenario_adds_services_which_are_reached_at_localhost() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn the_direct_mode_keeps_other_programs_from_the_port_of_the_users_url() {
-    if !has(PYTEST) {
-        return;
-    }
+    require(PYTEST);
     // Nothing connects to this listener. It only stands for the user's server.
     let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = server.local_addr().expect("it is bound").port();

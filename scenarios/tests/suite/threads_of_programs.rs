@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::guests::{has, project, report};
+use crate::guests::{project, report, require};
 
 const HEARTBEAT: &str = "2 endpoint SET heartbeat 1";
 const PRIMARY_VANISHES: &str = "[[fault]]\nat = '2s'\nfault = 'power-loss'\nnode = 'a'\n\
@@ -25,11 +25,9 @@ fn run(course: &str, threads: [&str; 2]) -> Value {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_thread_that_is_never_served_again_fails_beside_a_healthy_one() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     for (course, threads, measure) in [
         (PRIMARY_VANISHES, [HEARTBEAT, "never endpoint SET order 1"], "unended-outages"),
         (PRIMARY_VANISHES, [HEARTBEAT, "2 a SET order 1"], "stopped-loops"),
@@ -50,11 +48,9 @@ fn a_thread_that_is_never_served_again_fails_beside_a_healthy_one() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn a_thread_with_a_long_timeout_gets_the_time_to_recover() {
-    if !has("python3 -V") {
-        return;
-    }
+    require("python3 -V");
     for (course, threads) in [
         (PRIMARY_VANISHES, [HEARTBEAT, "30 endpoint SET order 1"]),
         (ROLES_ARE_SWAPPED, [HEARTBEAT, "never endpoint SET order 1"]),

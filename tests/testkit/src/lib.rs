@@ -1,6 +1,5 @@
 //! Shared code of tests and benchmarks. [`Server`] starts a Redis-compatible server, and [`Connection`] is a blocking
-//! client for it. [`skip`] ends a test whose server is not installed, [`slow_test!`] leaves a slow test to CI, and
-//! [`sample`] shortens a large matrix of cases; `cargo test` ends with a count of all three. This crate is internal.
+//! client for it. [`Authority`] makes certificates, and [`sample`] shortens a large matrix of cases. This crate is internal.
 //!
 //! ```no_run
 //! use std::path::Path;
@@ -17,14 +16,12 @@
 mod authority;
 mod cases;
 mod connection;
-pub mod omissions;
 mod port;
 mod server;
 
 pub use authority::{Authority, TlsClient};
-pub use cases::{in_parallel, leaves_out_slow_test, sample};
+pub use cases::{in_parallel, sample};
 pub use connection::{Connection, ReplicationStream, Request, decode_frame, parse_command};
-pub use omissions::skip;
 pub use port::free_port;
 pub use server::{Address, Server};
 pub use squall_resp::Value;

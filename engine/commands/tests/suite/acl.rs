@@ -62,15 +62,16 @@ const ALIKE: &[&str] = &[
     "AUTH a b c",
 ];
 
-fn both() -> Option<(InProcessEngine, Connection, Oracle)> {
-    let mut oracle = Oracle::start(&[])?;
+fn both() -> (InProcessEngine, Connection, Oracle) {
+    let mut oracle = Oracle::start(&[]);
     let connection = oracle.connect();
-    Some((InProcessEngine::start(Protocol::Resp2), connection, oracle))
+    (InProcessEngine::start(Protocol::Resp2), connection, oracle)
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn rules_are_parsed_as_in_redis() {
-    let Some((mut squall, mut connection, _oracle)) = both() else { return };
+    let (mut squall, mut connection, _oracle) = both();
     let mut wrong = String::new();
     for line in ALIKE {
         let (theirs, ours) = (connection.ask(&split(line)), squall.ask(&split(line)));
@@ -183,8 +184,9 @@ const REQUESTS: &[&str] = &[
 
 /// For all users and requests, both servers allow the request or deny it for the same kind of reason.
 #[test]
+#[ignore = "needs redis-server"]
 fn permissions_equal_those_of_redis() {
-    let Some((mut squall, mut connection, _oracle)) = both() else { return };
+    let (mut squall, mut connection, _oracle) = both();
     let mut wrong = String::new();
     for rules in USERS {
         let create = format!("ACL SETUSER judged reset on nopass {rules}");

@@ -11,6 +11,7 @@ fn compare_clients(script: &str) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn clients_blocked_on_lists_are_served() {
     compare_clients(
         "0: BLPOP a b 0
@@ -68,6 +69,7 @@ fn clients_blocked_on_lists_are_served() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn clients_blocked_on_sorted_sets_are_served() {
     compare_clients(
         "0: BZPOPMIN z y 0
@@ -96,6 +98,7 @@ fn clients_blocked_on_sorted_sets_are_served() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn commands_in_transactions_do_not_block() {
     compare_clients(
         "0: MULTI
@@ -114,6 +117,7 @@ fn commands_in_transactions_do_not_block() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn clients_blocked_on_streams_are_served() {
     compare_clients(
         "0: XADD s 1-1 a 1

@@ -11,6 +11,7 @@ fn compare_clients(script: &str) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn messages_reach_subscribers() {
     compare_clients(
         "0: SUBSCRIBE news weather news
@@ -54,6 +55,7 @@ fn messages_reach_subscribers() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn subscribed_resp2_clients_may_only_send_some_commands() {
     compare_clients(
         "0: SUBSCRIBE a
@@ -84,6 +86,7 @@ fn subscribed_resp2_clients_may_only_send_some_commands() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn resp3_messages_arrive_between_replies() {
     compare_clients(
         "0: HELLO 3
@@ -101,6 +104,7 @@ fn resp3_messages_arrive_between_replies() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn commands_publish_keyspace_events() {
     compare_clients(
         "0: CONFIG SET notify-keyspace-events KEAm

@@ -249,8 +249,9 @@ QUIT
 "#;
 
 #[test]
+#[ignore = "needs redis-server"]
 fn replies_equal_those_of_redis() {
-    let Some(mut oracle) = Oracle::start(&[]) else { return };
+    let mut oracle = Oracle::start(&[]);
     let mut connection = oracle.connect();
     // Values that differ between the two processes from the start.
     let own = Config { enable_debug_command: Protection::Yes, port: 0, hz: 1, ..Config::default() };

@@ -14,19 +14,20 @@ fn words(words: &[&str]) -> Vec<Vec<u8>> {
     words.iter().map(|word| word.as_bytes().to_vec()).collect()
 }
 
-fn both(protocol: Protocol) -> Option<(InProcessEngine, Connection, Oracle)> {
-    let mut oracle = Oracle::start(&[])?;
+fn both(protocol: Protocol) -> (InProcessEngine, Connection, Oracle) {
+    let mut oracle = Oracle::start(&[]);
     let mut connection = oracle.connect();
     if protocol == Protocol::Resp3 {
         connection.ask_words("HELLO 3");
     }
-    Some((InProcessEngine::start(protocol), connection, oracle))
+    (InProcessEngine::start(protocol), connection, oracle)
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn scripts_reply_as_in_redis() {
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
-        let Some((mut squall, mut connection, _oracle)) = both(protocol) else { return };
+        let (mut squall, mut connection, _oracle) = both(protocol);
         let mut wrong = String::new();
         for script in SCRIPTS {
             let request = words(&["EVAL", script, "2", "k1", "k2", "arg1", "2"]);
@@ -43,8 +44,9 @@ fn scripts_reply_as_in_redis() {
 
 /// Requests about functions, which are sent to both servers in this order.
 #[test]
+#[ignore = "needs redis-server"]
 fn functions_reply_as_in_redis() {
-    let Some((mut squall, mut connection, _oracle)) = both(Protocol::Resp2) else { return };
+    let (mut squall, mut connection, _oracle) = both(Protocol::Resp2);
     let mut wrong = String::new();
     for line in include_str!("facts/functions.txt").lines().filter(|line| !line.starts_with('#')) {
         let request: Vec<Vec<u8>> =

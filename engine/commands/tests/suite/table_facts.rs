@@ -89,8 +89,9 @@ fn spec_in_words(spec: &KeySpec) -> String {
 
 /// Compares COMMAND GETKEYS for each kind of key spec.
 #[test]
+#[ignore = "needs redis-server"]
 fn getkeys_finds_the_keys_that_redis_finds() {
-    let Some(mut oracle) = Oracle::start(&[]) else { return };
+    let mut oracle = Oracle::start(&[]);
     let mut connection = oracle.connect();
     let mut squall = crate::oracle::in_process::InProcessEngine::start(squall_resp::Protocol::Resp2);
     for request in [

@@ -11,6 +11,7 @@ fn compare_clients(script: &str) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn readers_are_notified_once_per_read() {
     compare_clients(
         "0: HELLO 3
@@ -56,6 +57,7 @@ fn readers_are_notified_once_per_read() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn broadcasting_clients_are_notified_by_prefix() {
     compare_clients(
         "0: HELLO 3
@@ -82,6 +84,7 @@ fn broadcasting_clients_are_notified_by_prefix() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn opt_in_and_opt_out_select_tracked_reads() {
     compare_clients(
         "0: HELLO 3
@@ -169,6 +172,7 @@ fn events_for_expiry_and_eviction() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_client_that_wakes_a_blocked_one_gets_its_invalidations() {
     compare_clients(
         "0: HELLO 3

@@ -6,7 +6,7 @@ use squall_resp::Value;
 
 use crate::client::Client;
 use crate::dataset::{await_equal, contents, digest};
-use crate::harness::{Program, Server, eventually, installed, path_text, run};
+use crate::harness::{Program, Server, eventually, path_text, require, run};
 use crate::load::WriteLoad;
 
 const ON: [&str; 2] = ["--appendonly", "yes"];
@@ -60,17 +60,17 @@ fn stop(mut second: Server, first: &Server, program: Program, expected: &str) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_reads_and_continues_our_log() {
-    if installed("redis-server") {
-        exchange(Program::Squall, Program::Redis);
-    }
+    require("redis-server");
+    exchange(Program::Squall, Program::Redis);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn we_read_and_continue_the_log_of_redis() {
-    if installed("redis-server") {
-        exchange(Program::Redis, Program::Squall);
-    }
+    require("redis-server");
+    exchange(Program::Redis, Program::Squall);
 }
 
 /// Acknowledged writes survive a kill, also during rewrites.

@@ -10,7 +10,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::{
-    Program, Server, copy_folder, eventually, free_port, installed, is_listening, path_text, run,
+    Program, Server, copy_folder, eventually, free_port, is_listening, path_text, require, run,
 };
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
@@ -87,10 +87,9 @@ fn value(text: &str) -> Result<Option<String>, String> {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn encrypted_and_continuous_backups_work_with_a_real_s3_server() {
-    if !installed("minio") {
-        return;
-    }
+    require("minio");
     let mut target = Target::folder();
     let data = target.scratch.path().join("minio");
     // A folder of the server's directory is a bucket.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use squall_resp::Value;
 
 use crate::client::Client;
-use crate::harness::{Program, Server, eventually, free_port, installed, run, words};
+use crate::harness::{Program, Server, eventually, free_port, require, run, words};
 
 pub struct Nodes {
     pub servers: Vec<Server>,
@@ -306,10 +306,9 @@ pub fn missing_of_fill(port: &str) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn six_make_a_cluster_that_heals_from_a_killed_primary() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let mut nodes = Nodes::create([Program::Squall; 6]);
     let port = nodes.servers[0].port().to_string();
     fill(&port);
@@ -332,10 +331,10 @@ fn six_make_a_cluster_that_heals_from_a_killed_primary() {
 }
 
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn squall_and_redis_gossip_vote_and_hand_over_to_one_another() {
-    if !installed("redis-cli") || !installed("redis-server") {
-        return;
-    }
+    require("redis-cli");
+    require("redis-server");
     use Program::{Redis, Squall};
     // redis-cli pairs 0 with 4, 1 with 5, 2 with 3: each shard has one server of either kind.
     let nodes = Nodes::create([Redis, Squall, Redis, Squall, Squall, Redis]);
@@ -370,10 +369,10 @@ fn squall_and_redis_gossip_vote_and_hand_over_to_one_another() {
 
 /// The node is silent in the meantime, because it has one thread.
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn a_command_that_takes_longer_than_the_node_timeout_is_no_death() {
-    if !installed("redis-cli") || !installed("redis-server") {
-        return;
-    }
+    require("redis-cli");
+    require("redis-server");
     let is_judged = (0..3).any(|_| judge_a_long_command());
     assert!(is_judged, "in each of three clusters, a transaction took longer than a node is spared for");
 }

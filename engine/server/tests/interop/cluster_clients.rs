@@ -1,7 +1,7 @@
 //! redis-py's RedisCluster and ioredis's Cluster write while a primary is killed.
 
 use crate::cluster::Nodes;
-use crate::harness::{Program, installed, words};
+use crate::harness::{Program, require, words};
 use crate::ioredis::ioredis_path;
 use crate::redis_py::python_with_redis;
 
@@ -9,20 +9,18 @@ const PYTHON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/cluster
 const JAVASCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/cluster_ioredis.js");
 
 #[test]
+#[ignore = "needs redis-cli and Python"]
 fn redis_py_writes_on_while_a_primary_is_killed() {
-    let Some(python) = python_with_redis().filter(|_| installed("redis-cli")) else {
-        squall_testkit::skip("no python3 with the redis package");
-        return;
-    };
+    require("redis-cli");
+    let python = python_with_redis();
     writes_on(&[python, PYTHON]);
 }
 
 #[test]
+#[ignore = "needs redis-cli and Node.js"]
 fn ioredis_writes_on_while_a_primary_is_killed() {
-    let Some(path) = ioredis_path().filter(|_| installed("redis-cli")) else {
-        squall_testkit::skip("no node with the ioredis package");
-        return;
-    };
+    require("redis-cli");
+    let path = ioredis_path();
     writes_on(&["env", &path, "node", JAVASCRIPT]);
 }
 

@@ -3,7 +3,7 @@
 use squall_resp::Value;
 
 use crate::cluster::{Nodes, check_fill, fill, start_node};
-use crate::harness::{Program, Server, eventually, installed, run};
+use crate::harness::{Program, Server, eventually, require, run};
 
 /// Its output, and whether it succeeded. It asks before it takes a slot for good, whatever its options are.
 fn manage(words: &[&str]) -> (bool, String) {
@@ -32,10 +32,9 @@ fn slots_of(server: &Server) -> usize {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn nodes_are_added_balanced_and_removed() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let nodes = Nodes::create([Program::Squall; 6]);
     let entry = format!("127.0.0.1:{}", nodes.servers[0].port());
     fill(&nodes.servers[0].port().to_string());
@@ -86,10 +85,9 @@ fn nodes_are_added_balanced_and_removed() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn what_is_broken_is_fixed_and_what_is_elsewhere_imported() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let nodes = Nodes::create([Program::Squall; 6]);
     let entry = format!("127.0.0.1:{}", nodes.servers[0].port());
     let port = nodes.servers[0].port().to_string();

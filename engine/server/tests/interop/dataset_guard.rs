@@ -5,7 +5,7 @@ use squall_resp::Value;
 
 use crate::dataset::await_equal;
 use crate::harness::Program::{Redis, Squall};
-use crate::harness::{Program, Server, eventually, installed};
+use crate::harness::{Program, Server, eventually, require};
 use crate::proxy::Proxy;
 
 const KEYS: i64 = 50;
@@ -33,10 +33,9 @@ fn link_is_up(server: &Server) -> bool {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_redis_that_comes_back_empty_wipes_nobody() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let (first, address, second) = pair(Redis, Squall);
     first.signal("KILL");
     drop(first);
@@ -51,10 +50,9 @@ fn a_redis_that_comes_back_empty_wipes_nobody() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_redis_that_comes_back_with_its_data_is_followed() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let (first, address, second) = pair(Redis, Squall);
     eventually("the child of the synchronisation has ended", || first.info("rdb_bgsave_in_progress") == "0");
     first.client().done(&["SAVE"]);
@@ -71,10 +69,9 @@ fn a_redis_that_comes_back_with_its_data_is_followed() {
 
 /// A redis-server that was promoted after it had the data from Squall gives them back without an id.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_dataset_that_comes_back_from_redis_is_known() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let (first, _address, second) = pair(Squall, Redis);
     second.client().done(&["REPLICAOF", "NO", "ONE"]);
     second.client().done(&["SET", "after", "1"]);
@@ -91,10 +88,9 @@ fn a_dataset_that_comes_back_from_redis_is_known() {
 
 /// A redis-server as the replica behaves as always. The additional fields in the file do not disturb it.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_redis_replica_takes_whatever_its_primary_has() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let (first, address, second) = pair(Squall, Redis);
     let files = first.directory();
     drop(first);

@@ -9,7 +9,7 @@ use squall_resp::Value;
 use squall_testkit::{Authority, TlsClient};
 
 use crate::dataset::await_equal;
-use crate::harness::{PATIENCE, Program, Server, eventually, free_port, installed, run};
+use crate::harness::{PATIENCE, Program, Server, eventually, free_port, require, run};
 
 /// Options of a server with the certificate `server`, beside `--port`.
 fn options(authority: &Authority, tls_port: u16, more: &[&str]) -> Vec<String> {
@@ -67,10 +67,9 @@ pub fn shown_certificate(client: &TlsClient) -> X509 {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn clients_need_the_certificates_that_they_are_asked_for() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let (authority, port) = prepared();
     authority.certify("client");
     let server = start(Program::Squall, &options(&authority, port, &[]));
@@ -97,10 +96,9 @@ fn clients_need_the_certificates_that_they_are_asked_for() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn replication_is_encrypted_in_both_directions() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     for (primary, replica) in [
         (Program::Squall, Program::Redis),
         (Program::Redis, Program::Squall),
@@ -123,10 +121,9 @@ fn replication_is_encrypted_in_both_directions() {
 
 /// Two nodes are Squall's and one is Redis's. Clients connect with and without TLS.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_cluster_is_encrypted_and_sends_clients_to_ports_like_the_one_they_came_to() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let (authority, _) = prepared();
     let nodes = [Program::Squall, Program::Squall, Program::Redis].map(|program| {
         let (tls_port, bus) = (free_port(), free_port().to_string());
@@ -201,10 +198,9 @@ fn a_session_is_resumed_within_its_lifetime_if_the_cache_is_on() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_key_may_be_encrypted() {
-    if !installed("openssl") {
-        return;
-    }
+    require("openssl");
     let (authority, port) = prepared();
     let (key, encrypted) = (authority.file("server.key"), authority.file("encrypted.key"));
     let words = ["pkcs8", "-topk8", "-in", &key, "-out", &encrypted, "-passout", "pass:of ours"];

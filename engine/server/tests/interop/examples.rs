@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::harness::{Program, Server, installed, words};
+use crate::harness::{Program, Server, require, words};
 use crate::ioredis::ioredis_path;
 use crate::redis_py::python_with_redis;
 
@@ -11,27 +11,21 @@ const NEWER: [&str; 5] = ["product_search", "seen_before", "semantic_cache", "se
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/patterns");
 
 #[test]
+#[ignore = "needs Python"]
 fn the_python_examples_print_what_they_promise() {
-    match python_with_redis() {
-        Some(python) => check("python", "py", &[python]),
-        None => squall_testkit::skip("no python3 with the redis package"),
-    }
+    check("python", "py", &[python_with_redis()]);
 }
 
 #[test]
+#[ignore = "needs Node.js"]
 fn the_javascript_examples_print_what_they_promise() {
-    match ioredis_path() {
-        Some(path) => check("javascript", "js", &[&path, "node"]),
-        None => squall_testkit::skip("no node with the ioredis package"),
-    }
+    check("javascript", "js", &[&ioredis_path(), "node"]);
 }
 
 /// Runs each example of a folder with `interpreter` on both servers.
 fn check(folder: &str, extension: &str, interpreter: &[&str]) {
-    let programs = [Program::Squall, Program::Redis];
-    let programs =
-        programs.into_iter().filter(|program| *program == Program::Squall || installed("redis-server"));
-    for program in programs {
+    require("redis-server");
+    for program in [Program::Squall, Program::Redis] {
         let server = Server::start(program, &[]);
         let url = format!("REDIS_URL=redis://127.0.0.1:{}", server.port());
         let outputs = fs::read_dir(format!("{EXAMPLES}/output")).expect("the expected outputs are there");

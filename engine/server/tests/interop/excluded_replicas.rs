@@ -18,10 +18,9 @@ fn acknowledgements(primary: &Server, timeout_ms: &str) -> i64 {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_replica_waits_with_its_data_until_the_key_that_it_cannot_load_is_gone() {
-    if !Program::Redis.is_installed() {
-        return;
-    }
+    Program::Redis.require();
     let primary = Server::squall(&[]);
     let replica = Server::start(Program::Redis, &[]);
     follow(&replica, &primary);
@@ -50,10 +49,9 @@ fn a_replica_waits_with_its_data_until_the_key_that_it_cannot_load_is_gone() {
 
 /// The replica has a password that the primary does not know, so it may be a release that understands everything.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_replica_that_does_not_say_what_it_is_counts_until_a_write_is_in_doubt() {
-    if !Program::Redis.is_installed() {
-        return;
-    }
+    Program::Redis.require();
     let primary = Server::squall(&[]);
     let port = primary.port().to_string();
     let replica = Server::start(Program::Redis, &[]);
@@ -82,10 +80,9 @@ fn a_replica_that_does_not_say_what_it_is_counts_until_a_write_is_in_doubt() {
 
 /// Redis would end if it got this library in a full sync.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_replica_gets_no_dataset_with_a_library_that_it_cannot_load() {
-    if !Program::Redis.is_installed() {
-        return;
-    }
+    Program::Redis.require();
     let primary = Server::squall(&[]);
     let code = "#!lua name=valkeys\nserver.register_function('one', function() return 1 end)";
     primary.client().done(&["FUNCTION", "LOAD", code]);
@@ -106,10 +103,9 @@ fn a_replica_gets_no_dataset_with_a_library_that_it_cannot_load() {
 
 /// Redis would refuse the SELECT, and apply the write to database 0.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_replica_in_a_cluster_gets_no_write_to_a_database_that_it_lacks() {
-    if !Program::Redis.is_installed() {
-        return;
-    }
+    Program::Redis.require();
     let [primary_bus, replica_bus] = [free_port(), free_port()].map(|port| port.to_string());
     let primary = Server::squall(&[
         "--cluster-enabled",
@@ -141,10 +137,9 @@ fn a_replica_in_a_cluster_gets_no_write_to_a_database_that_it_lacks() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_replica_gets_no_write_beyond_its_number_of_databases() {
-    if !Program::Redis.is_installed() {
-        return;
-    }
+    Program::Redis.require();
     let primary = Server::squall(&["--databases", "32"]);
     let replica = Server::start(Program::Redis, &[]);
     follow(&replica, &primary);

@@ -3,7 +3,7 @@
 use Program::{Redis, Squall};
 
 use crate::dataset::await_equal;
-use crate::harness::{Program, Server, eventually, installed};
+use crate::harness::{Program, Server, eventually, require};
 use crate::load::WriteLoad;
 
 /// Holds everything that the load writes while a link is down.
@@ -35,9 +35,7 @@ pub fn fail_over(from: &Server, to: &Server) {
 
 /// The role moves back and forth during writes. No server needs a second full synchronisation, so no write was lost.
 fn there_and_back(one: Program, other: Program) {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let (one, other) = (Server::start(one, &LARGE_BACKLOG), Server::start(other, &LARGE_BACKLOG));
     one.client().done(&["SET", "first", "1"]);
     follow(&other, &one);
@@ -54,16 +52,19 @@ fn there_and_back(one: Program, other: Program) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn squall_hands_over_to_redis_and_back() {
     there_and_back(Squall, Redis);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_hands_over_to_squall_and_back() {
     there_and_back(Redis, Squall);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn squall_hands_over_to_squall_and_back() {
     there_and_back(Squall, Squall);
 }
@@ -71,9 +72,7 @@ fn squall_hands_over_to_squall_and_back() {
 /// The replica is killed under load and starts from its files. Then the primary is killed, returns with a history of
 /// its own, and the replica follows it.
 fn kills(primary: Program, replica: Program) {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let first = Server::start(primary, &LARGE_BACKLOG);
     let second = Server::start(replica, &LARGE_BACKLOG);
     let (first_files, second_files) = (first.directory(), second.directory());
@@ -106,11 +105,13 @@ fn kills(primary: Program, replica: Program) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn squall_and_its_redis_replica_are_killed() {
     kills(Squall, Redis);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_and_its_squall_replica_are_killed() {
     kills(Redis, Squall);
 }

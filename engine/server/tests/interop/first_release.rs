@@ -8,7 +8,7 @@ use std::sync::Arc;
 use squall_resp::Value;
 use tempfile::TempDir;
 
-use crate::harness::{Program, Server, eventually, installed, words};
+use crate::harness::{Program, Server, eventually, require, words};
 
 fn kept(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/first-release").join(name)
@@ -34,22 +34,22 @@ fn answers(server: &Server) -> String {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn a_snapshot_opens() {
-    if installed("redis-cli") {
-        assert_eq!(answers(&open(&["dump.rdb"], &[])), text("answers.txt"));
-    }
+    require("redis-cli");
+    assert_eq!(answers(&open(&["dump.rdb"], &[])), text("answers.txt"));
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn an_append_only_file_opens() {
     const FILES: &[&str] = &[
         "appendonlydir/appendonly.aof.manifest",
         "appendonlydir/appendonly.aof.2.base.rdb",
         "appendonlydir/appendonly.aof.2.incr.aof",
     ];
-    if installed("redis-cli") {
-        assert_eq!(answers(&open(FILES, &["--appendonly", "yes"])), text("answers.txt"));
-    }
+    require("redis-cli");
+    assert_eq!(answers(&open(FILES, &["--appendonly", "yes"])), text("answers.txt"));
 }
 
 #[test]

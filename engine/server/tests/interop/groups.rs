@@ -30,11 +30,9 @@ fn ports(members: &[Server]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn redis_py_loses_nothing_when_the_primary_of_a_group_crashes() {
-    let Some(python) = python_with_redis() else {
-        squall_testkit::skip("no python3 with the redis package");
-        return;
-    };
+    let python = python_with_redis();
     let members = group(&[]);
     let ports = ports(&members);
     let said = words(
@@ -46,11 +44,9 @@ fn redis_py_loses_nothing_when_the_primary_of_a_group_crashes() {
 }
 
 #[test]
+#[ignore = "needs Node.js"]
 fn ioredis_loses_nothing_when_the_primary_of_a_group_crashes() {
-    let Some(path) = ioredis_path() else {
-        squall_testkit::skip("no node with the ioredis package");
-        return;
-    };
+    let path = ioredis_path();
     let members = group(&["--appendonly", "yes"]);
     let ports = ports(&members);
     let command =

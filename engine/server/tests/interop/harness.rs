@@ -30,8 +30,8 @@ pub enum Program {
 }
 
 impl Program {
-    pub fn is_installed(self) -> bool {
-        installed(path_text(&self.path()))
+    pub fn require(self) {
+        require(path_text(&self.path()));
     }
 
     pub fn path(self) -> PathBuf {
@@ -242,14 +242,12 @@ pub fn eventually(what: impl Display, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Whether a program is installed. If not, prints that the test is skipped.
-pub fn installed(program: &str) -> bool {
+/// Fails the test if a program is not installed.
+#[track_caller]
+pub fn require(program: &str) {
     let asked = if program == "openssl" { "version" } else { "--version" };
-    let there = Command::new(program).arg(asked).output().is_ok_and(|output| output.status.success());
-    if !there {
-        squall_testkit::skip(&format!("{program} is not installed"));
-    }
-    there
+    let is_there = Command::new(program).arg(asked).output().is_ok_and(|output| output.status.success());
+    assert!(is_there, "{program} is not installed");
 }
 
 /// Runs a program with a time limit.

@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use squall_resp::{Value, encode_command};
 
 use crate::client::Client;
-use crate::harness::{Server, eventually, installed, words};
+use crate::harness::{Server, eventually, require, words};
 
 const THREADS: [&str; 2] = ["--io-threads", "3"];
 
@@ -214,10 +214,9 @@ fn requests_behind_a_waiting_one_wait_too() {
 }
 
 #[test]
+#[ignore = "needs redis-benchmark"]
 fn redis_benchmark_runs_with_io_threads() {
-    if !installed("redis-benchmark") {
-        return;
-    }
+    require("redis-benchmark");
     let server = Server::squall(&["--io-threads", "4", "--appendonly", "yes"]);
     let port = server.port().to_string();
     let arguments = ["-p", &port, "-t", "set,get,lpush,lpop", "-n", "20000", "-c", "60", "-P", "4", "-q"];

@@ -3,7 +3,7 @@
 use squall_resp::Value;
 
 use crate::cluster::{check_fill, fill};
-use crate::harness::{Server, eventually, free_port, installed, is_listening};
+use crate::harness::{Server, eventually, free_port, is_listening, require};
 
 /// A port whose bus port is free, too.
 fn port() -> u16 {
@@ -20,10 +20,9 @@ fn await_plan(node: &Server, first_words: &str) {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn equal_nodes_form_a_cluster_that_grows_shrinks_and_takes_a_forgotten_node_back() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let first = port();
     let seeds = format!("localhost:{first}");
     let options = ["--cluster-enabled", "yes", "--cluster-seeds", &seeds, "--cluster-expect", "6"];

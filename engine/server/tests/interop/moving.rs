@@ -98,8 +98,10 @@ impl Writer {
 
 /// The way back begins with a full synchronisation, too, so that each side loads a whole dataset of the other.
 #[test]
+#[ignore = "needs Redis 8.10 and Valkey"]
 fn a_server_moves_in_and_out_again() {
-    for other in [NewestRedis, Valkey].into_iter().filter(|other| other.is_installed()) {
+    for other in [NewestRedis, Valkey] {
+        other.require();
         let (old, new) = (Server::start(other, &[]), Server::squall(&[]));
         let writer = Writer::start([&old, &new], other);
         writer.advance();
@@ -165,11 +167,10 @@ fn assert_same_listpacks(copy: &Server, original: &Server, way: &str) {
 
 /// Moves the keys to Squall in a full sync, and from there to new servers in each way that one server has.
 #[test]
+#[ignore = "needs Redis 8.10, Valkey and redis-server"]
 fn the_lengths_that_only_some_servers_pad_move_in_and_out_again() {
     for (other, padding) in [(Program::Redis, "yes"), (NewestRedis, "no"), (Valkey, "no")] {
-        if !other.is_installed() {
-            continue;
-        }
+        other.require();
         let original = Server::start(other, &LARGE_LISTPACKS);
         write_padded_lengths(&original);
         let squall = Server::squall(&LARGE_LISTPACKS);
@@ -201,9 +202,12 @@ fn the_lengths_that_only_some_servers_pad_move_in_and_out_again() {
 
 /// Each of the three servers refuses the RDB version of another one, or its lengths.
 #[test]
+#[ignore = "needs Redis 8.10, Valkey and redis-server"]
 fn a_restored_key_reaches_a_replica_that_cannot_read_its_payload() {
     let routes = [(NewestRedis, Program::Redis), (Valkey, NewestRedis), (Program::Redis, Valkey)];
-    for (from, to) in routes.into_iter().filter(|(from, to)| from.is_installed() && to.is_installed()) {
+    for (from, to) in routes {
+        from.require();
+        to.require();
         let source = Server::start(from, &LARGE_LISTPACKS);
         write_padded_lengths(&source);
         let squall = Server::squall(&LARGE_LISTPACKS);
@@ -262,9 +266,7 @@ fn id_of(node: &Server) -> String {
 
 /// Each primary has a replica of the other kind.
 fn slots_move_there_and_back(other: Program) {
-    if !other.is_installed() {
-        return;
-    }
+    other.require();
     let pair = Pair::start(other);
     let (theirs, ours) = (&pair.theirs, &pair.ours);
     let replicas = [pair.add_replica(Squall, theirs), pair.add_replica(other, ours)];
@@ -284,18 +286,22 @@ fn slots_move_there_and_back(other: Program) {
 }
 
 #[test]
+#[ignore = "needs Redis 8.10"]
 fn slots_move_from_redis_and_back() {
     slots_move_there_and_back(NewestRedis);
 }
 
 #[test]
+#[ignore = "needs Valkey"]
 fn slots_move_from_valkey_and_back() {
     slots_move_there_and_back(Valkey);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and Valkey"]
 fn a_slot_moves_out_with_the_lengths_that_the_target_does_not_pad() {
-    for other in [NewestRedis, Valkey].into_iter().filter(|other| other.is_installed()) {
+    for other in [NewestRedis, Valkey] {
+        other.require();
         let pair = Pair::start(other);
         let text = "x".repeat(PADDED_LENGTHS[0]);
         let mut client = pair.ours.client();
@@ -309,8 +315,10 @@ fn a_slot_moves_out_with_the_lengths_that_the_target_does_not_pad() {
 
 /// Redis itself would take the slot without the key.
 #[test]
+#[ignore = "needs Redis 8.10 and Valkey"]
 fn a_slot_stays_if_the_target_cannot_hold_one_of_its_keys() {
-    for other in [NewestRedis, Valkey].into_iter().filter(|other| other.is_installed()) {
+    for other in [NewestRedis, Valkey] {
+        other.require();
         let pair = Pair::start(other);
         assert_eq!(ask(&pair.ours, "SADDEX foo EX 1000 MEMBERS 1 a"), Value::Integer(1));
         let before = digest(&mut pair.ours.client());
@@ -322,10 +330,9 @@ fn a_slot_stays_if_the_target_cannot_hold_one_of_its_keys() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.10"]
 fn the_secret_of_the_bus_replaces_a_password_only_where_that_is_allowed() {
-    if !NewestRedis.is_installed() {
-        return;
-    }
+    NewestRedis.require();
     let pair = Pair::start(NewestRedis);
     let mut operator = pair.ours.client();
     operator.done(&["CONFIG", "SET", "requirepass", "password"]);
@@ -341,10 +348,9 @@ fn the_secret_of_the_bus_replaces_a_password_only_where_that_is_allowed() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.10"]
 fn a_damaged_file_of_redis_is_refused_with_the_place_and_left_alone() {
-    if !NewestRedis.is_installed() {
-        return;
-    }
+    NewestRedis.require();
     let redis = Server::start(NewestRedis, &["--rdbchecksum", "no"]);
     for line in ["XADD events IDMP p 1 * a 1", "XGROUP CREATE events g 0", "SAVE"] {
         ask(&redis, line);

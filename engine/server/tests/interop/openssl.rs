@@ -6,7 +6,7 @@ use std::path::Path;
 use squall_resp::Value;
 use tempfile::TempDir;
 
-use crate::harness::{Program, Server, eventually, free_port, installed, path_text, run};
+use crate::harness::{Program, Server, eventually, free_port, path_text, require, run};
 
 /// Runs `openssl` in a new directory, once for each line.
 fn made(lines: &[&str]) -> TempDir {
@@ -41,10 +41,10 @@ fn ping(directory: &Path, names: [&str; 3], port: u16, more: &[&str]) -> String 
 }
 
 #[test]
+#[ignore = "needs redis-cli and openssl"]
 fn one_certificate_may_be_everybodys() {
-    if !installed("openssl") || !installed("redis-cli") {
-        return;
-    }
+    require("openssl");
+    require("redis-cli");
     let directory = made(&[ONE_FOR_ALL]);
     let (names, port) = (["one.crt", "one.key", "one.crt"], free_port());
     let primary = start(directory.path(), names, port, &[]);
@@ -60,10 +60,10 @@ fn one_certificate_may_be_everybodys() {
 }
 
 #[test]
+#[ignore = "needs redis-cli and openssl"]
 fn certificates_without_extensions_are_believed() {
-    if !installed("openssl") || !installed("redis-cli") {
-        return;
-    }
+    require("openssl");
+    require("redis-cli");
     let directory = made(&[
         "req -x509 -nodes -newkey rsa:2048 -keyout ca.key -out ca.crt -days 9 -subj /CN=authority",
         "req -nodes -newkey rsa:2048 -keyout a.key -out a.csr -subj /CN=a",
@@ -91,10 +91,10 @@ fn certificates_without_extensions_are_believed() {
 }
 
 #[test]
+#[ignore = "needs redis-cli and openssl"]
 fn keys_in_other_forms_are_read_or_explained() {
-    if !installed("openssl") || !installed("redis-cli") {
-        return;
-    }
+    require("openssl");
+    require("redis-cli");
     let directory = made(&[
         ONE_FOR_ALL,
         "pkcs8 -topk8 -v2 des3 -in one.key -out des3.key -passout pass:word",

@@ -1,12 +1,11 @@
 //! The default tests of redis-benchmark, which must finish without an error.
 
-use crate::harness::{Server, installed, words};
+use crate::harness::{Server, require, words};
 
 #[test]
+#[ignore = "needs redis-benchmark"]
 fn the_usual_tests_run_with_and_without_pipelining() {
-    if !installed("redis-benchmark") {
-        return;
-    }
+    require("redis-benchmark");
     let server = Server::squall(&[]);
     let port = server.port().to_string();
     for extra in [&["-P", "1"][..], &["-P", "16"], &["-P", "16", "-r", "1000", "-d", "5000"], &["-3"]] {

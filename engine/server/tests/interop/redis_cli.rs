@@ -5,17 +5,16 @@ use std::fmt::Write;
 use std::process::Command;
 
 use crate::dataset;
-use crate::harness::{Program, Server, installed, path_text, run, words};
+use crate::harness::{Program, Server, path_text, require, run, words};
 
 fn redis_cli(server: &Server, arguments: &[&str], input: &str) -> String {
     words("redis-cli", &[&["-p", &server.port().to_string()], arguments].concat(), input.as_bytes())
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn single_commands_and_scripts() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let server = Server::squall(&[]);
     assert_eq!(redis_cli(&server, &["SET", "greeting", "hello world"], ""), "OK\n");
     assert_eq!(redis_cli(&server, &["GET", "greeting"], ""), "hello world\n");
@@ -38,10 +37,10 @@ fn single_commands_and_scripts() {
 
 /// Interactive input: the prompt follows the database and the transaction.
 #[test]
+#[ignore = "needs redis-cli and Python"]
 fn a_session_at_a_terminal() {
-    if !installed("redis-cli") || !installed("python3") {
-        return;
-    }
+    require("redis-cli");
+    require("python3");
     let server = Server::squall(&[]);
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/terminal.py");
     let said = words("python3", &[script, &server.port().to_string()], b"");
@@ -49,10 +48,9 @@ fn a_session_at_a_terminal() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn reports_about_the_server() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let server = Server::squall(&[]);
     server.client().done(&["MSET", "small", "x", "big", &"x".repeat(5_000)]);
     let report = redis_cli(&server, &["--bigkeys"], "");
@@ -78,10 +76,9 @@ fn reports_about_the_server() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn mass_insertion() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let server = Server::squall(&[]);
     let mut commands = String::new();
     for number in 0..50_000 {
@@ -95,10 +92,10 @@ fn mass_insertion() {
 
 /// `--rdb` acts as a replica. The real server must load the file.
 #[test]
+#[ignore = "needs redis-server and redis-cli"]
 fn a_backup_that_redis_server_loads() {
-    if !installed("redis-cli") || !installed("redis-server") {
-        return;
-    }
+    require("redis-cli");
+    require("redis-server");
     let server = Server::squall(&[]);
     let mut client = server.client();
     for number in 0..2_000 {

@@ -5,7 +5,7 @@ use Program::{Redis, Squall};
 use squall_resp::Value;
 
 use crate::dataset::{await_equal, digest};
-use crate::harness::{Program, Server, eventually, installed};
+use crate::harness::{Program, Server, eventually, require};
 use crate::load::WriteLoad;
 use crate::proxy::Proxy;
 
@@ -42,9 +42,7 @@ fn fill(server: &Server) {
 /// A full synchronisation under load. Then the link breaks on the primary's side and on the replica's, and each time a
 /// partial synchronisation follows.
 fn full_then_partial(primary: Program, replica: Program, options: &[&str]) {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let options = [&LARGE_BACKLOG, options].concat();
     let (primary, replica) = (Server::start(primary, &options), Server::start(replica, &options));
     fill(&primary);
@@ -66,31 +64,33 @@ fn full_then_partial(primary: Program, replica: Program, options: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_follows_squall() {
     full_then_partial(Squall, Redis, &[]);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn squall_follows_redis() {
     full_then_partial(Redis, Squall, &[]);
 }
 
 /// The dataset with its length first, instead of an end mark.
 #[test]
+#[ignore = "needs redis-server"]
 fn squall_follows_redis_that_sends_a_file() {
     full_then_partial(Redis, Squall, &["--repl-diskless-sync", "no"]);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn squall_follows_squall() {
     full_then_partial(Squall, Squall, &[]);
 }
 
 /// A small backlog has lost what the replica missed, so a full synchronisation is needed.
 fn overflow(primary: Program, replica: Program) {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let primary = Server::start(primary, &["--repl-backlog-size", "16kb"]);
     let replica = Server::start(replica, &[]);
     let proxy = Proxy::to(&primary);
@@ -109,11 +109,13 @@ fn overflow(primary: Program, replica: Program) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_backlog_overflows_under_a_redis_replica() {
     overflow(Squall, Redis);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_backlog_overflows_under_a_squall_replica() {
     overflow(Redis, Squall);
 }
@@ -121,9 +123,7 @@ fn a_backlog_overflows_under_a_squall_replica() {
 /// A chain of servers. The link in the middle breaks and returns, and the last server needs no second full
 /// synchronisation.
 fn chain(programs: [Program; 3]) {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let [head, middle, tail] = programs.map(|program| Server::start(program, &LARGE_BACKLOG));
     fill(&head);
     let cable = Proxy::to(&head);
@@ -145,11 +145,13 @@ fn chain(programs: [Program; 3]) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_chain_with_redis_in_the_middle() {
     chain([Squall, Redis, Squall]);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_chain_with_squall_in_the_middle() {
     chain([Redis, Squall, Redis]);
 }
@@ -157,9 +159,7 @@ fn a_chain_with_squall_in_the_middle() {
 /// The primary fails, one replica is promoted, and the other follows it with a partial synchronisation, because both
 /// know the shared history.
 fn promotion(first: Program, promoted: Program, other: Program) {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let [first, promoted, other] =
         [first, promoted, other].map(|program| Server::start(program, &LARGE_BACKLOG));
     fill(&first);
@@ -185,21 +185,22 @@ fn promotion(first: Program, promoted: Program, other: Program) {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_is_promoted_and_squall_joins_it() {
     promotion(Squall, Redis, Squall);
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn squall_is_promoted_and_redis_joins_it() {
     promotion(Redis, Squall, Redis);
 }
 
 /// Keys expire when the primary says so. A replica refuses writes, and names its primary.
 #[test]
+#[ignore = "needs redis-server"]
 fn what_clients_see_of_replication() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     for (primary, replica) in [(Squall, Redis), (Redis, Squall)] {
         let (primary, replica) = (Server::start(primary, &[]), Server::start(replica, &[]));
         follow(&replica, primary.port());
@@ -231,10 +232,9 @@ fn what_clients_see_of_replication() {
 
 /// FLUSHALL, SWAPDB and a change of primaries reach the replica, too.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_replica_changes_its_primary() {
-    if !installed("redis-server") {
-        return;
-    }
+    require("redis-server");
     let (squall, redis) = (Server::start(Squall, &[]), Server::start(Redis, &[]));
     let replica = Server::start(Squall, &[]);
     fill(&squall);

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::encryption::{connect, ping, shown_certificate};
 use crate::harness::{
-    PATIENCE, Program, Server, eventually, free_port, installed, is_listening, path_text, run, words,
+    PATIENCE, Program, Server, eventually, free_port, is_listening, path_text, require, run, words,
 };
 use crate::redis_py::python_with_redis;
 
@@ -84,11 +84,10 @@ impl Drop for Sentinel {
 }
 
 #[test]
+#[ignore = "needs redis-server and Python"]
 fn a_mixed_quorum_replaces_a_primary_and_redis_py_follows() {
-    let Some(python) = python_with_redis().filter(|_| installed("redis-server")) else {
-        squall_testkit::skip("no python3 with the redis package, or no redis-server");
-        return;
-    };
+    require("redis-server");
+    let python = python_with_redis();
     let primary = Server::start(Program::Redis, &[]);
     let port = primary.port().to_string();
     let replicas = [Program::Squall, Program::Redis]
@@ -124,10 +123,9 @@ fn a_mixed_quorum_replaces_a_primary_and_redis_py_follows() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn a_redis_replica_replaces_a_primary_that_returns_empty() {
-    if !installed("redis-server") {
-        return squall_testkit::skip("no redis-server");
-    }
+    require("redis-server");
     let primary = Server::squall(&[]);
     let port = primary.port();
     primary.client().ask(&["SET", "kept", "1"]);
@@ -267,12 +265,10 @@ fn commands_of(client: &mut Client) -> Vec<(String, i64)> {
 }
 
 #[test]
+#[ignore = "needs Redis 8.10, Valkey and redis-server"]
 fn each_category_allows_and_forbids_the_same_commands_as_at_a_real_sentinel() {
     for program in [Program::Redis, Program::NewestRedis, Program::Valkey] {
-        if !program.is_installed() {
-            squall_testkit::skip(&format!("no {}", program.path().display()));
-            continue;
-        }
+        program.require();
         let plain = Sentinel::configured(program, "");
         let mut client = Client::connect(plain.port);
         // Each user is named after its last rule.

@@ -9,7 +9,7 @@ use squall_resp::Value;
 
 use crate::client::Client;
 use crate::cluster::{Nodes, start_node};
-use crate::harness::{Program, Server, eventually, installed};
+use crate::harness::{Program, Server, eventually, require};
 
 const COUNTERS: usize = 60;
 
@@ -89,10 +89,9 @@ fn latest_state(nodes: &Nodes, node: usize) -> String {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn slots_move_while_somebody_writes() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let nodes = Nodes::create([Program::Squall; 6]);
     let entry = nodes.servers[0].port().to_string();
     crate::cluster::fill(&entry);
@@ -119,10 +118,9 @@ fn slots_move_while_somebody_writes() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn a_migration_survives_the_death_of_its_target_and_of_its_source() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let mut nodes = Nodes::create([Program::Squall; 6]);
     let entry = nodes.servers[2].port().to_string();
     crate::cluster::fill(&entry);
@@ -147,10 +145,9 @@ fn a_migration_survives_the_death_of_its_target_and_of_its_source() {
 }
 
 #[test]
+#[ignore = "needs redis-cli"]
 fn what_cannot_be_moved_is_refused() {
-    if !installed("redis-cli") {
-        return;
-    }
+    require("redis-cli");
     let nodes = Nodes::create([Program::Squall; 6]);
     let mut client = nodes.servers[0].client();
     let other = nodes.ask(1, &["CLUSTER", "MYID"]);

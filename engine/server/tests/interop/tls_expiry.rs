@@ -3,7 +3,7 @@
 use squall_resp::Value;
 
 use crate::client::Client;
-use crate::harness::{Server, free_port, installed, run};
+use crate::harness::{Server, free_port, require, run};
 use crate::pki::{AUTHORITY, LEAF, P256, Pki};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
@@ -25,10 +25,9 @@ fn status(server: &Server) -> (Option<i32>, String) {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_expiry_is_reported_and_an_expired_certificate_replaces_no_other() {
-    if !installed("openssl") {
-        return;
-    }
+    require("openssl");
     let pki = Pki::new();
     pki.root("root", P256);
     pki.issue("issuer", "root", P256, AUTHORITY, "-days 20");
@@ -66,10 +65,9 @@ fn the_expiry_is_reported_and_an_expired_certificate_replaces_no_other() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_server_starts_with_an_expired_certificate_and_says_so() {
-    if !installed("openssl") {
-        return;
-    }
+    require("openssl");
     let pki = Pki::new();
     pki.root("root", P256);
     pki.issue("server", "root", P256, LEAF, "-days -1");

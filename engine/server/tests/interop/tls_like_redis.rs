@@ -2,7 +2,7 @@
 
 use squall_resp::Value;
 
-use crate::harness::{Program, Server, eventually, free_port, installed, run};
+use crate::harness::{Program, Server, eventually, free_port, require, run};
 use crate::pki::{AUTHORITY, LEAF, P256, P384, P521, Pki, RSA, RSA_PSS, VERSION_1};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
@@ -38,8 +38,8 @@ impl TlsServer {
     }
 }
 
-fn has_peers() -> bool {
-    installed("openssl") && installed("redis-cli") && installed("redis-server")
+fn require_peers() {
+    ["openssl", "redis-cli", "redis-server"].into_iter().for_each(require);
 }
 
 /// Redis and Squall with the certificate `server`.
@@ -183,10 +183,9 @@ fn clients_of_configured_issuers(pki: &Pki) -> [Vec<String>; 2] {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_same_clients_are_let_in() {
-    if !has_peers() {
-        return;
-    }
+    require_peers();
     let pki = Pki::new();
     let mut accepted = acceptable_clients(&pki);
     accepted.push(below(&pki, "below-one", &[(AUTHORITY, "")]));
@@ -222,10 +221,9 @@ fn the_same_clients_are_let_in() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_same_files_make_a_server() {
-    if !has_peers() {
-        return;
-    }
+    require_peers();
     let pki = Pki::new();
     pki.root("root", P384);
     pki.issue("upper", "root", P521, AUTHORITY, "-sha512");
@@ -269,10 +267,9 @@ fn the_same_files_make_a_server() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_key_of_another_certificate_is_refused() {
-    if !has_peers() {
-        return;
-    }
+    require_peers();
     let pki = Pki::new();
     pki.root("server", P256);
     pki.issue("version-1", "server", P256, VERSION_1, "");
@@ -323,10 +320,9 @@ fn cipher_lists() -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn cipher_lists_choose_the_same_ciphers_in_the_same_order() {
-    if !has_peers() {
-        return;
-    }
+    require_peers();
     let pki = Pki::new();
     pki.root("server", RSA);
     let servers = start_both(&pki, "server");
@@ -359,10 +355,9 @@ fn cipher_lists_choose_the_same_ciphers_in_the_same_order() {
 
 /// A request for a certificate names the CAs in at most 65,535 bytes.
 #[test]
+#[ignore = "needs openssl"]
 fn clients_are_served_if_the_names_of_the_authorities_do_not_fit_into_a_handshake() {
-    if !has_peers() {
-        return;
-    }
+    require_peers();
     let pki = Pki::new();
     pki.root("ca", P256);
     for name in ["server", "client"] {

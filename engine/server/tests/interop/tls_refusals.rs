@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use crate::harness::{Program, Server, eventually, free_port, installed, run};
+use crate::harness::{Program, Server, eventually, free_port, require, run};
 use crate::pki::{AUTHORITY, LEAF, P256, Pki};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
@@ -11,16 +11,15 @@ const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 /// What the log says of the certificate `mail`, in either role.
 const UNSUITABLE: &str = "certificate purpose ('CN=mail', issued by 'CN=root')";
 
-/// A root with the certificates `good` and `mail`, or `None` if the test is skipped.
-fn prepared() -> Option<Pki> {
-    if !installed("openssl") || !installed("redis-cli") {
-        return None;
-    }
+/// A root with the certificates `good` and `mail`.
+fn prepared() -> Pki {
+    require("openssl");
+    require("redis-cli");
     let pki = Pki::new();
     pki.root("root", P256);
     pki.issue("good", "root", P256, LEAF, "");
     pki.issue("mail", "root", P256, "nsCertType=email", "");
-    Some(pki)
+    pki
 }
 
 fn start(program: Program, options: &[String], more: &str) -> Server {
@@ -47,8 +46,10 @@ fn squall(arguments: &str) -> (Option<i32>, String) {
 }
 
 #[test]
+#[ignore = "needs redis-server and openssl"]
 fn only_hashed_names_of_the_directory_count_and_the_log_names_the_others() {
-    let Some(pki) = prepared().filter(|_| installed("redis-server")) else { return };
+    require("redis-server");
+    let pki = prepared();
     pki.root("old", P256);
     pki.issue("former", "old", P256, LEAF, "");
     pki.root("stray", P256);
@@ -99,8 +100,9 @@ fn only_hashed_names_of_the_directory_count_and_the_log_names_the_others() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_certificate_can_be_checked_without_a_server() {
-    let Some(pki) = prepared() else { return };
+    let pki = prepared();
     pki.issue("team", "root", P256, AUTHORITY, "");
     pki.issue("web", "team", P256, "extendedKeyUsage=serverAuth", "");
     pki.join("chain.crt", "", &["web.crt", "team.crt"]);
@@ -152,8 +154,9 @@ fn renew(pki: &Pki, server: &Server) {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn replicas_and_primaries_name_the_cause() {
-    let Some(pki) = prepared() else { return };
+    let pki = prepared();
     for is_replica_good in [true, false] {
         let [(good, _), (bad, _)] = start_pair(&pki, |other, is_good| match is_good == is_replica_good {
             true => format!("--tls-replication yes --replicaof 127.0.0.1 {other}"),
@@ -170,8 +173,9 @@ fn replicas_and_primaries_name_the_cause() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_cluster_bus_names_the_cause() {
-    let Some(pki) = prepared() else { return };
+    let pki = prepared();
     let buses = [free_port(), free_port()];
     let [(good, good_port), (bad, bad_port)] = start_pair(&pki, |_, is_good| {
         format!("--cluster-enabled yes --tls-cluster yes --cluster-port {}", buses[usize::from(!is_good)])
@@ -191,8 +195,9 @@ fn the_cluster_bus_names_the_cause() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn sites_name_the_cause() {
-    let Some(pki) = prepared() else { return };
+    let pki = prepared();
     let [(good, _), (bad, _)] = start_pair(&pki, |other, is_good| {
         let (own, peer) = if is_good { ("fra", "nyc") } else { ("nyc", "fra") };
         format!(
@@ -209,8 +214,9 @@ fn sites_name_the_cause() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_sentinel_names_the_cause() {
-    let Some(pki) = prepared() else { return };
+    let pki = prepared();
     let (primary_port, port) = (free_port(), free_port());
     let primary = start(Program::Squall, &pki.options("mail", "root", primary_port), "");
     fs::create_dir(pki.file("ca")).expect("a folder");

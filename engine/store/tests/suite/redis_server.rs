@@ -20,10 +20,9 @@ struct Oracle {
 }
 
 impl Oracle {
-    /// Starts a redis-server that loads `dump.rdb` from `directory`. Returns `None` if redis-server is not
-    /// installed. The server listens only on a Unix socket in that directory, because another test could take
-    /// any free port.
-    fn start(directory: &Path) -> Option<Oracle> {
+    /// Starts a redis-server that loads `dump.rdb` from `directory`. It listens only on a Unix socket in that
+    /// directory, because another test could take any free port.
+    fn start(directory: &Path) -> Oracle {
         let socket = directory.join("socket");
         let mut command = Command::new("redis-server");
         command
@@ -35,18 +34,11 @@ impl Oracle {
             std::thread::sleep(time);
             Ok(())
         };
-        let server = match Server::spawn(command, tempfile::tempdir().unwrap(), Address::Unix(socket), pause)
-        {
-            Ok(server) => server,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                squall_testkit::skip("there is no redis-server on the PATH to compare with");
-                return None;
-            }
-            Err(error) => panic!("{error}"),
-        };
+        let server = Server::spawn(command, tempfile::tempdir().unwrap(), Address::Unix(socket), pause)
+            .expect("redis-server is installed, and starts");
         let mut connection = server.connect().unwrap();
         connection.set_timeout(Duration::from_secs(20));
-        Some(Oracle { _server: server, connection })
+        Oracle { _server: server, connection }
     }
 
     /// Sends a command and returns its reply as bytes. The elements of an array are joined by line feeds.
@@ -150,9 +142,10 @@ fn save(keyspace: &mut Keyspace, compress: bool) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_files_load_and_have_the_same_digest() {
     let directory = tempfile::tempdir().unwrap();
-    let Some(mut oracle) = Oracle::start(directory.path()) else { return };
+    let mut oracle = Oracle::start(directory.path());
     let mut keyspace = new_keyspace();
     for (db, key, value, expire_at) in sample() {
         keyspace.db_mut(db).set_string(&key, &value, expire_at);
@@ -185,6 +178,7 @@ fn redis_files_load_and_have_the_same_digest() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn redis_loads_files_of_squall() {
     for compress in [true, false] {
         let directory = tempfile::tempdir().unwrap();
@@ -193,16 +187,17 @@ fn redis_loads_files_of_squall() {
             keyspace.db_mut(db).set_string(&key, &value, expire_at);
         }
         std::fs::write(directory.path().join("dump.rdb"), save(&mut keyspace, compress)).unwrap();
-        let Some(mut oracle) = Oracle::start(directory.path()) else { return };
+        let mut oracle = Oracle::start(directory.path());
         assert_eq!(oracle.call(&[b"DBSIZE"]), keyspace.db(0).len().to_string().into_bytes());
         assert_eq!(oracle.digest(), hex(keyspace.digest()));
     }
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn glob_patterns_match_as_in_redis() {
     let directory = tempfile::tempdir().unwrap();
-    let Some(mut oracle) = Oracle::start(directory.path()) else { return };
+    let mut oracle = Oracle::start(directory.path());
     // The empty text is left out: Redis 7.0 matches it even with patterns that have no star.
     let texts: [&[u8]; 13] =
         [b"a", b"b", b"ab", b"abc", b"]", b"[", b"^", b"-", b"\\", b"a]", b"a\\b", b"aab", b"a-b"];
@@ -282,9 +277,10 @@ fn collections() -> Vec<Vec<Vec<u8>>> {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
 fn collections_are_exchanged_in_both_directions() {
     let directory = tempfile::tempdir().unwrap();
-    let Some(mut oracle) = Oracle::start(directory.path()) else { return };
+    let mut oracle = Oracle::start(directory.path());
     let mut keyspace = new_keyspace();
     for command in collections() {
         let words: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
@@ -307,7 +303,7 @@ fn collections_are_exchanged_in_both_directions() {
     for compress in [true, false] {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("dump.rdb"), save(&mut keyspace, compress)).unwrap();
-        let Some(mut oracle) = Oracle::start(directory.path()) else { return };
+        let mut oracle = Oracle::start(directory.path());
         assert_eq!(oracle.digest(), digest);
     }
 }

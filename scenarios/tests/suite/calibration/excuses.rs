@@ -444,10 +444,10 @@ fn every_excuse_covers_its_reason_and_no_similar_violation() {
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace"]
 fn every_excuse_of_real_processes_covers_its_reason_and_no_similar_violation() {
-    let mut pairs = of_guests();
-    pairs.retain(|(needed, _)| crate::guests::has(needed));
+    let pairs = of_guests();
+    pairs.iter().for_each(|(needed, _)| crate::guests::require(needed));
     let errors = in_parallel(pairs, |(_, pair)| pair.errors()).concat();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }

@@ -230,12 +230,10 @@ fn every_measure_reports_the_truth() {
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn every_measure_reports_the_truth_about_programs() {
-    if crate::guests::has("python3 -V") {
-        let errors =
-            in_parallel(squall_testkit::sample(8, programs::all()), |calibration| calibration.errors())
-                .concat();
-        assert!(errors.is_empty(), "{}", errors.join("\n"));
-    }
+    crate::guests::require("python3 -V");
+    let errors =
+        in_parallel(squall_testkit::sample(8, programs::all()), |calibration| calibration.errors()).concat();
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }

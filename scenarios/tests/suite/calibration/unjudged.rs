@@ -257,12 +257,11 @@ fn no_measure_has_a_value_that_its_run_cannot_tell() {
 
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Python"]
 fn no_measure_has_a_value_that_the_traffic_of_programs_cannot_tell() {
-    if crate::guests::has("python3 -V") {
-        let errors = in_parallel(of_programs(), |run| run.errors()).concat();
-        assert!(errors.is_empty(), "{}", errors.join("\n"));
-    }
+    crate::guests::require("python3 -V");
+    let errors = in_parallel(of_programs(), |run| run.errors()).concat();
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
 /// The replica is cut off for two seconds, and samples are 100 ms apart. So the peak lies between 1.7 s and 4.2 s.
@@ -295,10 +294,9 @@ fn samples_of_the_lag_decide_only_a_limit_beyond_their_bounds() {
 /// Any of the five writes may be lost. That fits into a count of five, but says nothing about a time.
 #[test]
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[ignore = "needs ptrace and Python"]
 fn only_a_count_has_room_for_the_unjudged_cases_of_programs() {
-    if !crate::guests::has("python3 -V") {
-        return;
-    }
+    crate::guests::require("python3 -V");
     let untraced =
         restart("crash").tampered(|record| record.final_datasets.clear()).program("50+100*5 a SET k# v");
     let (_, run) = untraced.play();

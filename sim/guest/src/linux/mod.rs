@@ -15,7 +15,6 @@ mod output;
 mod paths;
 mod processes;
 mod sandbox;
-#[allow(unsafe_code)]
 mod sys;
 mod tracee;
 mod vdso;

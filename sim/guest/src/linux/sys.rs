@@ -1,4 +1,5 @@
 //! The system calls that have no safe wrapper: ptrace, another process's memory, clone, real-time signals.
+#![allow(unsafe_code, reason = "these calls of the kernel have no safe binding")]
 
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};

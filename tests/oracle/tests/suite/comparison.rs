@@ -8,19 +8,14 @@ use squall_oracle::sequence::{Sequence, Step};
 use squall_oracle::server::{REFERENCE, ServerLocation};
 use squall_oracle::{show, shrink};
 
-fn comparison(program: &str, parameters: [&[&str]; 2]) -> Option<Comparison> {
+fn comparison(program: &str, parameters: [&[&str]; 2]) -> Comparison {
     comparison_of(ServerLocation::InProcess, program, parameters)
 }
 
-fn comparison_of(squall: ServerLocation, program: &str, parameters: [&[&str]; 2]) -> Option<Comparison> {
+fn comparison_of(squall: ServerLocation, program: &str, parameters: [&[&str]; 2]) -> Comparison {
     let parameters = parameters.map(|words| words.iter().map(|word| (*word).to_owned()).collect());
-    match Comparison::start(ServerLocation::Program(program.into()), squall, parameters) {
-        Ok(comparison) => Some(comparison),
-        Err(error) => {
-            squall_testkit::skip(&format!("{program} does not start here: {error}"));
-            None
-        }
-    }
+    Comparison::start(ServerLocation::Program(program.into()), squall, parameters)
+        .unwrap_or_else(|error| panic!("{program} does not start here: {error}"))
 }
 
 /// How many seeds of each family every change must pass.
@@ -32,7 +27,7 @@ fn compare(families: &[&str]) {
 }
 
 fn compare_with(program: &str, seeds: u64, families: &[&str]) {
-    comparison(program, [&[], &[]]).into_iter().for_each(|comparison| play(comparison, seeds, families));
+    play(comparison(program, [&[], &[]]), seeds, families);
 }
 
 fn play(mut comparison: Comparison, seeds: u64, families: &[&str]) {
@@ -51,51 +46,61 @@ fn play(mut comparison: Comparison, seeds: u64, families: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn strings_and_bitmaps() {
     compare(&["strings", "bitmaps", "hyperloglogs"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn lists_and_sets() {
     compare(&["lists", "sets"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn sorted_sets_and_geo_commands() {
     compare(&["sorted-sets", "geo"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn hashes_and_streams() {
     compare(&["hashes", "streams"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10"]
 fn arrays_and_vector_sets() {
     compare_with(REFERENCE, SEEDS, &["arrays", "vector-sets"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn scripts() {
     compare(&["scripts"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn pubsub_and_connections() {
     compare(&["pubsub", "connection"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn rights() {
     compare(&["rights"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10 and redis-server"]
 fn keys_of_all_kinds() {
     compare(&["keys", "everything"]);
 }
 
 #[test]
+#[ignore = "needs Redis 8.10"]
 fn through_the_proxy_port_of_a_replica_and_of_a_cluster() {
     let families = [
         "strings",
@@ -111,16 +116,15 @@ fn through_the_proxy_port_of_a_replica_and_of_a_cluster() {
     ];
     for topology in [Topology::Replicated, Topology::Cluster] {
         let comparison = comparison_of(ServerLocation::Proxy(topology), REFERENCE, [&[], &[]]);
-        comparison.into_iter().for_each(|comparison| play(comparison, SEEDS / 10, &families));
+        play(comparison, SEEDS / 10, &families);
     }
 }
 
 /// Squall with a lower limit for strings: the difference is found, and its description is short.
 #[test]
+#[ignore = "needs redis-server"]
 fn a_difference_is_found_and_reduced() {
-    let Some(mut comparison) = comparison("redis-server", [&["--proto-max-bulk-len", "1mb"], &[]]) else {
-        return;
-    };
+    let mut comparison = comparison("redis-server", [&["--proto-max-bulk-len", "1mb"], &[]]);
     let words = |line: &str| line.split(' ').map(|word| word.as_bytes().to_vec()).collect::<Vec<_>>();
     let mut steps: Vec<Step> = ["SET a 1", "LPUSH l x y z", "MULTI", "INCR a", "EXEC", "HSET h f v g w"]
         .map(|line| Step { client: 0, words: words(line) })

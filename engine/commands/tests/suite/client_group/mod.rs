@@ -32,9 +32,9 @@ impl ClientGroup {
         ClientGroup { world, ids, connections, observer, steps: Vec::new() }
     }
 
-    /// Executes a script with one `client: request` per line. Does nothing if redis-server is not installed.
+    /// Executes a script with one `client: request` per line.
     pub fn compare_clients(clients: usize, script: &str) {
-        let Some(mut oracle) = Oracle::start(&[]) else { return };
+        let mut oracle = Oracle::start(&[]);
         let mut group = ClientGroup::of(clients, &mut oracle);
         for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let (client, request) = line.split_once(": ").expect("client: request");

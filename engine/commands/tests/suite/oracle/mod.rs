@@ -21,9 +21,8 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// Starts redis-server with additional options. Returns `None` and prints a message if it is not
-    /// installed.
-    pub fn start(options: &[&str]) -> Option<Oracle> {
+    /// Starts redis-server with additional options.
+    pub fn start(options: &[&str]) -> Oracle {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path();
         let process = Command::new("redis-server")
@@ -37,14 +36,9 @@ impl Oracle {
             ])
             .args(options)
             .stdout(Stdio::null())
-            .spawn();
-        match process {
-            Ok(process) => Some(Oracle { process, directory }),
-            Err(error) => {
-                squall_testkit::skip(&format!("redis-server does not start here: {error}"));
-                None
-            }
-        }
+            .spawn()
+            .expect("redis-server is installed");
+        Oracle { process, directory }
     }
 
     pub fn connect(&mut self) -> Connection {

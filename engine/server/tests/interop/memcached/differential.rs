@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::{connect, exchange, start, start_replica};
-use crate::harness::{eventually, free_port, installed, is_listening};
+use crate::harness::{eventually, free_port, is_listening, require};
 
 const SEEDS: u64 = 8;
 const BATCHES: usize = 500;
@@ -277,10 +277,9 @@ impl Generator<'_> {
 }
 
 #[test]
+#[ignore = "needs Memcached"]
 fn generated_requests_get_the_replies_of_memcached() {
-    if !installed("memcached") {
-        return;
-    }
+    require("memcached");
     let ((primary, direct), theirs) = (start(&[]), free_port());
     let (_replica, forwarded) = start_replica(&primary);
     let options = ["-u", "nobody", "-l", "127.0.0.1", "-t", "1", "-p", &theirs.to_string()];

@@ -10,7 +10,7 @@ use squall_resp::Value;
 use squall_testkit::Authority;
 
 use crate::dataset::await_equal;
-use crate::harness::{PATIENCE, Program, Server, eventually, free_port, installed, words};
+use crate::harness::{PATIENCE, Program, Server, eventually, free_port, require, words};
 
 /// A server, and its `memcached-port`.
 fn start(options: &[&str]) -> (Server, u16) {
@@ -52,10 +52,9 @@ fn ask(stream: &mut (impl Read + Write), requests: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs Memcached"]
 fn memccapable_passes() {
-    if !installed("memcping") {
-        return;
-    }
+    require("memcping");
     let (primary, direct) = start(&[]);
     let (_replica, forwarded) = start_replica(&primary);
     for port in [direct, forwarded] {
@@ -92,11 +91,10 @@ fn clients_connect_with_tls() {
 }
 
 #[test]
+#[ignore = "needs Redis 8.10, Valkey and redis-server"]
 fn redis_and_valkey_see_items_as_strings_in_the_stream_and_in_the_files() {
     for program in [Program::Redis, Program::NewestRedis, Program::Valkey] {
-        if !program.is_installed() {
-            continue;
-        }
+        program.require();
         let (mut server, port) = start(&["--appendonly", "yes"]);
         let mut stream = connect(port);
         ask(&mut stream, "set early 7 0 1|x|");

@@ -66,14 +66,9 @@ struct Judge {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs Redis 8.10, Valkey and redis-server"]
 fn data_arrives_at_redis_and_valkey_or_fails_loudly() {
-    let first_judge = match Judge::start() {
-        Ok(judge) => judge,
-        Err(error) => {
-            return squall_testkit::skip(&format!("a server to compare with does not start: {error}"));
-        }
-    };
+    let first_judge = Judge::start().expect("the servers to compare with start");
     let rounds = Mutex::new(Rounds::new(&first_judge.replicas).expect("the servers list their commands"));
     drop(first_judge);
     let tally = Tally::default();
