@@ -599,13 +599,13 @@ parameters! {
     tls_cert_file: String = String::new(), "tls-cert-file", Text;
     /// PEM file with the private key of `tls-cert-file`.
     tls_key_file: String = String::new(), "tls-key-file", Text;
-    /// Passphrase of `tls-key-file`, if that is encrypted (PKCS #8).
+    /// Passphrase of `tls-key-file`, if that is encrypted.
     tls_key_file_pass: String = String::new(), "tls-key-file-pass", Text, Sensitive;
     /// Certificate for connections to other servers; empty for `tls-cert-file`.
     tls_client_cert_file: String = String::new(), "tls-client-cert-file", Text;
     /// PEM file with the private key of `tls-client-cert-file`.
     tls_client_key_file: String = String::new(), "tls-client-key-file", Text;
-    /// Passphrase of `tls-client-key-file`, if that is encrypted (PKCS #8).
+    /// Passphrase of `tls-client-key-file`, if that is encrypted.
     tls_client_key_file_pass: String = String::new(), "tls-client-key-file-pass", Text, Sensitive;
     /// PEM file with the CA certificates that verify clients and other servers.
     tls_ca_cert_file: String = String::new(), "tls-ca-cert-file", Text;
@@ -623,9 +623,9 @@ parameters! {
     tls_cluster: bool = false, "tls-cluster", YesNo;
     /// Allowed versions, of `TLSv1.2` and `TLSv1.3`; empty for both.
     tls_protocols: String = String::new(), "tls-protocols", Text;
-    /// Allowed cipher suites of TLS 1.2, as a cipher list of OpenSSL; empty for all supported ones.
+    /// Allowed cipher suites of TLS 1.2, as a cipher list of OpenSSL; empty for AES-GCM and ChaCha20.
     tls_ciphers: String = String::new(), "tls-ciphers", Text;
-    /// Allowed cipher suites of TLS 1.3; empty for all supported ones.
+    /// Allowed cipher suites of TLS 1.3; empty for OpenSSL's default.
     tls_ciphersuites: String = String::new(), "tls-ciphersuites", Text;
     /// Choose the cipher suite by the server's order instead of the client's.
     tls_prefer_server_ciphers: bool = false, "tls-prefer-server-ciphers", YesNo;
