@@ -22,6 +22,9 @@ const KEPT_BYTES_MAX: usize = 1 << 10;
 /// The first byte of a handshake's first record is that of a handshake message, or of an alert.
 const FIRST_BYTES: [u8; 2] = [22, 21];
 
+/// A record with the fatal alert `unexpected_message` (RFC 8446, section 6).
+const UNEXPECTED_MESSAGE: [u8; 7] = [21, 3, 3, 0, 2, 2, 10];
+
 /// One side of an encrypted connection.
 pub struct Session {
     stream: SslStream<Records>,
@@ -180,6 +183,10 @@ impl Session {
     fn fail(&mut self, error: &ssl::Error) -> io::Error {
         let is_server = self.stream.ssl().is_server();
         let is_plain = self.first_byte.is_some_and(|byte| !FIRST_BYTES.contains(&byte));
+        // OpenSSL hangs up on such a client without a word. From an alert, a replica learns that it lacks `tls-replication`.
+        if is_plain && is_server && self.unsent().is_empty() {
+            self.stream.get_mut().unsent.push(&UNEXPECTED_MESSAGE);
+        }
         let cause = match self.refusal.get() {
             Some(refusal) => format!("invalid peer certificate: {refusal}"),
             None if is_plain && is_server => "the peer does not speak TLS".to_owned(),
