@@ -40,8 +40,6 @@ pub enum Unreadable {
 impl Key {
     /// Reads the content of a key file: 64 hexadecimal digits. A password would be too easy to guess.
     pub fn parse(text: &str) -> Option<Key> {
-        // Editors on Windows begin a file with a byte-order mark.
-        let text = text.trim_start_matches('\u{feff}');
         let digits: Vec<u32> = text.trim().chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
         if digits.len() != 2 * KEY_BYTES {
             return None;

@@ -15,6 +15,7 @@ pub mod time;
 use std::fs::{File, TryLockError};
 
 use rustix::fs::Mode;
+use squall_base::text::decode_string;
 use squall_net::Host;
 use squall_net::real::{RealHost, platform};
 
@@ -203,8 +204,9 @@ fn check_memory(limit_bytes: Option<u64>) -> std::result::Result<(), String> {
     }
 }
 
+#[allow(clippy::disallowed_methods, reason = "the key is in a file of the user, outside the target")]
 fn read_key(path: &str) -> Result<Key> {
-    let text = std::fs::read_to_string(path).about(path)?;
+    let text = std::fs::read(path).and_then(|file| decode_string(&file)).about(path)?;
     Key::parse(&text).ok_or_else(|| {
         BackupError::Failed(format!(
             "{path} is no key: it needs 64 hexadecimal digits, as 'openssl rand -hex 32' prints them"

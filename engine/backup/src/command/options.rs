@@ -1,4 +1,7 @@
 //! The options of `--backup` and its relatives.
+//!
+//! They may stand anywhere among the server's own parameters, as in `--backup TARGET --dir DIR --keep 7`. So this file takes
+//! them out, and passes the rest on. clap cannot do that: after the first word that it passes on, it parses no further option.
 
 use squall_clock::Nanos;
 use squall_node::Config;

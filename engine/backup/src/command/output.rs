@@ -1,8 +1,6 @@
-//! What the commands print. Results go to standard output, the progress to a terminal's standard error.
+//! What the commands print. Results go to standard output, and errors to standard error.
 
 use std::io::Write;
-
-use squall_clock::Nanos;
 
 use super::report::Report;
 use super::time::text;
@@ -13,7 +11,6 @@ use crate::list::Listed;
 use crate::make::Made;
 use crate::order::{PassedOver, Reason};
 use crate::origin::Origin;
-use crate::pace::Progress;
 use crate::restore::{Flushes, Restored};
 use crate::retention::Removed;
 use crate::source::Source;
@@ -21,8 +18,6 @@ use crate::standing::Timeline;
 use crate::summary::Summary;
 use crate::verify::Verified;
 
-/// A short operation shows no progress.
-const QUIET: Nanos = Nanos::from_secs(2);
 /// Of the flushes of a log, so many are shown on each side of the chosen one.
 const SHOWN_FLUSHES: usize = 5;
 
@@ -73,25 +68,6 @@ pub(super) fn print(report: &Report<'_>) {
         Report::Stopping => say("Shipping the last writes. Another signal ends this process at once."),
         Report::Stopped => say("All writes are shipped."),
         Report::Failed(error) => eprintln!("{error}"),
-    }
-}
-
-/// True if something was shown.
-pub fn show_progress(progress: &Progress) -> bool {
-    let Progress { done_bytes, total_bytes, elapsed } = *progress;
-    if elapsed < QUIET {
-        return false;
-    }
-    let percent = done_bytes * 100 / total_bytes.max(1);
-    let rate = u128::from(done_bytes) * 1_000_000_000 / u128::from(elapsed.0.max(1));
-    let rate = size(u64::try_from(rate).unwrap_or(u64::MAX));
-    eprint!("\r{percent} % of {}, {rate} a second   ", size(total_bytes));
-    true
-}
-
-pub fn clear_progress(shown: bool) {
-    if shown {
-        eprint!("\r{:60}\r", "");
     }
 }
 

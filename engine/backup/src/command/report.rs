@@ -1,7 +1,7 @@
 //! What the commands have to tell, and the choice between text and JSON.
 
-use std::cell::Cell;
-use std::io::IsTerminal;
+use indicatif::{ProgressBar, ProgressStyle};
+use squall_clock::Nanos;
 
 use super::{json, output};
 use crate::choice::RestoreRequest;
@@ -14,6 +14,10 @@ use crate::restore::Restored;
 use crate::retention::Removed;
 use crate::source::Source;
 use crate::verify::Verified;
+
+/// A short operation shows no progress.
+const QUIET: Nanos = Nanos::from_secs(2);
+const PROGRESS_TEMPLATE: &str = "{percent} % of {decimal_total_bytes}, {decimal_bytes_per_sec}";
 
 pub(super) enum Report<'a> {
     /// The backup of a cluster has no source.
@@ -55,25 +59,28 @@ pub(super) enum Report<'a> {
 pub(super) struct Printer {
     prints_json: bool,
     /// Progress is shown on a terminal, up to the first report. A continuous backup has no end to make progress to after it.
-    may_show_progress: Cell<bool>,
-    is_progress_shown: Cell<bool>,
+    progress_bar: ProgressBar,
 }
 
 impl Printer {
     pub fn new(prints_json: bool) -> Printer {
-        let may_show_progress = Cell::new(std::io::stderr().is_terminal());
-        Printer { prints_json, may_show_progress, is_progress_shown: Cell::new(false) }
+        let style = ProgressStyle::with_template(PROGRESS_TEMPLATE).expect("the template is valid");
+        Printer { prints_json, progress_bar: ProgressBar::no_length().with_style(style) }
     }
 
     pub fn show_progress(&self, progress: &Progress) {
-        if self.may_show_progress.get() && output::show_progress(progress) {
-            self.is_progress_shown.set(true);
+        if progress.elapsed >= QUIET && !self.progress_bar.is_finished() {
+            self.progress_bar.update(|state| {
+                state.set_len(progress.total_bytes);
+                state.set_pos(progress.done_bytes);
+            });
         }
     }
 
     pub fn print(&self, report: &Report<'_>) {
-        self.may_show_progress.set(false);
-        output::clear_progress(self.is_progress_shown.take());
+        if !self.progress_bar.is_finished() {
+            self.progress_bar.finish_and_clear();
+        }
         if self.prints_json {
             output::say(&json::of(report).to_string());
         } else {

@@ -1,7 +1,6 @@
 //! Backups in an object store: S3 and what speaks its protocol, Google Cloud Storage, Azure. Access comes from the
 //! environment, as the `object_store` crate documents it (`AWS_ACCESS_KEY_ID`, `AWS_ENDPOINT` and others).
 
-use std::error::Error as _;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,6 +10,10 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    ReqwestConnector,
+};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::path::Path;
 use object_store::{
@@ -80,6 +83,8 @@ const FAULT_CODES: [(StorageFault, &[&str]); 4] = [
 ];
 /// The library's complaint about a store that sends the whole object instead of a range.
 const RANGE_IGNORED: &str = "non-partial response";
+/// OpenSSL's complaint about a store whose certificate it does not accept.
+const CERTIFICATE_REFUSED: &str = "certificate verify failed";
 
 /// Environment variables.
 pub type Settings = Vec<(String, String)>;
@@ -99,8 +104,6 @@ impl Objects {
         let complain = |why: String| BackupError::Failed(format!("{target}: {why}"));
         let url = Url::parse(target).map_err(|error| complain(error.to_string()))?;
         let (scheme, prefix) = ObjectStoreScheme::parse(&url).map_err(|error| complain(error.to_string()))?;
-        // Connections are encrypted by the same library as the server's. Another choice was made before, or none.
-        let _ = rustls::crypto::ring::default_provider().install_default();
         let store = match scheme {
             ObjectStoreScheme::AmazonS3 => aws(target, settings),
             ObjectStoreScheme::GoogleCloudStorage => google(target, settings),
@@ -228,8 +231,11 @@ impl Target for Objects {
 type Built = std::result::Result<Box<dyn ObjectStore>, String>;
 
 fn aws(target: &str, settings: &Settings) -> Built {
-    let mut builder =
-        AmazonS3Builder::new().with_url(target).with_retry(retries()).with_client_options(client());
+    let mut builder = AmazonS3Builder::new()
+        .with_url(target)
+        .with_retry(retries())
+        .with_client_options(client())
+        .with_http_connector(Connector);
     for (key, value) in named(settings, "AWS_") {
         builder = builder.with_config(key, value);
     }
@@ -242,8 +248,11 @@ fn aws(target: &str, settings: &Settings) -> Built {
 }
 
 fn google(target: &str, settings: &Settings) -> Built {
-    let mut builder =
-        GoogleCloudStorageBuilder::new().with_url(target).with_retry(retries()).with_client_options(client());
+    let mut builder = GoogleCloudStorageBuilder::new()
+        .with_url(target)
+        .with_retry(retries())
+        .with_client_options(client())
+        .with_http_connector(Connector);
     for (key, value) in named(settings, "GOOGLE_") {
         builder = builder.with_config(key, value);
     }
@@ -258,8 +267,11 @@ fn google(target: &str, settings: &Settings) -> Built {
 }
 
 fn azure(target: &str, settings: &Settings) -> Built {
-    let mut builder =
-        MicrosoftAzureBuilder::new().with_url(target).with_retry(retries()).with_client_options(client());
+    let mut builder = MicrosoftAzureBuilder::new()
+        .with_url(target)
+        .with_retry(retries())
+        .with_client_options(client())
+        .with_http_connector(Connector);
     for (key, value) in named(settings, "AZURE_") {
         builder = builder.with_config(key, value);
     }
@@ -292,6 +304,37 @@ fn client() -> ClientOptions {
     ClientOptions::new().with_timeout_disabled()
 }
 
+/// Makes the library's HTTP clients, and wraps each in a [`Client`].
+#[derive(Debug)]
+struct Connector;
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(Client(ReqwestConnector::default().connect(options)?)))
+    }
+}
+
+/// An HTTP client that reports a refused certificate at once. The library takes that for a connection that has failed, and
+/// would try again for minutes, in which the operator sees nothing.
+#[derive(Debug)]
+struct Client(HttpClient);
+
+#[async_trait]
+impl HttpService for Client {
+    async fn call(&self, request: HttpRequest) -> std::result::Result<HttpResponse, HttpError> {
+        self.0.execute(request).await.map_err(|error| {
+            let cause = explained(&error);
+            if !cause.contains(CERTIFICATE_REFUSED) {
+                return error;
+            }
+            let advice = "If the store's CA is missing, install the package ca-certificates, or name a file with \
+                          certificates in SSL_CERT_FILE";
+            // The library repeats no request after an error of this kind.
+            HttpError::new(HttpErrorKind::Unknown, io::Error::other(format!("{cause}. {advice}")))
+        })
+    }
+}
+
 fn silence(duration: Duration) -> io::Error {
     io::Error::new(
         io::ErrorKind::TimedOut,
@@ -309,7 +352,7 @@ fn failed(error: Error) -> io::Error {
 }
 
 /// An error with its causes. Libraries often show the last step only, such as "builder error".
-fn explained(error: &Error) -> String {
+fn explained(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -318,9 +361,6 @@ fn explained(error: &Error) -> String {
             text = format!("{text}: {words}");
         }
         cause = error.source();
-    }
-    if text.contains("No CA certificates") {
-        text += ". Install the package ca-certificates, or name a file with certificates in SSL_CERT_FILE";
     }
     text
 }

@@ -295,16 +295,6 @@ fn an_old_index_under_a_later_name_is_not_restored() {
 }
 
 #[test]
-fn a_key_file_may_begin_with_a_byte_order_mark() {
-    on_machine(async |mut machine| {
-        machine.key = Key::parse(KEY);
-        two_backups(&machine).await;
-        machine.key = Key::parse(&format!("\u{feff}{KEY}\r\n"));
-        assert!(all_are_whole(&machine).await);
-    });
-}
-
-#[test]
 fn an_index_cannot_make_a_restore_write_outside_of_its_folder() {
     on_machine(async |machine| {
         two_backups(&machine).await;

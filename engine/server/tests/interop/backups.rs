@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use crate::harness::{
     Program, Server, copy_folder, eventually, free_port, installed, is_listening, path_text, run,
 };
+use crate::pki::{P256, Pki};
 
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/earlier-backups");
@@ -39,6 +40,26 @@ impl Target {
     fn folder() -> Target {
         let scratch = tempfile::tempdir().expect("a directory");
         Target { name: format!("{}/target", path_text(scratch.path())), environment: Vec::new(), scratch }
+    }
+
+    /// Starts an S3 server, and makes its bucket the target. The caller adds `AWS_ENDPOINT` to the environment.
+    fn move_to_minio(&mut self, port: u16, options: &[&str]) -> Process {
+        let data = self.scratch.path().join("minio");
+        // A folder of the server's directory is a bucket.
+        fs::create_dir_all(data.join("bucket")).expect("a bucket");
+        let mut minio = Command::new("minio");
+        minio.args(["server", "--quiet", "--address", &format!("127.0.0.1:{port}")]).args(options).arg(&data);
+        minio.env("HOME", self.scratch.path()).envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
+        minio.envs([("MINIO_ROOT_USER", "made-up"), ("MINIO_ROOT_PASSWORD", "made-up-too")]);
+        let minio = Process(minio.stdout(Stdio::null()).spawn().expect("MinIO starts"));
+        eventually("MinIO listens", || is_listening(port));
+        self.name = "s3://bucket/cache".to_owned();
+        self.environment = vec![
+            ("AWS_REGION", "us-east-1".to_owned()),
+            ("AWS_ACCESS_KEY_ID", "made-up".to_owned()),
+            ("AWS_SECRET_ACCESS_KEY", "made-up-too".to_owned()),
+        ];
+        minio
     }
 
     fn command(&self, task: &str, options: &[&str]) -> Command {
@@ -92,24 +113,10 @@ fn encrypted_and_continuous_backups_work_with_a_real_s3_server() {
         return;
     }
     let mut target = Target::folder();
-    let data = target.scratch.path().join("minio");
-    // A folder of the server's directory is a bucket.
-    fs::create_dir_all(data.join("bucket")).expect("a bucket");
     let port = free_port();
-    let mut minio = Command::new("minio");
-    minio.args(["server", "--quiet", "--address", &format!("127.0.0.1:{port}")]).arg(&data);
-    minio.env("HOME", target.scratch.path()).envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
-    minio.envs([("MINIO_ROOT_USER", "made-up"), ("MINIO_ROOT_PASSWORD", "made-up-too")]);
-    let _minio = Process(minio.stdout(Stdio::null()).spawn().expect("MinIO starts"));
-    eventually("MinIO listens", || is_listening(port));
-    target.name = "s3://bucket/cache".to_owned();
-    target.environment = vec![
-        ("AWS_ENDPOINT", format!("http://127.0.0.1:{port}")),
-        ("AWS_ALLOW_HTTP", "true".to_owned()),
-        ("AWS_REGION", "us-east-1".to_owned()),
-        ("AWS_ACCESS_KEY_ID", "made-up".to_owned()),
-        ("AWS_SECRET_ACCESS_KEY", "made-up-too".to_owned()),
-    ];
+    let _minio = target.move_to_minio(port, &[]);
+    target.environment.push(("AWS_ENDPOINT", format!("http://127.0.0.1:{port}")));
+    target.environment.push(("AWS_ALLOW_HTTP", "true".to_owned()));
     let key_file = target.scratch.path().join("key");
     fs::write(&key_file, "0123456789abcdef".repeat(4) + "\n").expect("a key");
     let key = ["--key-file", path_text(&key_file)];
@@ -130,6 +137,70 @@ fn encrypted_and_continuous_backups_work_with_a_real_s3_server() {
     client.done(&["SET", "orders", "3"]);
     eventually("the write is shipped", || target.restored_value(&key, "orders") == value("3"));
     assert!(target.run("--verify-backups", &key).unwrap().contains("whole"));
+}
+
+#[test]
+fn a_store_is_trusted_only_with_its_ca_and_under_its_name() {
+    if !installed("minio") || !installed("openssl") {
+        return;
+    }
+    let pki = Pki::new();
+    pki.root("root", P256);
+    pki.root("other", P256);
+    pki.issue("store", "root", P256, "subjectAltName=IP:127.0.0.1", "");
+    let mut target = Target::folder();
+    let certificates = target.scratch.path().join("certificates");
+    let authorities = target.scratch.path().join("authorities");
+    for (file, folder, name) in [
+        ("store.crt", &certificates, "public.crt"),
+        ("store.key", &certificates, "private.key"),
+        ("root.crt", &authorities, "root.crt"),
+    ] {
+        fs::create_dir_all(folder).expect("a folder");
+        fs::copy(pki.file(file), folder.join(name)).expect("copied");
+    }
+    pki.openssl(&format!("rehash {}", path_text(&authorities)));
+    let port = free_port();
+    let _minio = target.move_to_minio(port, &["--certs-dir", path_text(&certificates)]);
+    let server = Server::start(Program::Squall, &LOG);
+
+    let credentials = target.environment.clone();
+    for (host, variable, path, refusal) in [
+        ("127.0.0.1", "SSL_CERT_FILE", pki.file("root.crt"), None),
+        ("127.0.0.1", "SSL_CERT_DIR", path_text(&authorities).to_owned(), None),
+        ("127.0.0.1", "SSL_CERT_FILE", pki.file("other.crt"), Some("unable to get local issuer certificate")),
+        ("localhost", "SSL_CERT_FILE", pki.file("root.crt"), Some("hostname mismatch")),
+    ] {
+        let access = vec![("AWS_ENDPOINT", format!("https://{host}:{port}")), (variable, path)];
+        target.environment = [credentials.clone(), access].concat();
+        let result = target.back_up(&server, &[]);
+        match refusal {
+            None => assert!(result.is_ok(), "{variable}: {result:?}"),
+            Some(cause) => {
+                let said = result.expect_err(cause);
+                assert!(said.contains(cause) && said.contains("SSL_CERT_FILE"), "{said}");
+                assert!(!said.contains("retries"), "{said}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_key_file_may_be_saved_by_the_tools_of_windows() {
+    let target = Target::folder();
+    let key_file = target.scratch.path().join("key");
+    let with_key = ["--key-file", path_text(&key_file)];
+    let digits = "5a".repeat(32);
+    fs::write(&key_file, &digits).expect("written");
+    target.back_up(&Server::start(Program::Squall, &LOG), &with_key).expect("a backup");
+
+    let marked = format!("\u{feff}{digits}\r\n");
+    let utf_16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for content in [marked.as_bytes(), &utf_16] {
+        fs::write(&key_file, content).expect("written");
+        let said = target.run("--verify-backups", &with_key).expect("the key is the same");
+        assert!(said.ends_with(" whole\n"), "{said}");
+    }
 }
 
 #[test]
