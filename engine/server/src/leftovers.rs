@@ -93,7 +93,7 @@ fn lock_if_abandoned(path: &Path) -> Option<File> {
     if metadata.len() == 0 && age < EMPTY_AGE_MIN {
         return None;
     }
-    // Redis and earlier releases take no lock.
+    // Redis takes no lock.
     if platform::process_with_file(path).is_some() {
         return None;
     }

@@ -1,5 +1,6 @@
-//! The server as a library. [`Embedded`] runs it on a thread of the calling program, and [`start`] on any
-//! `squall_net::Host`. The code is that of `squall-driver`, which the simulator uses too.
+//! The server as a library: [`Embedded`] runs it on a thread of the calling program.
+//!
+//! The hidden modules are public only because the program `squall-server` shares them.
 #![forbid(unsafe_code)]
 
 mod backup_notes;
@@ -16,9 +17,3 @@ pub mod shard_directory;
 pub mod startup;
 
 pub use embedded::Embedded;
-// Each name here is a promise to users, so a new export of the driver must not appear by itself.
-pub use squall_driver::{
-    CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, Launcher, LogLevel, LogLine,
-    MemoryUsage, Node, Observed, Probe, Probes, ProcessInfo, ReplicationStatus, RunningServer, ServerOptions,
-    check_layout, sentinel, start, start_shards, tls_settings,
-};

@@ -9,9 +9,9 @@ use std::str::FromStr;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use squall_driver::{CONFIG_READER, ProcessInfo, ServerOptions};
 use squall_net::real::RealHost;
 use squall_resp::Value;
-use squall_server::{CONFIG_READER, ProcessInfo, ServerOptions};
 use squall_testkit::{Address, Connection, parse_command};
 use tempfile::TempDir;
 
@@ -170,7 +170,7 @@ fn serve_in_process(directory: &Path, arguments: &[String]) -> io::Result<JoinHa
         let environment = ProcessInfo { process_id: std::process::id(), ..ProcessInfo::default() };
         let ended = RealHost::run(directory, async |host| {
             let options = ServerOptions { config, environment, log: Box::new(|_| {}) };
-            squall_server::start(host, options).exited().await
+            squall_driver::start(host, options).exited().await
         });
         ended.expect("an event loop can be set up");
     };

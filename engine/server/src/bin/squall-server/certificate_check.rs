@@ -36,7 +36,7 @@ fn is_accepted(arguments: &[String], is_sentinel: bool) -> Result<bool, String> 
     if !faults.is_empty() {
         return Err(faults.join("\n"));
     }
-    let settings = squall_server::tls_settings(&config);
+    let settings = squall_driver::tls_settings(&config);
     let authorities =
         Authorities::load(Path::new(&config.dir), &settings).map_err(|error| error.to_string())?;
     if authorities.is_empty() {

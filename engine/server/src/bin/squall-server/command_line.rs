@@ -6,9 +6,9 @@ use std::io::Read;
 use std::time::Duration;
 
 use squall_backup::command as backup;
+use squall_driver::sentinel::parse_sentinel_file;
 use squall_node::check::FileKind;
 use squall_node::{CONFIG_READER, Config, REDIS_VERSION, SQUALL_VERSION};
-use squall_server::sentinel::parse_sentinel_file;
 
 use crate::check::Task;
 use crate::health::Expected;

@@ -4,11 +4,11 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use squall_driver::sentinel::{check_sentinel_file, has_sentinel_lines};
 use squall_net::real::{RealHost, platform};
 use squall_net::{Address, Endpoint, Host};
 use squall_node::{CONFIG_READER, Config, ListenAddress, check_users, listen_requests};
 use squall_resp::Value;
-use squall_server::sentinel::{check_sentinel_file, has_sentinel_lines};
 
 use crate::client::Client;
 use crate::{command_line, directories, log, sentinel, server_address};
@@ -21,14 +21,14 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
     let of_host = RealHost::run(&config.dir, async |host| {
         let mut faults = Vec::new();
         if config.uses_tls()
-            && let Err(error) = host.configure_tls(squall_server::tls_settings(&config)).await
+            && let Err(error) = host.configure_tls(squall_driver::tls_settings(&config)).await
         {
             faults.push(format!("TLS: {error}"));
         }
         warnings.extend(host.tls_warnings());
         if Path::new(&config.dir).is_dir() {
             faults.extend(
-                squall_server::check_layout(host.disk(), &config, squall_server::startup::cores())
+                squall_driver::check_layout(host.disk(), &config, squall_server::startup::cores())
                     .await
                     .err(),
             );

@@ -4,10 +4,10 @@
 //! node: a move changes no reply.
 
 use squall_clock::Nanos;
+use squall_driver::RunningServer;
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, Defrag, DefragProgress, SizeClasses};
-use squall_server::RunningServer;
 use tikv_jemalloc_ctl::{Access, AsName, epoch, stats};
 
 /// How often the fragmentation is measured, and during a pass the load of the thread.

@@ -3,7 +3,7 @@
 //!
 //! A server that replies is alive, whatever it replies: one that loads its dataset, executes a long script or has as many
 //! clients as it may have must not be restarted. Whether it is ready, the server itself says in its reply to READY,
-//! which needs no password. A Sentinel, Redis or an earlier release is ready if it answers PING.
+//! which needs no password. A Sentinel or Redis is ready if it answers PING.
 
 use std::io::{self, ErrorKind};
 

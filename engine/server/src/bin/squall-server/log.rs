@@ -11,9 +11,9 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use squall_driver::LogLine;
 use squall_node::config::{LogFormat, LogTimestampFormat};
 use squall_node::{Config, LogLevel};
-use squall_server::LogLine;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;

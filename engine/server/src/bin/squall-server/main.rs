@@ -28,10 +28,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use squall_clock::Nanos;
+use squall_driver::RunningServer;
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel, Restart};
-use squall_server::{RunningServer, previews, startup};
+use squall_server::{previews, startup};
 use tokio::signal::unix::{SignalKind, signal};
 
 use command_line::Invocation;

@@ -4,12 +4,12 @@
 use std::fs::OpenOptions;
 use std::process::{ExitStatus, Stdio};
 
+use squall_driver::LogLine;
+use squall_driver::sentinel::{RunningSentinel, SentinelOptions, parse_sentinel_file, start_sentinel};
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel};
 use squall_sentinel::{ScriptEnd, SentinelConfig};
-use squall_server::LogLine;
-use squall_server::sentinel::{RunningSentinel, SentinelOptions, parse_sentinel_file, start_sentinel};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 

@@ -84,7 +84,7 @@ pub fn read(words: &[String]) -> Result<ServerAddress, String> {
 
 /// How to reach the server that has this configuration, or the one at `named`.
 pub fn of_config(config: &Config, named: Option<Address>) -> ServerAddress {
-    let tls = |address| Route::Tls(address, Box::new(squall_server::tls_settings(config)));
+    let tls = |address| Route::Tls(address, Box::new(squall_driver::tls_settings(config)));
     let here = |port| Address { host: own_host(&config.bind), port };
     let route = match named {
         Some(address) if address.port == config.tls_port => tls(address),
