@@ -6,18 +6,13 @@
 #![allow(clippy::disallowed_methods, reason = "the pod's credentials and environment are read")]
 
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
+use reqwest::Certificate;
+use reqwest::redirect::Policy;
 use squall_net::real::RealHost;
 use squall_node::Config;
 use squall_resp::Value;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 
 use crate::client::Client;
 use crate::{command_line, log, server_address};
@@ -29,10 +24,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const UNAUTHORIZED_TIMEOUT: Duration = Duration::from_secs(10);
 /// Long enough for a restart of the control plane.
 const UNKNOWN_SIZE_TIMEOUT: Duration = Duration::from_secs(300);
-/// A variable, since the image of an earlier release would refuse an option that it does not know.
 const DRAIN_TIMEOUT_VARIABLE: &str = "SQUALL_DRAIN_TIMEOUT";
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(3600);
-const RESPONSE_BYTES_MAX: u64 = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -62,7 +56,7 @@ async fn leave_cluster(host: &RealHost, arguments: &[String], pause: Duration) -
     let mut told = String::new();
     loop {
         let answer = ask_for_size(set).await.unwrap_or_else(|error| {
-            Answer::Failed(format!("can't ask Kubernetes for the size of {set}: {error}"))
+            Answer::Failed(format!("can't ask Kubernetes for the size of {set}: {}", first_cause(&*error)))
         });
         let reason = match ending.next_step(answer, start.elapsed()) {
             Step::End => return Ok(()),
@@ -164,7 +158,7 @@ impl Ending {
 async fn ask_for_size(set: &str) -> Outcome<Answer> {
     let namespace = std::fs::read_to_string(format!("{SERVICE_ACCOUNT}/namespace"))?;
     let path = format!("/apis/apps/v1/namespaces/{}/statefulsets/{set}/scale", namespace.trim());
-    let (status, body) = tokio::time::timeout(REQUEST_TIMEOUT, ask_kubernetes(&path)).await??;
+    let (status, body) = ask_kubernetes(&path).await?;
     match status {
         200 => {
             let scale: serde_json::Value = serde_json::from_slice(&body)?;
@@ -212,36 +206,37 @@ async fn drain_member(host: &RealHost, config: &Config) -> Outcome<()> {
     }
 }
 
-/// The status and the body of the response to a GET. HTTP/1.0 has no chunks: the body ends with the connection.
+/// The status and the body of the response to a GET.
 async fn ask_kubernetes(path: &str) -> Outcome<(u16, Vec<u8>)> {
-    let (host, port) =
-        (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?.parse::<u16>()?);
+    let host = variable("KUBERNETES_SERVICE_HOST")?;
+    let port = variable("KUBERNETES_SERVICE_PORT")?;
+    // A URL has an address of IPv6 in brackets.
+    let host = if host.contains(':') { format!("[{host}]") } else { host };
     let token = std::fs::read_to_string(format!("{SERVICE_ACCOUNT}/token"))?;
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_file_iter(format!("{SERVICE_ACCOUNT}/ca.crt"))? {
-        roots.add(certificate?)?;
+    let authorities = Certificate::from_pem_bundle(&std::fs::read(format!("{SERVICE_ACCOUNT}/ca.crt"))?)?;
+    // The token is for the API server alone: not for a proxy that the pod's environment names, the target of a redirection,
+    // or a server that a public CA vouches for.
+    let client = reqwest::Client::builder()
+        .no_proxy()
+        .redirect(Policy::none())
+        .tls_certs_only(authorities)
+        .timeout(REQUEST_TIMEOUT)
+        .build()?;
+    let mut response =
+        client.get(format!("https://{host}:{port}{path}")).bearer_auth(token.trim()).send().await?;
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await? {
+        body.extend_from_slice(&chunk);
+        if body.len() > RESPONSE_BYTES_MAX {
+            return Err("the response is too long".into());
+        }
     }
-    let tls = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    let socket = TcpStream::connect((host.as_str(), port)).await?;
-    let mut stream = TlsConnector::from(Arc::new(tls)).connect(ServerName::try_from(host)?, socket).await?;
-    let request = format!(
-        "GET {path} HTTP/1.0\r\nHost: kubernetes.default.svc\r\nAuthorization: Bearer {}\r\nAccept: application/json\r\n\r\n",
-        token.trim()
-    );
-    stream.write_all(request.as_bytes()).await?;
-    stream.flush().await?;
-    let mut response = Vec::new();
-    // A server may close without ending TLS. A body that is cut off is no JSON.
-    let ended = stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await;
-    let mut headers = [httparse::EMPTY_HEADER; 64];
-    let mut head = httparse::Response::new(&mut headers);
-    match (head.parse(&response)?, head.code) {
-        (httparse::Status::Complete(len), Some(status)) => Ok((status, response[len..].to_vec())),
-        _ => Err(ended.err().map_or_else(|| "the response is incomplete".into(), Into::into)),
-    }
+    Ok((response.status().as_u16(), body))
+}
+
+/// The error at the end of a chain of causes. reqwest's own error says only that a request has failed.
+fn first_cause(error: &dyn Error) -> String {
+    error.source().map_or_else(|| error.to_string(), first_cause)
 }
 
 fn variable(name: &str) -> Outcome<String> {
