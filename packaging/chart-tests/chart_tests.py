@@ -17,8 +17,8 @@ from pathlib import Path
 from chart_release import CHART, REPOSITORY, Release, until
 from kubelet import Kubelet, Pod
 
-# 0.3.0
-PREVIOUS_RELEASE = "2365894b"
+# 0.5.0
+PREVIOUS_RELEASE = "e77df1933e269c331c817f5f02c1848b1b6462f4"
 TESTS_AT_ONCE = 4
 TYPO: dict[str, object] = {"config.maxmemory-polcy": "allkeys-lru"}
 
@@ -277,7 +277,8 @@ def previous_chart(release: Release) -> None:
     release.chart = CHART
     with release.writing():
         pods = release.pods()
-        release.apply({}, "--reuse-values")
+        # A new chart alone may restart no pod, so a parameter changes too.
+        release.apply({"config.maxmemory-samples": 7}, "--reuse-values")
         check_untouched(release, pods[:3])
         release.settle()
         check_ended_in_order(pods)

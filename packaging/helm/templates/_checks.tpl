@@ -108,11 +108,6 @@
 {{- if ne $formerClass (.Values.storage.className | default "") }}
 {{- fail (printf "volumes cannot change their storage.className, which is '%s'. Keep it, or install under another name and copy the data" $formerClass) }}
 {{- end }}
-
-{{- /* The pods of chart 0.1.0 have no hook that drains them. */}}
-{{- if and (eq $mode "cluster") (lt (int .Values.nodes) (int $running.spec.replicas)) (not $pod.serviceAccountName) }}
-{{- fail "upgrade the chart first, and lower nodes when all pods have restarted" }}
-{{- end }}
 {{- end }}
 {{- end }}
 
