@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Makes squall-VERSION-crates.tar.gz: the sources of the server, the testbed and all their libraries, to install without a network.
+# The sources of OpenSSL are among them, but only the feature `vendored-openssl` uses them in place of the system's library.
 #
 #   packaging/crates.sh [FOLDER]        the default folder is target/release-files
 set -euo pipefail
@@ -30,7 +31,7 @@ done
     echo 'directory = "crates"'
     echo
     # A crate has neither the flags of the checkout nor its profile.
-    sed '/rustc-.*wrapper/d; /^\[target/,$d' .cargo/config.toml
+    cat .cargo/config.toml
     echo
     sed -n '/^\[profile.release/,$p' Cargo.toml
 } > "$work/$name/.cargo/config.toml"

@@ -3,6 +3,8 @@
 # engine twice, because each selects other features of its libraries.
 #
 #   packaging/install.sh [FOLDER]       the default folder is that of `cargo install`, usually ~/.cargo/bin
+#
+# Needs a C compiler, make, pkg-config and OpenSSL's headers (Debian: apt install gcc make pkg-config libssl-dev).
 set -euo pipefail
 
 usage() { sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; }

@@ -3,6 +3,7 @@
 #
 #   packaging/licences.sh TARGET PACKAGE...
 #
+# The packages count as built for a release, with the feature `vendored-openssl`.
 # It fails if it finds no text for a library. A target with musl needs Zig, which brings that library and two more.
 set -euo pipefail
 [ $# -ge 2 ] || { echo "usage: packaging/licences.sh TARGET PACKAGE..." >&2; exit 2; }
@@ -46,8 +47,9 @@ if [[ $target == *-musl ]]; then
     printf "\n==== LLVM's libunwind: Apache-2.0 WITH LLVM-exception\n"
     (cd "$zig_libraries/libunwind" && print_file LICENSE.TXT)
 fi
-# Build dependencies bring the C sources of Lua. An empty line separates the trees of two packages.
-cargo tree --quiet --locked --target "$target" "${@/#/--package=}" --edges normal,build --prefix none --format '{p}|{l}' |
+# Build dependencies bring the C sources of Lua and OpenSSL. An empty line separates the trees of two packages.
+cargo tree --quiet --locked --target "$target" "${@/#/--package=}" --features vendored-openssl \
+    --edges normal,build --prefix none --format '{p}|{l}' |
     sed 's/ (\*)$//; s/ (proc-macro)//; /^squall-/d; /^$/d' | sort -u |
     while IFS='|' read -r crate licence; do
         printf '\n==== %s: %s\n' "$crate" "$licence"

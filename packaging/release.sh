@@ -5,10 +5,11 @@
 #   packaging/release.sh [FOLDER]       all of it; the default folder is target/release-files
 #   TARGETS=x86_64 packaging/release.sh one architecture (x86_64, aarch64)
 #
-# MACOS_PROGRAMS may name a folder with both programs, built from this commit on a Mac with an ARM processor. They become a
-# wheel and an npm package, too.
+# MACOS_PROGRAMS may name a folder with both programs, built from this commit on a Mac with an ARM processor, with the
+# feature `vendored-openssl`. They become a wheel and an npm package, too.
 #
 # Needs Python 3 with venv, npm, dpkg-deb, rustup's targets for musl, and `pip install -r packaging/release-tools.txt`.
+# The programs contain their own copy of OpenSSL, whose build needs Perl and make.
 # Images are made where `buildah` is installed, bills of materials where `cargo cyclonedx` is.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -42,7 +43,7 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     packaging/licences.sh "$target" squall-server > "$licences"
 
     binaries=$CARGO_TARGET_DIR/$target/release
-    (cd "$sources" && cargo zigbuild --release --target "$target" --bin squall --bin squall-server)
+    (cd "$sources" && cargo zigbuild --release --target "$target" --features vendored-openssl --bin squall --bin squall-server)
     packaging/testbed/pack.sh "$binaries" "$architecture" "$out"
 
     name=squall-$version-$architecture-linux
@@ -78,7 +79,7 @@ for architecture in ${TARGETS:-x86_64 aarch64}; do
     fi
 
     if cargo cyclonedx --version > /dev/null 2>&1; then
-        (cd "$sources" && cargo cyclonedx --quiet --format json --target "$target" --override-filename bom)
+        (cd "$sources" && cargo cyclonedx --quiet --format json --target "$target" --features vendored-openssl --override-filename bom)
         # It names each local crate by its absolute path.
         sed "s|$CARGO_TARGET_DIR||g" "$sources/engine/server/bom.json" > "$out/$name.bom.json"
         sed "s|$CARGO_TARGET_DIR||g" "$sources/scenarios/bom.json" > "$out/${name/squall/squall-testbed}.bom.json"

@@ -30,9 +30,8 @@ jobs:
           path: |
             /usr/local/cargo/registry
             target/debug
-          key: libraries-x86-64-${{ hashFiles('.cargo/*') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.github/workflows/ci.yml') }}
-          # Cargo does not notice a change of its wrapper, so only a build with the same one may be reused.
-          restore-keys: libraries-x86-64-${{ hashFiles('.cargo/*') }}-
+          key: libraries-x86-64-${{ hashFiles('.cargo/config.toml', 'Cargo.lock', 'Cargo.toml', '.github/workflows/ci.yml') }}
+          restore-keys: libraries-x86-64-
       - run: .ci/run
         env:
           # This is empty for a push, so that the last commits count. Their own runs may have been cancelled, or have failed.
@@ -44,7 +43,7 @@ jobs:
       - name: Keep only the libraries for the cache
         run: cargo clean --workspace
 
-  # These runners get no other servers to compare with. `cargo test` ends with a list of what it has skipped.
+  # These runners get no other servers to compare with. So the tests that need one stay ignored, as do the slow ones.
   platforms:
     strategy:
       fail-fast: false
@@ -64,9 +63,12 @@ jobs:
           path: |
             ~/.cargo/registry
             target/debug
-          key: libraries-${{ matrix.runner }}-${{ hashFiles('.cargo/*') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.github/workflows/ci.yml') }}
-          # Cargo does not notice a change of its wrapper, so only a build with the same one may be reused.
-          restore-keys: libraries-${{ matrix.runner }}-${{ hashFiles('.cargo/*') }}-
+          key: libraries-${{ matrix.runner }}-${{ hashFiles('.cargo/config.toml', 'Cargo.lock', 'Cargo.toml', '.github/workflows/ci.yml') }}
+          restore-keys: libraries-${{ matrix.runner }}-
+      - if: runner.os == 'Linux'
+        run: sudo apt-get update && sudo apt-get install -y libssl-dev pkg-config
+      - if: runner.os == 'macOS'
+        run: brew install openssl@3
       - run: pip install pytest redis
       - run: cargo test --locked --no-run
       - run: .ci/language-packages target/debug
@@ -80,7 +82,7 @@ jobs:
         run: >
           cargo test --locked --no-fail-fast --test backup --test cluster --test commands --test group --test node
           --test planner --test replication --test resp --test search --test sentinel --test sim --test site --test store
-          --test suite --test skipped
+          --test suite
       - name: Keep only the libraries for the cache
         run: cargo clean --workspace
 

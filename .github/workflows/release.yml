@@ -31,7 +31,11 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
-      - run: packaging/install.sh target/programs
+      # macOS has no OpenSSL, and the users of a wheel may lack Homebrew's. So these programs contain a copy, like the static ones.
+      - run: |
+          cargo build --locked --release --features vendored-openssl --bin squall-server --bin squall
+          mkdir target/programs
+          cp target/release/{squall,squall-server} target/programs
         # The wheel's tag promises this version. C code would otherwise be built for that of the runner.
         env: { MACOSX_DEPLOYMENT_TARGET: "11.0" }
       - run: .ci/language-packages target/programs

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Packs the testbed as an archive, a wheel, an npm package, a Debian package and, where `buildah` is installed, an image.
-# Each has squall-server beside `squall`, where `squall real` finds it.
+# Each has squall-server beside `squall`, where `squall real` finds it. The programs must be the static ones of release.sh,
+# because the packages depend on no library.
 #
 #   packaging/testbed/pack.sh FOLDER-OF-THE-PROGRAMS x86_64|aarch64 FOLDER
 set -euo pipefail

@@ -17,4 +17,4 @@ runs:
       shell: bash
       run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
     - shell: bash
-      run: apt-get update && apt-get install -y procps python3-pip python3-venv && rustup component add clippy rustfmt
+      run: apt-get update && apt-get install -y libssl-dev pkg-config procps python3-pip python3-venv && rustup component add clippy rustfmt
