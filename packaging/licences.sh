@@ -55,8 +55,9 @@ cargo tree --quiet --locked --target "$target" "${@/#/--package=}" --features ve
         printf '\n==== %s: %s\n' "$crate" "$licence"
         folders=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"${crate/ v/-}")
         # A tiny file is what remains of a symbolic link, and holds only a path such as ../LICENSE.
+        # OpenSSL's folders `perl` hold tools of its build, of which nothing ends up in a program.
         files=$(find "${folders[0]}" -type f -size +40c -iregex '.*/\(licen[cs]e\|copying\|copyright\|notice\)[^/]*' \
-            ! -name '*.rs' -printf '%P\n' | sort)
+            ! -name '*.rs' ! -path '*/perl/*' -printf '%P\n' | sort)
         if [ -z "$files" ]; then
             print_standard_text "$licence" "${folders[0]}/Cargo.toml"
         else

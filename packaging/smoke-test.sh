@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Unpacks the files of a release outside the checkout, and runs the server, Sentinel, a scenario and a program from each.
+# Unpacks the files of a release outside the checkout, and runs the server, TLS, Sentinel, a scenario and a program from each.
 # It also installs the wheel and the npm package, and follows the guide to `squall test` with them.
 #
 #   packaging/smoke-test.sh FOLDER                  the files of release.sh, or the programs of `cargo install`
 #   packaging/smoke-test.sh FOLDER ARCHITECTURE     programs of another architecture, which an emulator runs
 #
-# They have to name the commit of this checkout, or SQUALL_COMMIT. Needs Python 3, and for a release also venv and npm.
+# They have to name the commit of this checkout, or SQUALL_COMMIT. Needs Python 3 and openssl, and for a release also venv and npm.
 set -euo pipefail
 files=$(realpath "$1")
 architecture=${2:-$(uname -m)}
@@ -26,6 +26,16 @@ with socket.socket(socket.AF_UNIX) as server:
     print(server.makefile().read())
 PYTHON
 
+cat > tls_client.py <<'PYTHON'
+import socket, ssl, sys
+
+tls = ssl.create_default_context(cafile="tls.crt")
+tls.load_cert_chain("tls.crt", "tls.key")
+with tls.wrap_socket(socket.create_connection(("127.0.0.1", int(sys.argv[1]))), server_hostname="squall") as server:
+    server.sendall(b"PING\r\n")
+    assert server.makefile().readline() == "+PONG\n"
+PYTHON
+
 try_server() (
     "$1" --version | grep "sha=$commit"
     data=$(mktemp -d -p "$work")
@@ -40,8 +50,21 @@ try_server() (
     "$1" --check-rdb "$data/dump.rdb" > /dev/null
 )
 
+free_port() { python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])'; }
+
+# A release contains its own copy of OpenSSL, while all other tests run with the system's.
+try_tls() (
+    port=$(free_port)
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=squall -keyout tls.key -out tls.crt 2> /dev/null
+    coproc { exec timeout 60 "$1" --bind 127.0.0.1 --port 0 --save '' --tls-port "$port" \
+        --tls-cert-file tls.crt --tls-key-file tls.key --tls-ca-cert-file tls.crt; }
+    trap 'kill $!; wait' EXIT
+    grep -q 'Ready to accept' <&"${COPROC[0]}"
+    python3 tls_client.py "$port"
+)
+
 try_sentinel() (
-    port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+    port=$(free_port)
     printf 'bind 127.0.0.1\nport %s\n' "$port" > sentinel.conf
     coproc { exec timeout 60 "$1" sentinel.conf --sentinel; }
     trap 'kill $!; wait' EXIT
@@ -64,6 +87,7 @@ s.sendall(b'PING' + bytes([10])); assert s.recv(5) == b'+PONG'; time.sleep(30)\"
 try_programs() {
     server=$(find "$1" -type f -name squall-server)
     try_server "$server"
+    try_tls "$server"
     try_sentinel "$server"
     testbed=$(find "$1" -type f -name squall)
     [ -z "$testbed" ] || try_testbed "$testbed"
