@@ -3,6 +3,7 @@
 #
 #   packaging/licences.sh TARGET PACKAGE...
 #
+# The packages count as built for a release, with the feature `vendored-openssl`.
 # It fails if it finds no text for a library. A target with musl needs Zig, which brings that library and two more.
 set -euo pipefail
 [ $# -ge 2 ] || { echo "usage: packaging/licences.sh TARGET PACKAGE..." >&2; exit 2; }
@@ -46,15 +47,17 @@ if [[ $target == *-musl ]]; then
     printf "\n==== LLVM's libunwind: Apache-2.0 WITH LLVM-exception\n"
     (cd "$zig_libraries/libunwind" && print_file LICENSE.TXT)
 fi
-# Build dependencies bring the C sources of Lua. An empty line separates the trees of two packages.
-cargo tree --quiet --locked --target "$target" "${@/#/--package=}" --edges normal,build --prefix none --format '{p}|{l}' |
+# Build dependencies bring the C sources of Lua and OpenSSL. An empty line separates the trees of two packages.
+cargo tree --quiet --locked --target "$target" "${@/#/--package=}" --features vendored-openssl \
+    --edges normal,build --prefix none --format '{p}|{l}' |
     sed 's/ (\*)$//; s/ (proc-macro)//; /^squall-/d; /^$/d' | sort -u |
     while IFS='|' read -r crate licence; do
         printf '\n==== %s: %s\n' "$crate" "$licence"
         folders=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"${crate/ v/-}")
         # A tiny file is what remains of a symbolic link, and holds only a path such as ../LICENSE.
+        # OpenSSL's folders `perl` hold tools of its build, of which nothing ends up in a program.
         files=$(find "${folders[0]}" -type f -size +40c -iregex '.*/\(licen[cs]e\|copying\|copyright\|notice\)[^/]*' \
-            ! -name '*.rs' -printf '%P\n' | sort)
+            ! -name '*.rs' ! -path '*/perl/*' -printf '%P\n' | sort)
         if [ -z "$files" ]; then
             print_standard_text "$licence" "${folders[0]}/Cargo.toml"
         else

@@ -164,6 +164,9 @@ impl TlsFiles {
                 trusted.add_cert(certificate)?;
             }
             connector.set_cert_store(trusted.build());
+        } else if let Some(bundle) = openssl_probe::probe().cert_file {
+            // The static release's own OpenSSL does not know where this system keeps them.
+            connector.set_ca_file(bundle)?;
         }
         if let Some((cert, key)) = self.cert.as_ref().zip(self.key.as_ref()) {
             let mut chain = read_certificates(&std::path::absolute(cert)?)?;
