@@ -312,8 +312,7 @@ class Tracker:
         # The stack of a task or a thread has none of the view's frames, or only those above its event loop.
         if HANDOVER.get()[: len(frames)] == tuple(frames):
             frames = list(HANDOVER.get())
-        origin: dict[str, Any] = {"client": client, "frames": frames, "inherited": len(frames) - len(own)}
-        origin["repetition"] = self.repetition
+        origin: dict[str, Any] = {"client": client, "frames": frames, "repetition": self.repetition}
         operation = CURRENT.get()
         # A task or a thread has a stack of its own, which begins below the operation.
         if operation is not None and operation.root is not None:

@@ -220,9 +220,7 @@ def serve(
     while order["order"] != "quit":
         if order["order"] == "list":
             listed = [{"id": test.id, "file": test.file} for test in tests]
-            is_old = sys.version_info < (3, 11)
-            traits = {"had_bare_names": is_old, "repeats_only_races": True}
-            order = control.ask("tests", tests=listed, errors=errors, notes=notes(forks), **traits)
+            order = control.ask("tests", tests=listed, errors=errors, notes=notes(forks), repeats_only_races=True)
             continue
         child = os.fork() if forks else 0
         if child == 0:

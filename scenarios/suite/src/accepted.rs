@@ -24,10 +24,10 @@ pub struct Accepted {
 #[derive(Clone, Debug)]
 struct Acceptance {
     cause: Cause,
-    /// For the retries of a client library: the functions in which they are tolerated. Entries of Squall 0.3 have none.
+    /// For the retries of a client library: the functions in which they are tolerated. An entry without them
+    /// holds for all.
     functions: Option<BTreeSet<String>>,
-    /// Each of these tolerates one location; see [`Location::request`]. Entries up to Squall 0.4 have none, and
-    /// tolerate all.
+    /// Each of these tolerates one location; see [`Location::request`]. An entry without them tolerates all.
     requests: Option<Vec<String>>,
 }
 
@@ -78,16 +78,15 @@ impl Accepted {
         Ok(Accepted { text: text.to_owned(), entries, gaps: file.not_judged })
     }
 
-    /// Marks the findings that the file lists. Returns the entries that match none. `had_bare_names` is explained
-    /// at [`crate::outcome::Outcome::had_bare_names`].
+    /// Marks the findings that the file lists. Returns the names of the entries that match none.
     ///
     /// A finding is new as long as it has a location that the file does not list. It then keeps only such locations.
     /// Otherwise a tolerated double count of views would also cover a later double charge.
-    pub fn mark(&self, findings: &mut [Finding], had_bare_names: bool) -> Vec<&Cause> {
-        let is_found = |entry: &&Acceptance| findings.iter().any(|it| entry.is_about(it, had_bare_names));
-        let unused = self.entries.iter().filter(|entry| !is_found(entry)).map(|entry| &entry.cause).collect();
+    pub fn mark(&self, findings: &mut [Finding]) -> Vec<String> {
+        let is_found = |entry: &&Acceptance| findings.iter().any(|finding| entry.matches(finding));
+        let unused = self.entries.iter().filter(|entry| !is_found(entry)).map(Acceptance::name).collect();
         for finding in findings {
-            let unlisted = unlisted_locations(finding, &self.entries_for(finding, had_bare_names));
+            let unlisted = unlisted_locations(finding, &self.entries_for(finding));
             finding.is_accepted = unlisted.is_empty();
             if !finding.is_accepted {
                 finding.locations = unlisted;
@@ -97,9 +96,9 @@ impl Accepted {
     }
 
     /// An entry that names functions replaces those for the same finding that name none.
-    fn entries_for(&self, finding: &Finding, had_bare_names: bool) -> Vec<&Acceptance> {
+    fn entries_for(&self, finding: &Finding) -> Vec<&Acceptance> {
         let mut entries: Vec<&Acceptance> =
-            self.entries.iter().filter(|entry| entry.is_about(finding, had_bare_names)).collect();
+            self.entries.iter().filter(|entry| entry.is_about(finding)).collect();
         if entries.iter().any(|entry| entry.functions.is_some()) {
             entries.retain(|entry| entry.functions.is_some());
         }
@@ -123,7 +122,7 @@ impl Accepted {
     pub fn is_open_ended(&self, finding: &Finding) -> bool {
         finding.is_accepted
             && !finding.affected().is_empty()
-            && self.entries_for(finding, false).iter().all(|entry| entry.functions.is_none())
+            && self.entries_for(finding).iter().all(|entry| entry.functions.is_none())
     }
 
     /// The text of the file with these findings added.
@@ -186,7 +185,7 @@ fn list<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
 fn unlisted_locations(finding: &Finding, entries: &[&Acceptance]) -> Vec<Location> {
     let mut unlisted = finding.locations.clone();
     for entry in entries.iter().filter(|entry| entry.requests.is_none()) {
-        unlisted.retain(|location| !entry.has_function_of(location, finding));
+        unlisted.retain(|location| !entry.has_function_of(location));
     }
     let mut unused: Vec<(&Acceptance, &String)> = entries
         .iter()
@@ -196,7 +195,7 @@ fn unlisted_locations(finding: &Finding, entries: &[&Acceptance]) -> Vec<Locatio
     for fits in [str::eq, has_same_key] {
         unlisted.retain(|location| {
             let position = unused.iter().position(|(entry, request)| {
-                entry.has_function_of(location, finding) && fits(request, &location.request)
+                entry.has_function_of(location) && fits(request, &location.request)
             });
             position.map(|position| unused.remove(position)).is_none()
         });
@@ -212,30 +211,31 @@ fn has_same_key(one: &str, other: &str) -> bool {
 }
 
 impl Acceptance {
-    fn is_about(&self, finding: &Finding, had_bare_names: bool) -> bool {
-        finding.causes().any(|cause| self.matches(cause, had_bare_names))
+    fn name(&self) -> String {
+        match &self.functions {
+            Some(functions) => format!("{} in {}", self.cause, list(functions.iter().map(String::as_str))),
+            None => self.cause.to_string(),
+        }
+    }
+
+    fn matches(&self, finding: &Finding) -> bool {
+        self.is_about(finding) && finding.locations.iter().any(|location| self.has_function_of(location))
+    }
+
+    fn is_about(&self, finding: &Finding) -> bool {
+        let Cause { rule, function, file } = &self.cause;
+        let cause = &finding.cause;
+        // An entry without a file holds for any.
+        *rule == cause.rule && *function == cause.function && (file.is_empty() || *file == cause.file)
     }
 
     /// Whether the entry lists the function that the retry of a client library affects, or need not list one.
-    fn has_function_of(&self, location: &Location, finding: &Finding) -> bool {
+    fn has_function_of(&self, location: &Location) -> bool {
         let Some((listed, function)) = self.functions.as_ref().zip(location.affected.as_ref()) else {
             return true;
         };
-        // An entry without a caller, as Squall 0.4 wrote them, holds for all callers.
+        // An entry without a caller holds for all callers.
         let sender = function.split_once(CALLED_FROM).map_or(&function[..], |(sender, _)| sender);
-        let mut former_names = finding.functions_without_view.iter().filter(|(name, _)| name == function);
-        listed.contains(function)
-            || listed.contains(sender)
-            || former_names.any(|(_, it)| listed.contains(it))
-    }
-
-    /// With `had_bare_names`, an entry may name a method without its class, as Squall 0.3 did for older Pythons.
-    fn matches(&self, cause: &Cause, had_bare_names: bool) -> bool {
-        let Cause { rule, function, file } = &self.cause;
-        let is_bare_name = had_bare_names && cause.function.rsplit('.').next() == Some(function);
-        // An entry without a file holds for any.
-        *rule == cause.rule
-            && (*function == cause.function || is_bare_name)
-            && (file.is_empty() || *file == cause.file)
+        listed.contains(function) || listed.contains(sender)
     }
 }

@@ -218,13 +218,8 @@ pub struct Location {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
     pub cause: Cause,
-    /// If the commands have passed a wrapper of the project: the cause as Squall 0.3 named it, after that wrapper.
-    pub cause_in_wrapper: Option<Cause>,
-    /// If a view has handed its commands to a thread or a task: the causes as Squall 0.4 named them. It did not see
-    /// the view, and so blamed the function around it or a family of keys.
-    pub causes_without_view: BTreeSet<Cause>,
-    /// The same for [`Location::affected`]: pairs of a name there and its name in Squall 0.4.
-    pub functions_without_view: BTreeSet<(String, String)>,
+    /// The function has sent its commands through a wrapper of the project around the client.
+    pub is_behind_wrapper: bool,
     /// There is at least one, and the gravest comes first.
     pub locations: Vec<Location>,
     /// The number of points at which a fault has shown it.
@@ -263,13 +258,8 @@ impl Finding {
         tests.filter(|test| !test.is_empty()).collect()
     }
 
-    /// The names by which options and files of accepted findings may know it.
-    pub fn causes(&self) -> impl Iterator<Item = &Cause> {
-        std::iter::once(&self.cause).chain(&self.cause_in_wrapper).chain(&self.causes_without_view)
-    }
-
     pub(crate) fn is_selected_by(&self, only: &[Selector]) -> bool {
-        only.is_empty() || only.iter().any(|selector| self.causes().any(|cause| selector.matches(cause)))
+        only.is_empty() || only.iter().any(|selector| selector.matches(&self.cause))
     }
 
     /// Whether both findings show the same harm at the same source lines, which different functions have reached.

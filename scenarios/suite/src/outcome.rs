@@ -34,8 +34,6 @@ pub struct Outcome {
     pub inconclusive: Option<String>,
     /// The percentage that has to be judged. It is missing if the run is inconclusive for another reason.
     pub floor: Option<u8>,
-    /// The runner is one for which Squall 0.3 named methods without their class, as its accepted findings still do.
-    pub had_bare_names: bool,
     /// The simulator could not run the command at all.
     pub halt: Option<HaltKind>,
 }

@@ -67,9 +67,6 @@ pub(crate) struct Origin {
     pub(crate) doubt: Option<String>,
     /// The calls in the project's code, from the outermost to the innermost.
     pub(crate) frames: Vec<Frame>,
-    /// How many of the innermost frames are not on the sender's stack, but are those of a view that has handed its
-    /// work to a thread or a task.
-    pub(crate) inherited: usize,
     /// Where there are no frames: the call in a test or a library.
     pub(crate) caller: Option<Frame>,
     /// The name of the client library.

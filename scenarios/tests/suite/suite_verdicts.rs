@@ -383,7 +383,7 @@ fn an_accepted_retry_of_the_client_does_not_cover_later_functions() {
     let count = "db = redis.Redis()\ndef count():\n    db.incr('views')\n";
     let folder = project(count, "def test_all():\n    app.count()\n    getattr(app, 'charge', int)()\n");
     let run = |options: &[&str]| result(&folder, &[&["--only", "doubled-write"], options].concat(), "pytest");
-    // An entry of Squall 0.3 stays valid, and --accept limits it to today's functions.
+    // An entry without functions covers all, and --accept limits it to today's.
     write(
         &folder,
         "squall-accepted.toml",
@@ -911,7 +911,7 @@ fn the_budget_ends_a_command_that_only_computes() {
 
 #[test]
 #[ignore = "slow"]
-fn findings_of_an_asynchronous_view_stay_accepted_under_the_names_of_their_keys() {
+fn findings_of_an_asynchronous_view_are_accepted_under_its_name_and_not_that_of_its_keys() {
     if !has("python3 -c 'import fastapi, httpx, pytest, redis'") {
         return;
     }
@@ -929,14 +929,15 @@ async def add():
                  def test_add():\n    TestClient(app.api).post('/add')\n";
     let folder = project(app, tests);
     let entries = "[[finding]]\nrule = 'race'\nfunction = ':*'\n\
-                   [[finding]]\nrule = 'doubled-write'\nfunction = 'redis-py'\naffects = ['log:*']\n";
+                   [[finding]]\nrule = 'doubled-write'\nfunction = 'redis-py'\naffects = ['add']\n";
     write(&folder, "squall-accepted.toml", entries);
     let result = result(folder, &[], "pytest");
     for (id, is_accepted) in
-        [("race:add", true), ("doubled-write:redis-py", true), ("partial-operation:add", false)]
+        [("race:add", false), ("doubled-write:redis-py", true), ("partial-operation:add", false)]
     {
         assert_eq!(finding(&result, id)["accepted"], is_accepted, "{id} in {result:#}");
     }
+    assert!(result["notes"].to_string().contains("lists race::*, which was not found"), "{result:#}");
 }
 
 #[test]

@@ -193,7 +193,7 @@ fn run_campaign(options: &Options, worlds: Arc<dyn Worlds>, accepted: &Accepted)
     let mut bar = Bar::new(options.budget);
     let outcome = campaign::run(&options, &worlds, &mut |progress| {
         let mut findings: Vec<Finding> = first_alarms.try_iter().collect();
-        accepted.mark(&mut findings, true);
+        accepted.mark(&mut findings);
         findings.iter().filter(|finding| !finding.is_accepted).for_each(|finding| bar.announce(finding));
         bar.show(progress);
     });
@@ -315,13 +315,13 @@ impl TestArguments {
     /// Marks the findings that the file lists, after adding the new ones to it if that was asked for.
     fn apply_accepted(&self, accepted: &Accepted, outcome: &mut Outcome) -> Result<(), String> {
         let file = self.accepted.display();
-        let unused = accepted.mark(&mut outcome.findings, outcome.had_bare_names);
+        let unused = accepted.mark(&mut outcome.findings);
         // Only a complete run shows that an accepted finding is gone.
         let is_whole = self.only.is_empty() && self.tests.is_empty() && self.budget.is_none();
         if is_whole && outcome.inconclusive.is_none() {
             outcome
                 .notes
-                .extend(unused.iter().map(|cause| format!("{file} lists {cause}, which was not found")));
+                .extend(unused.iter().map(|entry| format!("{file} lists {entry}, which was not found")));
         }
         // An open-ended entry accepts a finding in all code. `--accept` limits it to the functions that have it today.
         let unlisted = || outcome.findings.iter().filter(|it| !it.is_accepted || accepted.is_open_ended(it));

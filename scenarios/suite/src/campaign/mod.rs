@@ -280,7 +280,6 @@ impl Campaign<'_> {
             (_, Report::Discovered(Discovery::Runner { name, listing, loading_commands })) => {
                 self.tally.ledger.omit(loading_commands, COMMANDS, OF_FIXTURES, None);
                 self.tally.outcome.notes.extend(listing.notes);
-                self.tally.outcome.had_bare_names = listing.had_bare_names;
                 for (file, reason) in listing.left_out {
                     self.tally.ledger.omit_file(file, &reason);
                 }

@@ -236,8 +236,6 @@ fn merged(mut alarms: Vec<(usize, Finding)>) -> Finding {
     alarms.sort_by_key(|(position, alarm)| (alarm.severity(), alarm.gravest().affected.clone(), *position));
     let mut finding = Finding { locations: Vec::new(), alarms: alarms.len(), ..alarms[0].1.clone() };
     for (_, alarm) in alarms {
-        finding.causes_without_view.extend(alarm.causes_without_view);
-        finding.functions_without_view.extend(alarm.functions_without_view);
         for location in alarm.locations {
             let is_same =
                 |it: &&mut Location| it.affected == location.affected && it.source == location.source;

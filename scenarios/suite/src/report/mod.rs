@@ -37,7 +37,7 @@ impl Report<'_> {
         let mut words =
             vec!["squall".to_owned(), "test".to_owned(), "--only".to_owned(), finding.cause.to_string()];
         // One test may not show that a function is a wrapper, and the finding would then have another name.
-        if self.outcome.coverage.tests > SMALL_SUITE_TESTS_MAX && finding.cause_in_wrapper.is_none() {
+        if self.outcome.coverage.tests > SMALL_SUITE_TESTS_MAX && !finding.is_behind_wrapper {
             words.extend(finding.tests().into_iter().flat_map(|test| ["--test", test]).map(str::to_owned));
         }
         words.extend(self.options.iter().cloned());

@@ -342,12 +342,8 @@ impl Trial<'_> {
         };
         let mut finding = self.finding(&harm, self.culprit(self.request()), steps, wrong);
         finding.cause = Cause { rule: harm.rule, function: one_line(client, 200), file: String::new() };
-        finding.cause_in_wrapper = None;
-        let function = self.affected_function();
-        // The library is the cause in each release, so only the name of the affected function has changed.
-        let former_names = std::mem::take(&mut finding.causes_without_view).into_iter();
-        finding.functions_without_view = former_names.map(|it| (function.clone(), it.function)).collect();
-        finding.locations[0].affected = Some(function);
+        finding.is_behind_wrapper = false;
+        finding.locations[0].affected = Some(self.affected_function());
         Ok(Verdict::Alarm(Box::new(finding)))
     }
 

@@ -8,7 +8,7 @@ use crate::compare::{Difference, contrasted};
 use crate::finding::{Cause, Example, Finding, Location, Rule, Severity, SourceLine, Step, WrongData};
 use crate::mask::{family, one_line, shown};
 use crate::plan::common_depth;
-use crate::recording::{End, Frame, Operation, Origin, Request, command_names, key_family};
+use crate::recording::{End, Frame, Operation, Request, command_names, key_family};
 
 /// Decorators and middleware are the outermost calls of many operations, but nobody thinks of them as the operation.
 const WRAPPER_WORDS: [&str; 5] = ["wrap", ".inner", "decorat", "middleware", "__call__"];
@@ -66,14 +66,6 @@ impl Trial<'_> {
         self.sites.own_frames(&request.origin).last().cloned().unwrap_or_else(|| family_frame(request))
     }
 
-    /// What Squall 0.4 blamed for a request that a view has handed to a thread or a task. Files of accepted findings
-    /// may have that name.
-    fn culprit_without_view(&self, request: &Request) -> Option<Frame> {
-        let Origin { frames, inherited, .. } = &*request.origin;
-        let seen = &frames[..frames.len().saturating_sub(*inherited)];
-        (*inherited > 0).then(|| seen.last().cloned().unwrap_or_else(|| family_frame(request)))
-    }
-
     /// The innermost function that has sent both requests.
     pub(super) fn common_culprit(&self, one: &Request, other: &Request) -> Frame {
         let depth = common_depth(&one.origin.frames, &other.origin.frames);
@@ -129,19 +121,11 @@ impl Trial<'_> {
         steps: Vec<Step>,
         wrong: Vec<WrongData>,
     ) -> Finding {
-        let cause_in = |frame: &Frame| Cause {
-            rule: harm.rule,
-            function: one_line(&frame.function, 200),
-            file: frame.file.clone(),
-        };
-        // Squall 0.3 blamed the innermost function even if it was a wrapper. Files of accepted findings may have
-        // that name.
-        let blamed =
-            [self.request(), self.neighbour()].into_iter().find(|request| self.culprit(request) == culprit);
-        let wrapper =
-            blamed.and_then(|request| request.origin.frames.last()).filter(|frame| **frame != culprit);
-        let without_view =
-            [self.request(), self.neighbour()].into_iter().filter_map(|it| self.culprit_without_view(it));
+        let is_behind_wrapper = [self.request(), self.neighbour()]
+            .into_iter()
+            .find(|request| self.culprit(request) == culprit)
+            .and_then(|request| request.origin.frames.last())
+            .is_some_and(|innermost| *innermost != culprit);
         let location = Location {
             affected: None,
             source: SourceLine { file: culprit.file.clone(), line: culprit.line },
@@ -153,10 +137,8 @@ impl Trial<'_> {
             example: Example { steps, wrong, test: self.base.test.id.clone() },
         };
         Finding {
-            cause: cause_in(&culprit),
-            cause_in_wrapper: wrapper.map(cause_in),
-            causes_without_view: without_view.map(|frame| cause_in(&frame)).collect(),
-            functions_without_view: BTreeSet::new(),
+            cause: Cause { rule: harm.rule, function: one_line(&culprit.function, 200), file: culprit.file },
+            is_behind_wrapper,
             locations: vec![location],
             alarms: 1,
             is_accepted: false,

@@ -105,9 +105,6 @@ pub(crate) struct Listing {
     /// What the user should know, such as why each run is slow.
     #[serde(default)]
     pub(crate) notes: Vec<String>,
-    /// It is a Python before 3.11, for which Squall 0.3 named methods without their class.
-    #[serde(default)]
-    pub(crate) had_bare_names: bool,
     /// See [`crate::recording::Recording::has_unwatched_way`].
     #[serde(default)]
     pub(crate) has_unwatched_way: bool,

@@ -31,9 +31,7 @@ fn location(request: &str) -> Location {
 fn finding(function: &str) -> Finding {
     Finding {
         cause: Cause { file: "app.py".to_owned(), function: function.to_owned(), rule: Rule::Race },
-        cause_in_wrapper: None,
-        causes_without_view: BTreeSet::new(),
-        functions_without_view: BTreeSet::new(),
+        is_behind_wrapper: false,
         locations: vec![location(&format!("GET {AWKWARD}"))],
         alarms: 1,
         is_accepted: false,
@@ -83,19 +81,19 @@ fn an_accepted_finding_is_known_by_its_rule_function_and_file() {
     let mut elsewhere = finding(AWKWARD);
     elsewhere.cause.file = "other.py".to_owned();
     let mut findings = [finding(AWKWARD), elsewhere, finding("other")];
-    let unused: Vec<String> = accepted.mark(&mut findings, false).iter().map(ToString::to_string).collect();
+    let unused = accepted.mark(&mut findings);
     assert_eq!(findings.map(|finding| finding.is_accepted), [true, false, false]);
     assert_eq!(unused, ["race:gone"]);
 }
 
 #[test]
-fn each_accepted_request_tolerates_one_line_and_a_released_entry_tolerates_all() {
+fn each_accepted_request_tolerates_one_line_and_an_entry_without_requests_tolerates_all() {
     let at = |requests: &[&str]| Finding {
         locations: requests.iter().copied().map(location).collect(),
         ..finding("add")
     };
     let current = Accepted::default().with([at(&["GET likes"])].iter());
-    let released = "[[finding]]\nrule = 'race'\nfunction = 'add'\nfile = 'app.py'\n";
+    let without_requests = "[[finding]]\nrule = 'race'\nfunction = 'add'\nfile = 'app.py'\n";
     for (text, found, new) in [
         (&current[..], &["GET likes"][..], &[][..]),
         (&current, &["GET balance"], &["GET balance"]),
@@ -103,10 +101,10 @@ fn each_accepted_request_tolerates_one_line_and_a_released_entry_tolerates_all()
         (&current, &["HGET wallet"], &["HGET wallet"]),
         (&current, &["GET balance", "GET likes"], &["GET balance"]),
         (&current, &["GET likes", "GET likes"], &["GET likes"]),
-        (released, &["GET balance", "GET likes"], &[]),
+        (without_requests, &["GET balance", "GET likes"], &[]),
     ] {
         let mut findings = [at(found)];
-        Accepted::parse(text).expect("it can be read").mark(&mut findings, false);
+        Accepted::parse(text).expect("it can be read").mark(&mut findings);
         let locations = findings.iter().filter(|it| !it.is_accepted).flat_map(|it| &it.locations);
         assert_eq!(locations.map(|it| &it.request[..]).collect::<Vec<_>>(), new, "{found:?} with {text}");
     }
@@ -121,14 +119,16 @@ fn a_file_of_accepted_findings_may_come_from_windows_but_needs_known_rules() {
 }
 
 #[test]
-fn a_method_that_an_old_python_has_named_without_its_class_stays_accepted() {
-    let accepted =
-        Accepted::parse(&Accepted::default().with([finding("__enter__")].iter())).expect("it can be read");
-    for had_bare_names in [true, false] {
-        let mut findings = [finding("Lock.__enter__")];
-        accepted.mark(&mut findings, had_bare_names);
-        assert_eq!(findings[0].is_accepted, had_bare_names);
-    }
+fn an_entry_under_another_name_accepts_nothing_and_is_reported() {
+    let retries_in = |function: &str| Finding {
+        locations: vec![Location { affected: Some(function.to_owned()), ..location("RPUSH log") }],
+        ..finding("redis-py")
+    };
+    let text = Accepted::default().with([finding("__enter__"), retries_in("log:*")].iter());
+    let mut findings = [finding("Lock.__enter__"), retries_in("add")];
+    let unused = Accepted::parse(&text).expect("it can be read").mark(&mut findings);
+    assert_eq!(findings.map(|finding| finding.is_accepted), [false, false]);
+    assert_eq!(unused, ["race:__enter__", r#"race:redis-py in ["log:*"]"#]);
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn an_accepted_retry_of_a_script_covers_other_callers_only_if_it_names_none() {
     for (listed, covers_the_charge) in [("run_script", true), ("run_script, called from view", false)] {
         let text = Accepted::default().with([retries_in(listed)].iter());
         let mut findings = ["run_script, called from view", "run_script, called from charge"].map(retries_in);
-        Accepted::parse(&text).expect("it can be read").mark(&mut findings, false);
+        Accepted::parse(&text).expect("it can be read").mark(&mut findings);
         assert_eq!(findings.map(|finding| finding.is_accepted), [true, covers_the_charge]);
     }
 }
