@@ -86,7 +86,6 @@ pub enum Part {
     /// CPU time through proxy-port, beside Twemproxy (`nutcracker`), which has to be installed, with the first peer
     Proxy,
     /// Two and eight threads on two cores, beside one thread, and the peers with I/O threads
-    #[value(alias = "shards")]
     Threads,
     /// Writes to a site, beside writes to a primary with a replica
     Sites,
