@@ -3,22 +3,13 @@
 use std::path::Path;
 
 use serde_json::Value;
+use squall_base::text::decode_string;
 
-/// The text of a file in UTF-8 or UTF-16, without a byte order mark, and with Unix line ends.
+/// The text of a file, with Unix line ends.
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok()
-    };
-    let text = match bytes[..] {
-        // PowerShell redirects output in this encoding.
-        [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8(bytes).ok(),
-    };
-    let text = text.ok_or("it is no text in UTF-8 or UTF-16")?;
-    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+    let text =
+        std::fs::read(path).and_then(|file| decode_string(&file)).map_err(|error| error.to_string())?;
+    Ok(text.replace("\r\n", "\n"))
 }
 
 /// Parses JSON or YAML.

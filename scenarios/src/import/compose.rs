@@ -6,7 +6,7 @@ use serde_norway::{Mapping, Value};
 use squall_scenario_format::programs::shell_word;
 
 use super::variables::{Variables, expand, parse_env_file};
-use super::{STACK_FILES, Service, Stack, base_name, dockerfile, joined, read_text};
+use super::{STACK_FILES, Service, Stack, base_name, dockerfile, joined, read_dot_env, read_text};
 
 /// The fields of a service that are read, or that mean nothing to a run.
 const KNOWN: &str = "image build command entrypoint environment env_file depends_on links healthcheck ports expose volumes \
@@ -27,7 +27,7 @@ pub(super) fn read(files: &[PathBuf], stack: &mut Stack) -> Result<Vec<Service>,
     let of_shell: Variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect();
-    let mut variables = parse_env_file(&read_text(&folder.join(".env")).unwrap_or_default(), &of_shell);
+    let mut variables = parse_env_file(&read_dot_env(&folder)?, &of_shell);
     variables.extend(of_shell);
     // Compose adds the override file by itself only to a file with one of the usual names.
     let is_default = files.len() == 1 && STACK_FILES.iter().any(|name| first.ends_with(name));

@@ -17,6 +17,7 @@ mod variables;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
+use squall_base::text::decode_string;
 use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::ProgramSpec;
@@ -120,9 +121,16 @@ pub fn import(files: &[PathBuf], load: &LoadOptions) -> Result<Imported, String>
     })
 }
 
+/// The text of a file, with Unix line ends.
 fn read_text(path: &Path) -> Result<String, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+    let text = std::fs::read(path).and_then(|file| decode_string(&file));
+    Ok(text.map_err(|error| format!("{}: {error}", path.display()))?.replace("\r\n", "\n"))
+}
+
+/// The text of the file `.env` in a folder. A project need not have one, and may keep a virtualenv under that name.
+fn read_dot_env(folder: &Path) -> Result<String, String> {
+    let path = folder.join(".env");
+    if path.is_file() { read_text(&path) } else { Ok(String::new()) }
 }
 
 /// `path` below `folder`, without needless dots.

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use super::variables::{Url, Variables, parse_env_file};
-use super::{Service, Stack, in_shell, joined, postgres, read_text, redis};
+use super::{Service, Stack, in_shell, joined, postgres, read_dot_env, read_text, redis};
 
 /// That of foreman and `heroku local`.
 const PORT: u16 = 5000;
 
 pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, String> {
     let folder = joined(file, "..");
-    let mut env = parse_env_file(&read_text(&folder.join(".env")).unwrap_or_default(), &Variables::new());
+    let mut env = parse_env_file(&read_dot_env(&folder)?, &Variables::new());
     if !env.is_empty() {
         stack.note_secrets(".env");
     }

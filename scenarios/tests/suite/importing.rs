@@ -8,6 +8,10 @@ use serde_json::{Value, json};
 
 /// The scenario that is written in a folder with these files, and what is printed.
 fn import(files: &[(&str, &str)]) -> (Value, String) {
+    import_bytes(files)
+}
+
+fn import_bytes(files: &[(&str, impl AsRef<[u8]>)]) -> (Value, String) {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, text) in files {
         let path = folder.path().join(name);
@@ -154,6 +158,39 @@ fn a_procfile_gets_its_add_ons() {
         "ready": { "port": 5000 },
     });
     assert_eq!([&scenario["program"][0], &scenario["node"]], [&web, &json!([{ "name": "redis" }])], "{said}");
+}
+
+#[test]
+fn files_from_windows_give_the_same_scenario() {
+    let compose = "services:\n  app: { build: ., environment: [CITY=$CITY] }\n  \
+                   cache: { image: redis, command: redis-server /r.conf, volumes: [./r.conf:/r.conf] }\n";
+    let files = [
+        ("compose.yaml", compose),
+        (".env", "CITY=Zürich\n"),
+        ("Dockerfile", "FROM x\nCMD sleep 1\n"),
+        ("r.conf", "maxmemory 9mb\n"),
+    ];
+    let (expected, said) = import(&files);
+    assert_eq!(expected["program"][0]["env"]["CITY"], "Zürich", "{said}");
+    assert_eq!(expected["node"][0]["config"]["maxmemory"], "9mb", "{said}");
+    let encodings: [fn(String) -> Vec<u8>; 3] = [
+        String::into_bytes,
+        |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ];
+    for encode in encodings {
+        let saved =
+            files.map(|(name, text)| (name, encode(format!("\u{feff}{}", text.replace('\n', "\r\n")))));
+        let (scenario, said) = import_bytes(&saved);
+        assert_eq!(scenario, expected, "{said}");
+    }
+}
+
+#[test]
+fn variables_that_cannot_be_decoded_are_refused_and_not_left_out() {
+    let (scenario, said) =
+        import_bytes(&[("Procfile", &b"web: sleep 1"[..]), (".env", b"A=1\nCITY=Z\xfcrich")]);
+    assert!(scenario == json!({}) && said.contains(".env: line 2 is not UTF-8"), "{said}");
 }
 
 #[test]

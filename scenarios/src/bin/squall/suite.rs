@@ -10,6 +10,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use squall_base::text::decode_string;
 use squall_runner::suite_world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::report::recording::VERSION;
@@ -391,7 +392,7 @@ fn read_scenario(name: &str) -> Result<Scenario, String> {
 }
 
 fn read_accepted(path: &Path) -> Result<Accepted, String> {
-    let accepted = match std::fs::read_to_string(path) {
+    let accepted = match std::fs::read(path).and_then(|file| decode_string(&file)) {
         Ok(text) => Accepted::parse(&text),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Accepted::default()),
         Err(error) => Err(error.to_string()),

@@ -11,6 +11,7 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use squall_base::text::decode;
 use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::model::{OutputLimit, parse_memory};
@@ -240,18 +241,11 @@ fn microseconds(seconds: f64) -> String {
     format!("{:.2}us", seconds * 1e6)
 }
 
-/// Reads a file of any encoding that a shell may have given it. PowerShell writes UTF-16.
+/// Reads a redis.conf or an output of INFO. Either may have binary values, which no estimate needs.
 fn read_saved_text(path: &Path) -> Result<String, String> {
     if std::fs::metadata(path).is_ok_and(|metadata| metadata.len() > FILE_BYTES_MAX) {
         return Err(format!("{}: it is too large for a redis.conf or an output of INFO", path.display()));
     }
     let bytes = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let text = match bytes.strip_prefix(&[0xff, 0xfe]) {
-        Some(wide) => {
-            let units = wide.chunks_exact(2).map(|pair| u16::from_le_bytes([pair[0], pair[1]]));
-            String::from_utf16_lossy(&units.collect::<Vec<_>>())
-        }
-        None => String::from_utf8_lossy(&bytes).into_owned(),
-    };
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    Ok(String::from_utf8_lossy(&decode(&bytes)).into_owned())
 }

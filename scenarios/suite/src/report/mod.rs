@@ -8,6 +8,8 @@ mod text;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use squall_base::text::decode;
+
 use crate::finding::{Finding, Rule, SourceLine};
 use crate::mask::one_line;
 use crate::outcome::{Outcome, Status, quoted};
@@ -135,7 +137,8 @@ impl Report<'_> {
     /// The code at a source line, as it is on disk now.
     #[allow(clippy::disallowed_methods, reason = "reports are written outside of any world")]
     fn code_at(&self, source: &SourceLine) -> Option<String> {
-        let bytes = std::fs::read(self.project.join(&source.file)).ok()?;
+        let file = std::fs::read(self.project.join(&source.file)).ok()?;
+        let bytes = decode(&file);
         let line = bytes.split(|byte| *byte == b'\n').nth(source.line.checked_sub(1)? as usize)?;
         Some(one_line(String::from_utf8_lossy(line).trim(), 160))
     }
