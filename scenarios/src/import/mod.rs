@@ -274,10 +274,10 @@ impl Stack {
         }
         for spec in self.scenario.programs.clone().into_iter().map(Spanned::into_inner) {
             for (name, url) in
-                spec.env.iter().filter_map(|(name, value)| Some((name, variables::Url::parse(value)?)))
+                spec.env.iter().filter_map(|(name, value)| Some((name, variables::Address::parse(value)?)))
             {
                 let is_known = url.host == "0.0.0.0"
-                    || machines.iter().chain(self.scenario.hosts.keys()).any(|host| host == url.host);
+                    || machines.iter().chain(self.scenario.hosts.keys()).any(|host| *host == url.host);
                 if !is_known {
                     self.note(
                         &spec.name,

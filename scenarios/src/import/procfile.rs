@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::variables::{Url, Variables, parse_env_file};
+use super::variables::{Address, Variables, parse_env_file};
 use super::{Service, Stack, in_shell, joined, postgres, read_dot_env, read_text, redis};
 
 /// That of foreman and `heroku local`.
@@ -49,7 +49,7 @@ pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, Strin
     let node = add_on(&mut services, stack, "redis", redis::is_server);
     let (node, mut database) = (redis::url(&services[node]), None);
     for (name, value) in &mut env {
-        let Some(url) = Url::parse(value) else { continue };
+        let Some(url) = Address::parse(value) else { continue };
         *value = if url.scheme.starts_with("redis") {
             format!("{node}/{}", url.path)
         } else if url.scheme.starts_with("postg") {

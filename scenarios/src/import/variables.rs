@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use percent_encoding::percent_decode_str;
+use url::Url;
+
 pub(super) type Variables = BTreeMap<String, String>;
 
 const NESTING_MAX: u32 = 20;
@@ -89,19 +92,31 @@ fn quoted<'a>(first: &'a str, quote: char, later: impl Iterator<Item = &'a str>)
     text
 }
 
-/// `scheme://user:password@host:port/path?query`
-pub(super) struct Url<'a> {
-    pub(super) scheme: &'a str,
-    pub(super) host: &'a str,
+/// What the import needs of `scheme://user:password@host:port/path?query`.
+pub(super) struct Address {
+    pub(super) scheme: String,
+    pub(super) host: String,
     /// Without its first slash.
-    pub(super) path: &'a str,
+    pub(super) path: String,
 }
 
-impl Url<'_> {
-    pub(super) fn parse(text: &str) -> Option<Url<'_>> {
-        let (scheme, rest) = text.split('?').next()?.split_once("://")?;
-        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let host = authority.rsplit('@').next()?.split(':').next().filter(|host| !host.is_empty())?;
-        Some(Url { scheme, host, path })
+impl Address {
+    /// Of a list of servers, this reads the first.
+    pub(super) fn parse(text: &str) -> Option<Address> {
+        // The scheme is set aside, since drivers have some that no URL may have, such as `jdbc:postgresql`.
+        let (scheme, rest) = text.split_once("://")?;
+        let parse = |rest: &str| Url::parse(&format!("any://{rest}")).ok();
+        // A password may contain any character, even if it should have been escaped. So the last `@` ends it, unless
+        // that belongs to a path or a query.
+        let is_login =
+            |text: &str| parse(text).is_none_or(|url| url.path().is_empty() && url.query().is_none());
+        let servers =
+            rest.rsplit_once('@').filter(|(before, _)| is_login(before)).map_or(rest, |(_, after)| after);
+        let url = parse(servers.split([',', ';', ' ']).next()?)?;
+        Some(Address {
+            scheme: scheme.to_owned(),
+            host: percent_decode_str(url.host_str()?).decode_utf8_lossy().into_owned(),
+            path: url.path().trim_start_matches('/').to_owned(),
+        })
     }
 }

@@ -21,7 +21,6 @@ mod staleness;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 use std::io;
 use std::path::Path;
 
@@ -520,22 +519,29 @@ impl StudyResults {
     }
 
     fn runs_csv(&self) -> String {
-        let names: Vec<&str> = self.plan.outcomes.iter().map(|measured| measured.name).collect();
-        let mut text = format!("sweep,series,value,seed,{}\n", names.join(","));
+        let names = self.plan.outcomes.iter().map(|measured| measured.name);
+        let heading = ["sweep", "series", "value", "seed"].into_iter().chain(names);
+        let mut rows = vec![heading.map(str::to_owned).collect()];
         for run in &self.runs {
-            let (sweep, point) =
-                (&self.plan.sweeps[run.sweep], &self.plan.sweeps[run.sweep].points[run.point]);
-            let cells =
-                run.values.iter().map(|value| value.map_or_else(String::new, |value| value.to_string()));
-            let cells = cells.collect::<Vec<_>>().join(",");
-            let value = sweep.value_at(point.x);
-            let _ = writeln!(text, "{},{},{value},{},{cells}", sweep.name, quoted(&point.series), run.seed);
+            let sweep = &self.plan.sweeps[run.sweep];
+            let point = &sweep.points[run.point];
+            let mut row = vec![
+                sweep.name.to_string(),
+                point.series.to_string(),
+                sweep.value_at(point.x),
+                run.seed.to_string(),
+            ];
+            row.extend(
+                run.values.iter().map(|value| value.map_or_else(String::new, |value| value.to_string())),
+            );
+            rows.push(row);
         }
-        text
+        to_csv(&rows)
     }
 
     fn points_csv(&self) -> String {
-        let mut text = "sweep,series,value,outcome,runs,mean,low,high,least,most\n".to_owned();
+        let heading = ["sweep", "series", "value", "outcome", "runs", "mean", "low", "high", "least", "most"];
+        let mut rows = vec![heading.map(str::to_owned).to_vec()];
         for (number, sweep) in self.plan.sweeps.iter().enumerate() {
             for (position, point) in sweep.points.iter().enumerate() {
                 for (outcome, measured) in self.plan.outcomes.iter().enumerate() {
@@ -545,27 +551,31 @@ impl StudyResults {
                     let bounds = [(mean - half_width).max(0.0), mean + half_width];
                     let [low, high] =
                         bounds.map(|bound| if runs > 1 { bound.to_string() } else { String::new() });
-                    let _ = writeln!(
-                        text,
-                        "{},{},{},{},{runs},{mean},{low},{high},{least},{most}",
-                        sweep.name,
-                        quoted(&point.series),
+                    rows.push(vec![
+                        sweep.name.to_string(),
+                        point.series.to_string(),
                         sweep.value_at(point.x),
-                        measured.name
-                    );
+                        measured.name.to_owned(),
+                        runs.to_string(),
+                        mean.to_string(),
+                        low,
+                        high,
+                        least.to_string(),
+                        most.to_string(),
+                    ]);
                 }
             }
         }
-        text
+        to_csv(&rows)
     }
 }
 
-/// A field of a CSV file.
-fn quoted(text: &str) -> Cow<'_, str> {
-    match text.contains([',', '"']) {
-        true => format!("\"{}\"", text.replace('"', "\"\"")).into(),
-        false => text.into(),
+fn to_csv(rows: &[Vec<String>]) -> String {
+    let mut writer = csv::WriterBuilder::new().flexible(true).from_writer(Vec::new());
+    for row in rows {
+        writer.write_record(row).expect("memory takes any row");
     }
+    String::from_utf8(writer.into_inner().expect("memory takes any row")).expect("the fields are text")
 }
 
 /// Finds a study by name.

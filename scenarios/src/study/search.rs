@@ -21,7 +21,7 @@ use toml::Table;
 
 use super::own_file::set;
 use super::page::page_head;
-use super::{Fingerprint, quoted};
+use super::{Fingerprint, to_csv};
 use crate::catalog::{LoadedScenario, Source};
 use crate::play::play;
 use crate::report::Report;
@@ -347,10 +347,7 @@ impl SearchResult {
     }
 
     pub fn to_csv(&self) -> String {
-        self.rows()
-            .iter()
-            .flat_map(|row| [quoted(&row[0]), ",".into(), quoted(&row[1]), "\n".into()])
-            .collect()
+        to_csv(&self.rows())
     }
 
     pub fn to_html_table(&self) -> String {

@@ -161,6 +161,29 @@ fn a_procfile_gets_its_add_ons() {
 }
 
 #[test]
+fn a_url_is_understood_whatever_its_password_contains() {
+    for password in ["p%40ss", "p@ss", "p@ss#1", "12#3", "p/ss", "p?ss", "p,s s", "100%"] {
+        let env = format!("BROKER='redis://me:{password}@cloud:1234/2'\nMAIL='smtp://me:{password}@mail:25'");
+        let (scenario, said) = import(&[("Procfile", "web: sleep 1"), (".env", &env)]);
+        assert_eq!(scenario["program"][0]["env"]["BROKER"], "redis://redis:6379/2", "{password}: {said}");
+        assert!(said.contains("MAIL names `mail`"), "{password}: {said}");
+    }
+}
+
+#[test]
+fn the_unknown_host_of_a_url_is_named() {
+    for url in [
+        "https://far/@me",
+        "https://far:8443?to=me@home",
+        "jdbc:mysql://far:3306/shop",
+        "mongodb://far:1,other:2/shop",
+    ] {
+        let (_, said) = import(&[("Procfile", "web: sleep 1"), (".env", &format!("PLACE={url}"))]);
+        assert!(said.contains("PLACE names `far`"), "{url}: {said}");
+    }
+}
+
+#[test]
 fn files_from_windows_give_the_same_scenario() {
     let compose = "services:\n  app: { build: ., environment: [CITY=$CITY] }\n  \
                    cache: { image: redis, command: redis-server /r.conf, volumes: [./r.conf:/r.conf] }\n";

@@ -1,5 +1,6 @@
 //! Parameter studies.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use squall_runner::run::worker_pool::StopSignal;
@@ -43,6 +44,23 @@ fn a_study_is_deterministic_and_correct() {
     );
     assert!(!results.to_table().contains('±'), "one seed tells no interval");
     assert!(text_of(one.path(), "index.html").contains("<svg"));
+}
+
+#[test]
+fn a_field_with_a_line_break_stays_one_field_of_the_tables() {
+    const NAME: &str = "two\nlines";
+    let mut plan = find("replication-lag").expect("it is there").plan();
+    plan.sweeps.truncate(1);
+    plan.sweeps[0].points.truncate(2);
+    plan.sweeps[0].name = NAME.into();
+    let folder = tempfile::tempdir().expect("a directory");
+    conduct(plan, 1, 1, &StopSignal::default(), |_, _| {}).write(folder.path()).expect("it can be written");
+    for file in ["runs.csv", "points.csv"] {
+        let text = text_of(folder.path(), file);
+        let rows = csv::Reader::from_reader(text.as_bytes()).into_records();
+        let sweeps: BTreeSet<String> = rows.map(|row| row.expect("a whole row")[0].to_owned()).collect();
+        assert_eq!(Vec::from_iter(sweeps), [NAME], "{text}");
+    }
 }
 
 #[test]

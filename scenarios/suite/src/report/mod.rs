@@ -146,12 +146,9 @@ impl Report<'_> {
 
 /// The words as a line that a shell splits into the same words.
 pub fn shell_line(words: &[String]) -> String {
-    let quoted = |word: &String| {
-        let is_plain =
-            !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "-_./:+,@".contains(it));
-        if is_plain { word.clone() } else { format!("'{}'", word.replace('\'', "'\\''")) }
-    };
-    words.iter().map(quoted).collect::<Vec<_>>().join(" ")
+    // A function's name comes from a plugin and may have any character, which must not cost the report.
+    let quoter = shlex::Quoter::new().allow_nul(true);
+    quoter.join(words.iter().map(String::as_str)).expect("only a NUL could be refused")
 }
 
 /// The remedies for the locations of a finding, each once.
