@@ -240,11 +240,15 @@ fn print_text(text: &str) {
     let _ = std::io::stdout().write_all(text.as_bytes());
 }
 
+fn has_colours() -> bool {
+    std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()
+}
+
 /// Prints the summary of a run. On a terminal its first line is red if anything failed or is missing.
 fn print_summary(report: &Report) {
-    let has_colours = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    match has_colours && !report.is_clean() {
-        true => print_text(&format!("\x1b[1;31m{}", report.to_string().replacen('\n', "\x1b[0m\n", 1))),
+    let red = anstyle::AnsiColor::Red.on_default().bold();
+    match has_colours() && !report.is_clean() {
+        true => print_text(&format!("{red}{}", report.to_string().replacen('\n', &format!("{red:#}\n"), 1))),
         false => print_text(&report.to_string()),
     }
 }

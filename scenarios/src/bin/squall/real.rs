@@ -16,7 +16,7 @@ use squall_scenarios::report::artefacts::{
 use squall_scenarios::{Report, RunOptions, play};
 
 use crate::additions::zone_and_command;
-use crate::progress::{Progress, StatusLine};
+use crate::progress::{RunLine, status_line};
 use crate::{
     EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, EXIT_PANICKED, exit_with_error, find_one, print_summary,
     print_text, print_warnings,
@@ -243,7 +243,7 @@ fn run_once(
     stop: &StopSignal,
 ) -> Result<Report, ExitError> {
     let seconds = found.scenario.fault_phase.duration.0.0 as f64 / 1e9;
-    let progress = Progress::show_real(&found.name, &server.name, seconds);
+    let progress = RunLine::real(&found.name, &server.name, seconds);
     let options = RealOptions {
         seed,
         server,
@@ -300,14 +300,12 @@ fn simulate(
     found: &LoadedScenario,
     first_seed: u64,
 ) -> Result<Vec<Report>, ExitError> {
-    let mut line = StatusLine::default();
+    let line = status_line(String::new());
     let seeds = first_seed..first_seed + arguments.simulated.max(1);
     let reports = seeds.map(|seed| {
-        line.show(&format!("{}: simulating seed {seed}", found.name));
+        line.set_message(format!("{}: simulating seed {seed}", found.name));
         let options = RunOptions { seed, ..RunOptions::default() };
         play(&found.name, &found.scenario, options).map_err(|panic| (EXIT_PANICKED, panic.to_string()))
     });
-    let reports = reports.collect();
-    line.clear();
-    reports
+    reports.collect()
 }

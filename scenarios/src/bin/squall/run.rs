@@ -27,7 +27,7 @@ use squall_scenarios::{
 use squall_sim::{RunFailure, TraceSink};
 
 use crate::additions::{GuestArguments, exit_status, refusal};
-use crate::progress::{Progress, StatusLine};
+use crate::progress::{RunLine, status_line};
 use crate::{
     EXAMPLES, EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, EXIT_PANICKED, exit_with_error, print_summary,
     print_text, print_warnings,
@@ -202,7 +202,7 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
         None => None,
         Some(path) => Some(open_trace(path).map_err(|error| at(path, error))?),
     };
-    let progress = Progress::show(source.name(), seed);
+    let progress = RunLine::simulated(source.name(), seed);
     let options = RunOptions {
         seed,
         trace,
@@ -298,40 +298,42 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
         }
         (number, (scenario, played))
     };
-    let mut line = StatusLine::default();
+    let line = status_line(format!("playing the first of {total} runs"));
     let mut by_scenario: Vec<ScenarioRuns> = sources.iter().map(|_| ScenarioRuns::default()).collect();
     // `early` has the results that wait for a run before them in the queue.
     let (mut early, mut next) = (BTreeMap::new(), 0);
-    let mut first_run = Some(Progress::show_first_run(total));
     run_parallel(arguments.jobs, runs.enumerate(), &StopSignal::default(), work, |(number, run)| {
-        first_run.take().into_iter().for_each(Progress::end);
         early.insert(number, run);
-        while let Some((scenario, played)) = early.remove(&next) {
-            next += 1;
-            line.clear();
-            let ((series, source), runs) = (sources[scenario], &mut by_scenario[scenario]);
-            let shown = if sources.len() == 1 { String::new() } else { format!("{}, ", source.name()) };
-            runs.seen += 1;
-            // A later seed may have begun before the halt was known. It is dropped, so that `--jobs` changes no result.
-            if let Some(played) = played.filter(|_| runs.ended.last().is_none_or(|last| last.halt.is_none()))
-            {
-                let run = played.finished(source);
-                if series.whole.is_none() || arguments.json {
-                    report_seed(&shown, &run, &played, arguments);
+        line.suspend(|| {
+            while let Some((scenario, played)) = early.remove(&next) {
+                next += 1;
+                let ((series, source), runs) = (sources[scenario], &mut by_scenario[scenario]);
+                let shown = if sources.len() == 1 { String::new() } else { format!("{}, ", source.name()) };
+                runs.seen += 1;
+                // A later seed may have begun before the halt was known. It is dropped, so that `--jobs` changes no result.
+                if let Some(played) =
+                    played.filter(|_| runs.ended.last().is_none_or(|last| last.halt.is_none()))
+                {
+                    let run = played.finished(source);
+                    if series.whole.is_none() || arguments.json {
+                        report_seed(&shown, &run, &played, arguments);
+                    }
+                    failed += usize::from(!run.passed());
+                    runs.ended.push(run);
+                    played
+                        .outcome
+                        .iter()
+                        .for_each(|report| runs.add(&shown, report, series.detail(arguments)));
                 }
-                failed += usize::from(!run.passed());
-                runs.ended.push(run);
-                played.outcome.iter().for_each(|report| runs.add(&shown, report, series.detail(arguments)));
+                if runs.seen == seed_counts[scenario] && series.whole.is_none() {
+                    summarise(source, runs, arguments);
+                }
             }
-            if runs.seen == seed_counts[scenario] && series.whole.is_none() {
-                summarise(source, runs, arguments);
-            }
-        }
+        });
         done += 1;
-        line.show(&format!("{done} of {total} runs, {failed} failed"));
+        line.set_message(format!("{done} of {total} runs, {failed} failed"));
     });
-    first_run.into_iter().for_each(Progress::end);
-    line.clear();
+    line.finish_and_clear();
     let mut rest = &by_scenario[..];
     for series in series {
         let own = rest.split_off(..series.sources.len()).expect("each scenario has its runs");

@@ -9,7 +9,7 @@ use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::shrink::{ScenarioSize, Unshrinkable, shrink};
 
 use crate::additions::{GuestArguments, exit_status};
-use crate::progress::StatusLine;
+use crate::progress::status_line;
 use crate::{EXIT_INVALID, exit_with_error, find_one, print_text};
 
 #[derive(Args)]
@@ -45,9 +45,11 @@ pub fn run(arguments: ShrinkArguments) -> ExitCode {
             return exit_with_error(EXIT_INVALID, &error);
         }
     }
-    let mut line = StatusLine::default();
-    let report = |tried, size| line.show(&format!("{} tried, now {}", tried, describe_size(size)));
-    let shrunk = match shrink(&found.scenario, seed, &stop, report) {
+    let line = status_line(format!("playing seed {seed}"));
+    let report = |tried, size| line.set_message(format!("{} tried, now {}", tried, describe_size(size)));
+    let shrunk = shrink(&found.scenario, seed, &stop, report);
+    line.finish_and_clear();
+    let shrunk = match shrunk {
         Ok(shrunk) => shrunk,
         Err(Unshrinkable::Halted(halt)) => return exit_with_error(exit_status(halt.kind), &halt.text),
         Err(Unshrinkable::Passes) => {
@@ -58,7 +60,6 @@ pub fn run(arguments: ShrinkArguments) -> ExitCode {
         }
         Err(reason) => return exit_with_error(EXIT_INVALID, &reason.to_string()),
     };
-    line.clear();
     let text = shrunk.to_toml(&scenario, seed);
     eprintln!("{}", shrunk.failure);
     eprintln!("  before     {}\n  after      {}", describe_size(shrunk.before), describe_size(shrunk.after));

@@ -11,7 +11,7 @@ use squall_scenarios::sizing::size;
 use squall_scenarios::study::search::Trials;
 use squall_sim::Span;
 
-use crate::progress::TrialLine;
+use crate::progress::{announce_trial, status_line};
 use crate::{EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
 
 #[derive(Args)]
@@ -59,11 +59,11 @@ fn answer(arguments: &SizeArguments) -> Result<ExitCode, String> {
     let found = load(file).map_err(|error| error.to_string())?;
     let page = arguments.report.clone().unwrap_or_else(|| Path::new(file).with_extension("html"));
     prepare_output(&page)?;
-    let line = TrialLine::default();
-    let announce = |value: &str| line.show(value);
+    let line = status_line(String::new());
+    let announce = |value: &str| announce_trial(&line, value);
     let trials = Trials { seeds: *seeds, jobs: *jobs, additions: Additions::default(), announce: &announce };
     let sizing = size(&found, *interruption, &trials);
-    line.clear();
+    line.finish_and_clear();
     let sizing = sizing?;
     let command = format!("squall size {} --interruption {interruption} --seeds {seeds}", shell_word(file));
     std::fs::write(&page, sizing.to_page(&command, &found.text))

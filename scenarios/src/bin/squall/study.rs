@@ -12,7 +12,7 @@ use squall_scenarios::study::search::{Extreme, SearchRange, Trials};
 use squall_scenarios::study::{STUDIES, StudyPlan, Variation, conduct, find, plan_of_file};
 
 use crate::additions::GuestArguments;
-use crate::progress::{Progress, StatusLine, TrialLine};
+use crate::progress::{announce_trial, status_line};
 use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text, print_warnings};
 
 #[derive(Args)]
@@ -83,17 +83,11 @@ pub fn run(arguments: StudyArguments) -> ExitCode {
     if let Err(error) = prepare_output(&directory.join("index.html")) {
         return exit_with_error(EXIT_INVALID, &error);
     }
-    let mut line = StatusLine::default();
-    let mut first_run = None;
+    let line = status_line(String::new());
     let results = conduct(plan, arguments.seeds.max(1), arguments.jobs, &stop, |done, total| {
-        first_run.take().into_iter().for_each(Progress::end);
-        if done == 0 {
-            first_run = Some(Progress::show_first_run(total));
-        }
-        line.show(&format!("{name}: {done} of {total} runs"));
+        line.set_message(format!("{name}: {done} of {total} runs"));
     });
-    first_run.into_iter().for_each(Progress::end);
-    line.clear();
+    line.finish_and_clear();
     if stop.is_requested() {
         return exit_with_error(EXIT_INVALID, &"the study was interrupted; nothing was written");
     }
@@ -143,11 +137,11 @@ fn search(
     let option = if extreme == Extreme::Smallest { "--smallest" } else { "--largest" };
     let words = [name, option, &range.text()].map(shell_word).join(" ");
     let command = format!("squall study {words}{} --seeds {seeds}", additions.options());
-    let line = TrialLine::default();
-    let announce = |value: &str| line.show(value);
+    let line = status_line(String::new());
+    let announce = |value: &str| announce_trial(&line, value);
     let trials = Trials { seeds, jobs: arguments.jobs, additions, announce: &announce };
     let result = trials.search(name, &file, range, extreme);
-    line.clear();
+    line.finish_and_clear();
     let result = result?;
     let untested = result.untested();
     let title = if found.scenario.title.is_empty() { name } else { &found.scenario.title };

@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "people wait in real time, and results go to real files")]
 
-use std::io::{ErrorKind, IsTerminal};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use indicatif::ProgressBar;
 use squall_base::text::decode_string;
 use squall_runner::suite_world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 use squall_scenarios::report::artefacts::prepare_output;
@@ -23,12 +24,11 @@ use squall_suite::outcome::{Outcome, Status};
 use squall_suite::report::{Report, shell_line};
 
 use crate::additions::exit_status;
-use crate::progress::StatusLine;
-use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
+use crate::progress::{status_line, style};
+use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, has_colours, print_text};
 
 const DEFAULT_SEED: u64 = 1;
 const DEFAULT_MIN_JUDGED_PERCENT: u8 = 90;
-const BAR_WIDTH: usize = 24;
 /// Without a terminal, as in CI, a line is printed this often in place of the bar.
 const LOG_EVERY: Duration = Duration::from_secs(30);
 
@@ -171,9 +171,7 @@ fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
         json["mode"] = mode.name().into();
         print_text(&format!("{json:#}\n"));
     } else {
-        print_text(
-            &report.to_text(std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()),
-        );
+        print_text(&report.to_text(has_colours()));
     }
     if let Some(path) = &arguments.junit {
         write(path, &report.to_junit())?;
@@ -198,7 +196,7 @@ fn run_campaign(options: &Options, worlds: Arc<dyn Worlds>, accepted: &Accepted)
         findings.iter().filter(|finding| !finding.is_accepted).for_each(|finding| bar.announce(finding));
         bar.show(progress);
     });
-    bar.line.clear();
+    bar.line.finish_and_clear();
     outcome
 }
 
@@ -405,7 +403,7 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 }
 
 struct Bar {
-    line: StatusLine,
+    line: ProgressBar,
     begun: Instant,
     logged: Instant,
     forecast: Forecast,
@@ -417,14 +415,15 @@ impl Bar {
     fn new(budget: Option<Duration>) -> Bar {
         let begun = Instant::now();
         let forecast = Forecast::new(budget);
-        Bar { line: StatusLine::default(), begun, logged: begun, forecast, unlogged: String::new() }
+        let line =
+            status_line(String::new()).with_style(style("[{elapsed}] [{bar:24}] {msg}").progress_chars("# "));
+        Bar { line, begun, logged: begun, forecast, unlogged: String::new() }
     }
 
     fn announce(&mut self, finding: &Finding) {
         self.unlogged += &format!("found, {} severity: {}\n", finding.severity().name(), finding.headline());
-        if std::io::stderr().is_terminal() {
-            self.line.clear();
-            eprint!("{}", std::mem::take(&mut self.unlogged));
+        if !self.line.is_hidden() {
+            self.line.suspend(|| eprint!("{}", std::mem::take(&mut self.unlogged)));
         }
     }
 
@@ -432,16 +431,16 @@ impl Bar {
         let Progress { phase, done, total, alarms } = progress;
         let left = self.forecast.time_left(progress, self.begun.elapsed());
         let left = left.map(|left| format!(", about {} s left", left.as_secs() + 1)).unwrap_or_default();
-        let filled = BAR_WIDTH * done / total.max(1);
-        let bar = format!("[{}{}] {done}/{total}", "#".repeat(filled), " ".repeat(BAR_WIDTH - filled));
         let text = match phase {
             Phase::Starting => "starting the test command".to_owned(),
             Phase::Ending => "ending the test command".to_owned(),
-            Phase::Recording => format!("recording tests   {bar}{left}"),
-            Phase::Injecting => format!("injecting faults  {bar}, alarms: {alarms}{left}"),
+            Phase::Recording => format!("recording tests: {done}/{total}{left}"),
+            Phase::Injecting => format!("injecting faults: {done}/{total}, alarms: {alarms}{left}"),
         };
-        self.line.show(&text);
-        if !std::io::stderr().is_terminal() && self.logged.elapsed() >= LOG_EVERY {
+        self.line.set_length(total.max(1) as u64);
+        self.line.set_position(done as u64);
+        self.line.set_message(text.clone());
+        if self.line.is_hidden() && self.logged.elapsed() >= LOG_EVERY {
             self.logged = Instant::now();
             eprintln!("{}{text}", std::mem::take(&mut self.unlogged));
         }

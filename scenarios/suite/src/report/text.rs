@@ -2,6 +2,9 @@
 
 use std::fmt::Write;
 
+use anstyle::{AnsiColor, Style};
+use textwrap::WordSplitter;
+
 use super::{Report, remedies};
 use crate::finding::{Example, Finding, Step};
 use crate::mask::one_line;
@@ -10,15 +13,16 @@ use crate::outcome::Status;
 /// Sentences are wrapped at this column. Commands never are, so that they can be copied.
 const WIDTH: usize = 110;
 const LABEL_WIDTH: usize = 14;
-const RED: &str = "\x1b[1;31m";
-const GREEN: &str = "\x1b[1;32m";
-const YELLOW: &str = "\x1b[1;33m";
+const RED: Style = AnsiColor::Red.on_default().bold();
+const GREEN: Style = AnsiColor::Green.on_default().bold();
+const YELLOW: Style = AnsiColor::Yellow.on_default().bold();
 
 impl Report<'_> {
     /// The new findings under their severities, and then the summary.
     pub fn to_text(&self, has_colours: bool) -> String {
-        let painted =
-            |colour: &str, text: String| if has_colours { format!("{colour}{text}\x1b[0m") } else { text };
+        let painted = |colour: Style, text: String| {
+            if has_colours { format!("{colour}{text}{colour:#}") } else { text }
+        };
         let mut text = String::new();
         let mut last_severity = None;
         for group in self.outcome.merged_findings() {
@@ -100,20 +104,13 @@ fn example_lines(example: &Example, indent: &str) -> String {
 /// The text behind a prefix, with further lines indented as far. Only its first line is wrapped: the others quote output.
 fn wrapped(prefix: &str, text: &str) -> String {
     let (sentence, quoted) = text.split_once('\n').unwrap_or((text, ""));
-    let mut result = prefix.to_owned();
-    let mut column = prefix.len();
-    for word in sentence.split(' ') {
-        let length = word.chars().count();
-        if column > prefix.len() && column + 1 + length > WIDTH {
-            result += &format!("\n{:1$}", "", prefix.len());
-            column = prefix.len();
-        } else if column > prefix.len() {
-            result.push(' ');
-            column += 1;
-        }
-        result += word;
-        column += length;
-    }
-    result.push('\n');
+    let indent = " ".repeat(prefix.len());
+    // Paths and options stay whole, so that they can be copied.
+    let options = textwrap::Options::new(WIDTH)
+        .initial_indent(prefix)
+        .subsequent_indent(&indent)
+        .break_words(false)
+        .word_splitter(WordSplitter::NoHyphenation);
+    let result = textwrap::fill(sentence, options) + "\n";
     quoted.lines().fold(result, |result, line| result + line + "\n")
 }

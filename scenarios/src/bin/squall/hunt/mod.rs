@@ -23,7 +23,7 @@ use squall_sim::junit::render_named;
 
 use self::timer::HuntTimer;
 use crate::additions::{GuestArguments, exit_status};
-use crate::progress::{Progress, StatusLine};
+use crate::progress::status_line;
 use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
 
 #[derive(Args)]
@@ -85,16 +85,13 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
         (None, Some(_)) => None,
     };
     let timer = HuntTimer::start(limit, arguments.cpu, &signals.cancel);
-    let mut line = StatusLine::default();
+    let line = status_line(format!("{}: playing the first seed", source.name()));
     let mut cases = Vec::new();
     let mut error = None;
     let mut halt = None;
-    let mut first_seed = Some(Progress::show_first_seed(source.name()));
     let summary = hunt(&source, range, arguments.jobs, &signals, |result, summary| {
-        first_seed.take().into_iter().for_each(Progress::end);
         if let Some(Replayed::Differs(difference)) = &result.replayed {
-            line.clear();
-            eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed);
+            line.suspend(|| eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed));
         }
         // After a halt, the next seeds would end in the same way.
         halt = halt.or(result.halt);
@@ -106,14 +103,14 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
             cases.push(findings::finished_run(&source, result));
         }
         if findings::is_new(result, summary) {
-            line.clear();
-            let saved = findings::report(&source, result, summary, arguments.out.as_deref(), &signals.cancel);
+            let saved = line.suspend(|| {
+                findings::report(&source, result, summary, arguments.out.as_deref(), &signals.cancel)
+            });
             error = saved.err().or(error.take());
         }
-        line.show(&table::status_line(source.name(), summary, &timer));
+        line.set_message(table::status_line(source.name(), summary, &timer));
     });
-    first_seed.into_iter().for_each(Progress::end);
-    line.clear();
+    line.finish_and_clear();
     if arguments.json {
         print_text(&format!("{:#}\n", summary.to_json(&source)));
     } else {
