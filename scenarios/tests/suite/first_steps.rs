@@ -37,6 +37,16 @@ impl Folder {
     }
 }
 
+#[test]
+fn the_first_command_names_the_failover_the_loss_and_the_page() {
+    let folder = Folder(tempfile::tempdir().expect("a folder"));
+    let told = folder.squall("run primary-partition --seed 7 --report report.html", 0);
+    for words in [" writes lost", "\n  failover   ", "\n  report     report.html has the diagram"] {
+        assert!(told.contains(words), "{told}");
+    }
+    assert!(folder.read("report.html").contains("Space-time diagram"));
+}
+
 fn failing() -> String {
     split_brain("rate = 10")
         + "expect = [{ measure = 'lost-writes', at_most = 0 }]\n# <!--<script></script> {{script}}\n"

@@ -234,6 +234,12 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
             }
             if let Some(path) = &arguments.report {
                 write_page(path, report, &source.scenario_for(seed).text).map_err(|error| at(path, error))?;
+                if !arguments.json && !arguments.quiet {
+                    print_text(&format!(
+                        "  report     {} has the diagram of this run; open it in a browser\n",
+                        path.display()
+                    ));
+                }
             }
         }
     }
