@@ -135,7 +135,7 @@ fn write_case(text: &mut String, case: &NamedCase) {
 }
 
 fn escaped(text: &str) -> String {
-    let plain = crate::page::escaped(text).replace('"', "&quot;");
+    let plain = maud::html! { (text) }.into_string();
     // XML cannot represent most control characters.
     plain.chars().map(|c| if c.is_control() && c != '\n' { ' ' } else { c }).collect()
 }

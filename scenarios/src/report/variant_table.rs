@@ -1,18 +1,19 @@
 //! The variants of a file beside each other: as a table for a terminal, and as a page with a figure.
 
-use std::fmt::{self, Write};
+use std::fmt;
 
+use maud::{Markup, html};
 use serde_json::json;
 use squall_runner::measures::{Measure, key_measures, measure_by_name};
 use squall_runner::run::seeds::Seeds;
 use squall_scenario_format::amount::Amount;
-use squall_sim::page::{embed_data, escaped};
+use squall_sim::page::embed_data;
 
 use crate::catalog::LoadedScenario;
 use crate::report::recording::VERSION;
 use crate::report::seed_figures::{SeedFigures, median_and_range, spread};
 use crate::report::text_table::aligned;
-use crate::study::page::page_head;
+use crate::study::page::layout;
 
 pub struct VariantTable<'a> {
     pub file: &'a LoadedScenario,
@@ -167,72 +168,71 @@ impl VariantTable<'_> {
 
     /// The page. It carries the file and the seeds, so `squall run` repeats it.
     pub fn to_page(&self) -> String {
-        let (scenario, measures) = (&self.file.scenario, self.measures());
+        let scenario = &self.file.scenario;
+        let measures = self.measures();
         let title = if scenario.title.is_empty() { &self.file.name } else { &scenario.title };
-        let mut page =
-            page_head(title, &format!("{} variants, {}", self.rows.len(), self.method()), &scenario.about);
-        let _ = writeln!(page, "<p class=\"lead\"><b>{}</b></p>", escaped(&self.advice(&measures)));
-        page.push_str("<figure><div class=\"panels\">\n");
-        page.extend(measures.iter().map(|measure| self.panel(measure)));
-        page.push_str("</div><figcaption>A bar is the median, its line reaches from the least to the greatest seed.</figcaption></figure>\n");
-        page.push_str(&self.html_table(&measures));
         let data = json!({ "scenario": self.file.text, "seeds": self.seeds.to_string(), "version": VERSION });
-        let _ = writeln!(
-            page,
-            "<p class=\"eyebrow\">Simulated by squall {VERSION}. <code>squall run THIS-PAGE.html</code> gives these \
-             numbers again, and <code>squall run THIS-PAGE.html#VARIANT --report run.html</code> shows one run.</p>\n\
-             <details><summary>The scenario</summary><pre>{}</pre></details>\n{}</main></body></html>",
-            escaped(&self.file.text),
-            embed_data(&data)
-        );
-        page
+        let content = html! {
+            p.lead { b { (self.advice(&measures)) } }
+            figure {
+                div.panels { @for measure in &measures { (self.panel(measure)) } }
+                figcaption { "A bar is the median, its line reaches from the least to the greatest seed." }
+            }
+            div.variants { (self.html_table(&measures)) }
+            p.eyebrow {
+                "Simulated by squall " (VERSION) ". " code { "squall run THIS-PAGE.html" } " gives these numbers again, and "
+                code { "squall run THIS-PAGE.html#VARIANT --report run.html" } " shows one run."
+            }
+            details { summary { "The scenario" } pre { (self.file.text) } }
+            (embed_data(&data))
+        };
+        layout(title, &format!("{} variants, {}", self.rows.len(), self.method()), &scenario.about, &content)
     }
 
     /// One measure, with a bar for each variant.
-    fn panel(&self, measure: &Measure) -> String {
+    fn panel(&self, measure: &Measure) -> Markup {
         let all = self.rows.iter().flat_map(|row| row.figures.values(measure.name));
         let top = all.filter_map(|value| value.number()).max().unwrap_or(0).max(1) as f64;
-        let mut panel = format!("<section><h2>{}</h2>\n", heading(measure));
-        for row in &self.rows {
+        let bar = |row: &VariantRow<'_>| {
             let values = row.figures.values(measure.name);
             let known = spread(values).filter(|_| !values.contains(&Amount::Unknown));
             let [least, median, most] = known.map_or([0.0; 3], |known| {
                 known.map(|value| value.number().unwrap_or(0) as f64 * 100.0 / top)
             });
-            let _ = writeln!(
-                panel,
-                "<span>{}</span><span class=\"track{}\"><i style=\"width:{median:.1}%\"></i>\
-                 <u style=\"left:{least:.1}%;width:{:.1}%\"></u></span><b>{}</b>",
-                escaped(row.name()),
-                if row.is_harmed(measure) { " bad" } else { "" },
-                most - least,
-                row.cell(measure)
-            );
+            html! {
+                span.track.bad[row.is_harmed(measure)] {
+                    i style=(format!("width:{median:.1}%")) {}
+                    u style=(format!("left:{least:.1}%;width:{:.1}%", most - least)) {}
+                }
+            }
+        };
+        html! {
+            section {
+                h2 { (heading(measure)) }
+                @for row in &self.rows { span { (row.name()) } (bar(row)) b { (row.cell(measure)) } }
+            }
         }
-        panel + "</section>\n"
     }
 
-    fn html_table(&self, measures: &[&Measure]) -> String {
-        let cell = |text: String, is_bad: bool| {
-            format!("<td{}>{text}</td>", if is_bad { " class=\"bad\"" } else { "" })
-        };
-        let headings: String =
-            measures.iter().map(|measure| format!("<th>{}</th>", heading(measure))).collect();
-        let mut table = format!(
-            "<div class=\"variants\"><table><tr><th>variant</th><th>servers</th>{headings}<th>expectations</th></tr>\n"
-        );
-        for row in &self.rows {
-            let changes = escaped(&self.file.scenario.variant_changes(row.name()).join("\n"));
-            let _ = write!(
-                table,
-                "<tr><td><b>{}</b><pre>{changes}</pre></td><td>{}</td>",
-                escaped(row.name()),
-                row.servers()
-            );
-            table.extend(measures.iter().map(|measure| cell(row.cell(measure), row.is_harmed(measure))));
-            let _ = writeln!(table, "{}</tr>", cell(row.verdict(), row.passed < row.runs));
+    fn html_table(&self, measures: &[&Measure]) -> Markup {
+        html! {
+            table {
+                tr {
+                    th { "variant" }
+                    th { "servers" }
+                    @for measure in measures { th { (heading(measure)) } }
+                    th { "expectations" }
+                }
+                @for row in &self.rows {
+                    tr {
+                        td { b { (row.name()) } pre { (self.file.scenario.variant_changes(row.name()).join("\n")) } }
+                        td { (row.servers()) }
+                        @for measure in measures { td.bad[row.is_harmed(measure)] { (row.cell(measure)) } }
+                        td.bad[row.passed < row.runs] { (row.verdict()) }
+                    }
+                }
+            }
         }
-        table + "</table></div>\n"
     }
 }
 

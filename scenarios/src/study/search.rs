@@ -4,9 +4,9 @@
 //! verdict changes only once. A value that could not be judged ends it, since it belongs to neither side.
 
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::str::FromStr;
 
+use maud::{Markup, html};
 use squall_clock::Nanos;
 use squall_runner::rules::SquallRules;
 use squall_runner::run::detail::Detail;
@@ -15,12 +15,11 @@ use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::Additions;
-use squall_sim::page::escaped;
 use squall_sim::{Rate, Size, Span};
 use toml::Table;
 
 use super::own_file::set;
-use super::page::page_head;
+use super::page::layout;
 use super::{Fingerprint, to_csv};
 use crate::catalog::{LoadedScenario, Source};
 use crate::play::play;
@@ -350,18 +349,14 @@ impl SearchResult {
         to_csv(&self.rows())
     }
 
-    pub fn to_html_table(&self) -> String {
-        let mut text = "<table class=\"trials\">\n".to_owned();
-        for (number, row) in self.rows().iter().enumerate() {
-            let tag = if number == 0 { "th" } else { "td" };
-            let _ = writeln!(
-                text,
-                "<tr><{tag}>{}</{tag}><{tag}>{}</{tag}></tr>",
-                escaped(&row[0]),
-                escaped(&row[1])
-            );
+    pub(crate) fn to_html_table(&self) -> Markup {
+        html! {
+            table.trials {
+                @for (number, row) in self.rows().iter().enumerate() {
+                    tr { @for cell in row { @if number == 0 { th { (cell) } } @else { td { (cell) } } } }
+                }
+            }
         }
-        text + "</table>\n"
     }
 
     /// What any run has not tested, such as a setting without effect.
@@ -377,11 +372,11 @@ impl SearchResult {
     }
 
     pub fn to_page(&self, title: &str, command: &str) -> String {
-        let mut text = page_head(title, "search", &self.conclusion());
-        let _ = writeln!(text, "<p><code>{}</code> repeats this search.</p>", escaped(command));
-        for remark in self.untested() {
-            let _ = writeln!(text, "<p><b>Not tested</b> {}</p>", escaped(&remark));
-        }
-        text + &self.to_html_table() + "</main></body></html>\n"
+        let content = html! {
+            p { code { (command) } " repeats this search." }
+            @for remark in self.untested() { p { b { "Not tested" } " " (remark) } }
+            (self.to_html_table())
+        };
+        layout(title, "search", &self.conclusion(), &content)
     }
 }

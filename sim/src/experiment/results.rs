@@ -5,11 +5,12 @@
 use std::io;
 use std::path::Path;
 
+use maud::html;
 use serde_json::{Value, json};
 use squall_clock::Mono;
 
 use super::{Played, problem_of, replay_command};
-use crate::page::{OperationTable, StateSpan, TimelineView, escaped, render};
+use crate::page::{OperationTable, StateSpan, TimelineView, render, static_page};
 use crate::trace::TraceSink;
 use crate::world::{Run, RunFailure};
 
@@ -50,10 +51,7 @@ pub(super) fn write(
     let page = match played {
         Ok(run) => render(&format!("{name} (seed {seed})"), &page_data(name, seed, run)),
         // A panic leaves no record of the run but the trace.
-        Err(failure) => {
-            let (name, text) = (escaped(name), escaped(&failure.message));
-            format!("<!doctype html><meta charset=\"utf-8\"><title>{name}</title><pre>{text}</pre>")
-        }
+        Err(failure) => static_page(name, "", &html! { pre { (failure.message) } }),
     };
     std::fs::write(folder.join(PAGE), page)
 }

@@ -1,11 +1,14 @@
-//! The HTML report of a run: its data as JSON, embedded in one self-contained file that works offline. `page.css` and
-//! `page.js` define its appearance and behaviour, and `programs.js` the part about the user's programs.
+//! Pages: self-contained HTML files that work offline.
+//!
+//! The report of a run embeds its data as JSON. `page.js` fills the empty elements of `page.html` with it, and
+//! `programs.js` those about the user's programs. All other pages have no script, and share `static.css`.
 //!
 //! All times are microseconds since a beginning that the caller chooses. Large tables (operations, messages) are stored
 //! by column.
 
 mod operations;
 
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::{Value, json};
 use squall_clock::Mono;
 
@@ -15,9 +18,11 @@ use crate::timeline::Timeline;
 
 pub use operations::OperationTable;
 
-const PAGE: &str = include_str!("page.html");
+const SKELETON: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
+const STATIC_STYLE: &str = include_str!("static.css");
 const SCRIPT: &str = concat!(include_str!("programs.js"), include_str!("page.js"));
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
 const DATA_BEGINS: &str = "<script type=\"application/json\" id=\"data\">";
 
 /// An interval in which a node was in one state.
@@ -44,25 +49,54 @@ pub struct TimelineView<'a> {
 
 /// The page with this data. Texts in the data stay texts.
 pub fn render(title: &str, data: &Value) -> String {
-    let (head, rest) = PAGE.split_once("{{data}}").expect("the page has a place for its data");
-    let head = head.replace("{{style}}", STYLE).replace("{{title}}", &escaped(title));
-    head + &embed_data(data) + &rest.replace("{{script}}", SCRIPT)
+    let body = html! { (PreEscaped(SKELETON)) (embed_data(data)) script { (PreEscaped(SCRIPT)) } };
+    document(title, STYLE, &format!("{POLICY}; script-src 'unsafe-inline'"), &body)
+}
+
+/// A page in which no script runs. `style` adds to the colours and fonts that such pages share.
+pub fn static_page(title: &str, style: &'static str, body: &Markup) -> String {
+    document(title, &[STATIC_STYLE, style].concat(), POLICY, body)
+}
+
+fn document(title: &str, style: &str, policy: &str, body: &Markup) -> String {
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="generator" content="squall";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="color-scheme" content="light dark";
+                meta http-equiv="Content-Security-Policy" content=(policy);
+                link rel="icon" href="data:,";
+                title { (title) }
+                style { (PreEscaped(style)) }
+            }
+            body { (body) }
+        }
+    };
+    page.into_string() + "\n"
+}
+
+/// A text in which the words between backticks are code.
+pub fn with_code_spans(text: &str) -> Markup {
+    html! {
+        @for (position, part) in text.split('`').enumerate() {
+            @if position % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
 }
 
 /// The element that carries data within a page.
-pub fn embed_data(data: &Value) -> String {
-    // `</` would end the element, and `<!--` would hide its end.
-    format!("{DATA_BEGINS}{}</script>", data.to_string().replace('<', "\\u003c"))
+pub fn embed_data(data: &Value) -> Markup {
+    // A browser decodes no entities in a script, so this needs JSON's escape: `</` would end the element, and `<!--`
+    // would hide its end.
+    PreEscaped(format!("{DATA_BEGINS}{}</script>", data.to_string().replace('<', "\\u003c")))
 }
 
 /// The data that a page carries.
 pub fn embedded_data(page: &str) -> Option<Value> {
     serde_json::from_str(page.split_once(DATA_BEGINS)?.1.split_once("</script>")?.0).ok()
-}
-
-/// A text between the tags of HTML.
-pub fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 impl TimelineView<'_> {

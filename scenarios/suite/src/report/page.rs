@@ -1,171 +1,128 @@
-//! The report as one page that works offline. It has no script, and all text of the user's is escaped.
+//! The report as one page that works offline, and has no script.
 
-use std::fmt::Write;
-
-use squall_sim::page::escaped;
+use maud::{Markup, html};
+use squall_sim::page::{static_page, with_code_spans};
 
 use super::{Report, counted, remedies, shell_line};
 use crate::finding::{Example, Finding, Step};
 use crate::outcome::Status;
 
-const HEAD: &str = r#"<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="generator" content="squall">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta name="color-scheme" content="light dark">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; img-src data:">
-<link rel="icon" href="data:,">
-"#;
 const STYLE: &str = include_str!("page.css");
 
 impl Report<'_> {
     pub fn to_page(&self) -> String {
-        let verdict = escaped(&self.verdict());
-        let class = match self.outcome.status() {
+        let verdict = self.verdict();
+        let status = match self.outcome.status() {
             Status::Passed => "passed",
             Status::Failed => "failed",
             Status::Inconclusive => "inconclusive",
         };
         let mut findings: Vec<&Finding> = self.outcome.findings.iter().collect();
         findings.sort_by_key(|finding| finding.is_accepted);
-        let mut page = format!(
-            "{HEAD}<title>squall test: {verdict}</title>\n<style>{STYLE}</style>\n</head>\n<body>\n<header>\n\
-             <p class=\"soft\"><code>squall test -- {}</code> · seed {} · {:.1} s</p>\n\
-             <h1 class=\"{class}\">{verdict}</h1>\n</header>\n<main>\n",
-            escaped(&shell_line(self.command)),
-            self.seed,
-            self.seconds,
-        );
-        if findings.len() > 1 {
-            page += &contents(&findings);
-        }
-        for (number, finding) in findings.iter().enumerate() {
-            page += &self.card(number, finding);
-        }
-        page += "<section id=\"summary\">\n<h2>What was judged</h2>\n<dl>\n";
-        for (label, row) in self.summary() {
-            let _ = writeln!(page, "<dt>{label}</dt><dd>{}</dd>", escaped(&row));
-        }
-        let _ = write!(
-            page,
-            "</dl>\n</section>\n</main>\n<footer class=\"soft\">Squall {}</footer>\n",
-            escaped(self.version)
-        );
-        page + "</body>\n</html>\n"
+        let body = html! {
+            header {
+                p.soft {
+                    code { "squall test -- " (shell_line(self.command)) }
+                    (format!(" · seed {} · {:.1} s", self.seed, self.seconds))
+                }
+                h1 class=(status) { (verdict) }
+            }
+            main {
+                @if findings.len() > 1 { (contents(&findings)) }
+                @for (number, finding) in findings.iter().enumerate() { (self.card(number, finding)) }
+                section id="summary" {
+                    h2 { "What was judged" }
+                    dl { @for (label, row) in self.summary() { dt { (label) } dd { (row) } } }
+                }
+            }
+            footer.soft { "Squall " (self.version) }
+        };
+        static_page(&format!("squall test: {verdict}"), STYLE, &body)
     }
 
-    fn card(&self, number: usize, finding: &Finding) -> String {
-        let class = if finding.is_accepted { "finding accepted" } else { "finding" };
-        let mut card = format!(
-            "<article class=\"{class}\" id=\"finding-{number}\">\n<h2>{} <code>{}</code>: {}</h2>\n",
-            badges(finding),
-            escaped(&finding.cause.function),
-            escaped(finding.gravest().title),
-        );
-        for (position, location) in finding.locations.iter().enumerate() {
-            if let Some(function) = &location.affected {
-                let _ = writeln!(card, "<h3>In <code>{}</code></h3>", escaped(function));
-            } else if position > 0 {
-                let _ = writeln!(card, "<h3>At another line: {}</h3>", escaped(location.title));
+    fn card(&self, number: usize, finding: &Finding) -> Markup {
+        let other_titles = finding.locations.iter().flat_map(|location| &location.other_titles);
+        html! {
+            article.finding.accepted[finding.is_accepted] id={ "finding-" (number) } {
+                h2 { (badge(finding)) " " code { (finding.cause.function) } ": " (finding.gravest().title) }
+                @for (position, location) in finding.locations.iter().enumerate() {
+                    @if let Some(function) = &location.affected {
+                        h3 { "In " code { (function) } }
+                    } @else if position > 0 {
+                        h3 { "At another line: " (location.title) }
+                    }
+                    (self.example_part(&location.example))
+                }
+                dl {
+                    dt { "severity" } dd { (finding.severity().name()) }
+                    @for title in other_titles { dt { "also" } dd { (title) } }
+                    @for remedy in remedies(finding) { dt { "remedy" } dd { (with_code_spans(remedy)) } }
+                    @for test in finding.tests() { dt { "seen in" } dd { code { (test) } } }
+                    dt { "replay" } dd { code.replay { (self.replay_command(finding)) } }
+                }
             }
-            card += &self.example_part(&location.example);
         }
-        let _ = writeln!(card, "<dl>\n<dt>severity</dt><dd>{}</dd>", finding.severity().name());
-        for title in finding.locations.iter().flat_map(|location| &location.other_titles) {
-            let _ = writeln!(card, "<dt>also</dt><dd>{}</dd>", escaped(title));
-        }
-        for remedy in remedies(finding) {
-            let _ = writeln!(card, "<dt>remedy</dt><dd>{}</dd>", with_code_spans(remedy));
-        }
-        for test in finding.tests() {
-            let _ = writeln!(card, "<dt>seen in</dt><dd><code>{}</code></dd>", escaped(test));
-        }
-        let replay = escaped(&self.replay_command(finding));
-        let _ = writeln!(
-            card,
-            "<dt>replay</dt><dd><code class=\"replay\">{replay}</code></dd>\n</dl>\n</article>"
-        );
-        card
     }
 
     /// The steps, and the data that is wrong.
-    fn example_part(&self, example: &Example) -> String {
-        let mut part = String::from("<ol class=\"steps\">\n");
-        for step in &example.steps {
-            part += &self.step_item(step);
-        }
-        part += "</ol>\n";
-        if !example.wrong.is_empty() {
-            part += "<table class=\"wrong\">\n<tr><th>What</th><th>Is</th><th>Should be</th></tr>\n";
-            for wrong in &example.wrong {
-                let _ = writeln!(
-                    part,
-                    "<tr><td><code>{}</code></td><td class=\"failed\"><code>{}</code></td>\
-                     <td><code class=\"passed\">{}</code> <span class=\"soft\">{}</span></td></tr>",
-                    escaped(&wrong.mismatch.place),
-                    escaped(&wrong.mismatch.found),
-                    escaped(&wrong.mismatch.expected),
-                    wrong.reference.to_lowercase(),
-                );
+    fn example_part(&self, example: &Example) -> Markup {
+        html! {
+            ol.steps { @for step in &example.steps { (self.step_item(step)) } }
+            @if !example.wrong.is_empty() {
+                table.wrong {
+                    tr { th { "What" } th { "Is" } th { "Should be" } }
+                    @for wrong in &example.wrong {
+                        tr {
+                            td { code { (wrong.mismatch.place) } }
+                            td.failed { code { (wrong.mismatch.found) } }
+                            td {
+                                code.passed { (wrong.mismatch.expected) } " "
+                                span.soft { (wrong.reference.to_lowercase()) }
+                            }
+                        }
+                    }
+                }
             }
-            part += "</table>\n";
         }
-        part
     }
 
-    fn step_item(&self, step: &Step) -> String {
+    fn step_item(&self, step: &Step) -> Markup {
         match step {
-            Step::Event(text) => format!("<li class=\"event\">{}</li>\n", escaped(text)),
-            Step::Request { source, text } => {
-                let place = source.as_ref().map(|source| {
-                    let code = self.code_at(source).unwrap_or_default();
-                    format!(
-                        "<div class=\"source\"><b>{}</b> <code>{}</code></div>",
-                        escaped(&source.to_string()),
-                        escaped(&code)
-                    )
-                });
-                format!(
-                    "<li><code class=\"command\">{}</code>{}</li>\n",
-                    escaped(text),
-                    place.unwrap_or_default()
-                )
+            Step::Event(text) => html! { li.event { (text) } },
+            Step::Request { source, text } => html! {
+                li {
+                    code.command { (text) }
+                    @if let Some(source) = source {
+                        div.source { b { (source) } " " code { (self.code_at(source).unwrap_or_default()) } }
+                    }
+                }
+            },
+        }
+    }
+}
+
+fn contents(findings: &[&Finding]) -> Markup {
+    html! {
+        nav {
+            table {
+                @for (number, finding) in findings.iter().enumerate() {
+                    tr {
+                        td { (badge(finding)) }
+                        td { a href={ "#finding-" (number) } { code { (finding.cause.function) } } }
+                        td.soft { (finding.cause.file) }
+                        td.soft { (counted(finding.alarms, "fault")) }
+                    }
+                }
             }
         }
     }
 }
 
-fn contents(findings: &[&Finding]) -> String {
-    let mut table = String::from("<nav><table>\n");
-    for (number, finding) in findings.iter().enumerate() {
-        let _ = writeln!(
-            table,
-            "<tr><td>{}</td><td><a href=\"#finding-{number}\"><code>{}</code></a></td><td class=\"soft\">{}</td>\
-             <td class=\"soft\">{}</td></tr>",
-            badges(finding),
-            escaped(&finding.cause.function),
-            escaped(&finding.cause.file),
-            counted(finding.alarms, "fault"),
-        );
+fn badge(finding: &Finding) -> Markup {
+    html! {
+        span.badge.tolerated[finding.is_accepted] {
+            (finding.cause.rule.name())
+            @if finding.is_accepted { ", accepted" }
+        }
     }
-    table + "</table></nav>\n"
-}
-
-fn badges(finding: &Finding) -> String {
-    let rule = finding.cause.rule.name();
-    if finding.is_accepted {
-        format!("<span class=\"badge tolerated\">{rule}, accepted</span>")
-    } else {
-        format!("<span class=\"badge\">{rule}</span>")
-    }
-}
-
-/// Turns what stands between backticks into code.
-fn with_code_spans(text: &str) -> String {
-    let part = |(position, part): (usize, &str)| {
-        if position % 2 == 1 { format!("<code>{}</code>", escaped(part)) } else { escaped(part) }
-    };
-    text.split('`').enumerate().map(part).collect()
 }
