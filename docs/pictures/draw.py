@@ -3,18 +3,25 @@
 
 import argparse
 import csv
+import hashlib
+import inspect
+import io
 import json
-import math
 import re
 import subprocess
 import sys
 import tempfile
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass
 from html import escape
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
+
+import matplotlib
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+from matplotlib.layout_engine import ConstrainedLayoutEngine
 
 FOLDER = Path(__file__).resolve().parent
 RESULTS = FOLDER.parent.parent / "bench" / "results.md"
@@ -49,16 +56,6 @@ class Picture:
 
     def text(self, x: float, y: float, text: str, colour: str = "ink", style: str = "") -> None:
         self.add("text", colour, f'x="{x:.0f}" y="{y:g}" {style}'.strip(), text)
-
-    def curve(self, corners: list[tuple[float, float]], colour: str, radius: float) -> None:
-        """Dots and the lines between them. Each line is a rotated box, because the colours are fills."""
-        for (x, y), (next_x, next_y) in pairwise(corners):
-            length = math.hypot(next_x - x, next_y - y)
-            angle = math.degrees(math.atan2(next_y - y, next_x - x))
-            place = f"translate({x:.0f} {y:.0f}) rotate({angle:.1f})"
-            self.add("rect", colour, f'y="-1" width="{length:.0f}" height="2" transform="{place}"')
-        for x, y in corners:
-            self.add("circle", colour, f'cx="{x:.0f}" cy="{y:.0f}" r="{radius:g}"')
 
     def heading(self) -> None:
         self.text(MARGIN, 28, self.title, style='font-size="15" font-weight="600"')
@@ -243,67 +240,146 @@ def table(part: str) -> list[dict[str, str]]:
     return [dict(zip(header, row, strict=True)) for row in rows]
 
 
+# For each panel of a chart and each series in it, the value at each label. Values are shown as they are written here.
+Values = dict[str, dict[str, dict[str, str]]]
+CHART_MARK = re.compile(r"<!-- chart \w+ -->")
+
+
+@dataclass
+class Chart:
+    """Panels side by side. `colours` has a name of the palette for each series."""
+
+    title: str
+    panels: Values
+    colours: dict[str, str]
+    height: int
+    axis: str = ""
+    has_one_scale: bool = False
+
+
+def draw_bars(axes: Axes, series: dict[str, dict[str, str]], colours: dict[str, str]) -> None:
+    pitch = 1 / (len(series) + 0.8)
+    for number, (name, values) in enumerate(series.items()):
+        places = [group + pitch * (number - (len(series) - 1) / 2) for group in range(len(values))]
+        lengths = [float(value) for value in values.values()]
+        bars = axes.barh(places, lengths, 0.85 * pitch, color=colours[name], label=name)
+        axes.bar_label(bars, list(values.values()), padding=4, fontsize=11, color=colours["soft"])
+    labels = list(next(iter(series.values())))
+    axes.set_yticks(range(len(labels)), labels, color=colours["ink"])
+    axes.set_ylim(len(labels) - 0.5, -0.5)
+    axes.set_xticks([])
+    axes.margins(x=0.15)
+
+
+def draw_lines(axes: Axes, series: dict[str, dict[str, str]], colours: dict[str, str]) -> None:
+    """The values that were tried stand at equal distances."""
+    for number, (name, values) in enumerate(series.items()):
+        heights = [float(value) for value in values.values()]
+        # Later curves have smaller dots, so that equal values do not hide each other.
+        axes.plot(list(values), heights, "o-", markersize=11 - 3 * number, color=colours[name], label=name)
+    axes.locator_params(axis="y", nbins=5, steps=[1, 2, 5, 10])
+    axes.update_datalim([(0, 0)])
+    axes.grid(axis="y", color=colours["line"])
+
+
+Draw = Callable[[Axes, dict[str, dict[str, str]], dict[str, str]], None]
+
+
+def chart_svg(chart: Chart, draw: Draw, palette: Palette) -> str:
+    used = {name: palette[name] for name in sorted({"card", "ink", "soft", "line", *chart.colours.values()})}
+    colours = {name: light for name, (light, _) in used.items()}
+    colours |= {series: colours[name] for series, name in chart.colours.items()}
+    matplotlib.rcParams["svg.fonttype"] = "none"
+    matplotlib.rcParams["svg.hashsalt"] = "squall"
+    matplotlib.rcParams["font.sans-serif"] = ["Helvetica", "Arial", "DejaVu Sans"]
+    matplotlib.rcParams["font.size"] = 13
+    matplotlib.rcParams["text.color"] = colours["ink"]
+
+    layout = ConstrainedLayoutEngine(w_pad=0.12)
+    figure = Figure((WIDTH / 72, chart.height / 72), facecolor=colours["card"], layout=layout)
+    rows = figure.add_gridspec(2, height_ratios=[56, chart.height - 56])
+    header = figure.add_subfigure(rows[0])
+    body = figure.add_subfigure(rows[1])
+    grid = body.subplots(1, len(chart.panels), squeeze=False, sharex=chart.has_one_scale)
+    for axes, (title, series) in zip(grid.flat, chart.panels.items(), strict=True):
+        axes.set_frame_on(False)
+        axes.tick_params(length=0, pad=8, labelcolor=colours["soft"])
+        axes.set_title(title, loc="left", fontsize=13, fontweight="bold")
+        axes.set_xlabel(chart.axis, color=colours["soft"])
+        draw(axes, series, colours)
+    handles, names = grid[0, 0].get_legend_handles_labels()
+    heading = {"size": 15, "weight": "bold"}
+    header.legend(
+        handles,
+        names,
+        loc="upper left",
+        ncols=len(names),
+        frameon=False,
+        alignment="left",
+        columnspacing=1,
+        handlelength=1,
+        title=chart.title,
+        title_fontproperties=heading,
+    )
+    file = io.StringIO()
+    figure.savefig(file, format="svg", metadata=dict.fromkeys(["Creator", "Date", "Format", "Type"]))
+
+    # The colours become variables, which follow the reader's theme.
+    svg = file.getvalue().split("<svg", 1)[1]
+    for name, (light, _) in used.items():
+        svg = svg.replace(light, f"var(--{name})")
+    light, dark = (";".join(f"--{name}:{pair[theme]}" for name, pair in used.items()) for theme in (0, 1))
+    style = f"<style>svg{{{light}}}@media(prefers-color-scheme:dark){{svg{{{dark}}}}}</style>"
+    # The file stays small without unused names, indentation, and the digits of coordinates beyond a hundredth.
+    needless = r'(?m) id="\w+_\d+"|^ +|(?<=\.\d\d)\d{3,}(?=[^<]*>)'
+    svg = re.sub(needless, "", svg.replace(" \n", " "))
+    attributes, content = svg.split(">", 1)
+    sources = inspect.getsource(chart_svg) + inspect.getsource(draw)
+    digest = hashlib.sha256(f"{chart}{used}{sources}".encode()).hexdigest()[:16]
+    head = f"<!-- chart {digest} -->\n<title>{escape(chart.title)}</title>\n{style}"
+    return f'<svg {attributes.replace("pt", "")} role="img">\n{head}{content}'
+
+
+def is_current(saved: str, svg: str) -> bool:
+    """Matplotlib's output varies with its version and the fonts, so charts are compared by a digest of their input."""
+    mark = CHART_MARK.search(svg)
+    return mark[0] in saved if mark else saved == svg
+
+
 def bar_chart(title: str, part: str, panels: list[Panel], palette: Palette) -> str:
-    picture = Picture(title)
     rows = table(part)
     servers = [column for column in SERVERS if column in rows[0]]
-    top, bar_pitch = 92, 13
-    group_pitch = bar_pitch * len(servers) + 10
-    panel_width = (WIDTH - 2 * MARGIN) / len(panels)
 
-    def figures(start: str) -> list[str]:
+    def figure(start: str, server: str) -> str:
         for row in rows:
             if " | ".join(row.values()).startswith(f"{start} | "):
-                return [row[server] for server in servers]
+                return row[server]
         sys.exit(f"{RESULTS}: the part {part} has no row '{start}'")
 
-    picture.heading()
-    picture.legend(52, [(SERVERS[server][1], SERVERS[server][0]) for server in servers])
-    for index, panel in enumerate(panels):
-        left = MARGIN + panel_width * index
-        label_width = 20 + 7 * max(map(len, panel.rows))
-        groups = {label: figures(start) for label, start in panel.rows.items()}
-        largest = max(float(figure) for group in groups.values() for figure in group)
-        scale = (panel_width - label_width - 60) / largest
-        picture.text(left, top - 12, panel.title, style='font-weight="600"')
-        for number, (label, group) in enumerate(groups.items()):
-            y = top + group_pitch * number
-            picture.text(left, y + bar_pitch * len(servers) / 2 + 4, label)
-            for server, figure in zip(servers, group, strict=True):
-                picture.box(left + label_width, y, float(figure) * scale, bar_pitch - 2, SERVERS[server][1])
-                picture.text(left + label_width + float(figure) * scale + 5, y + 10, figure, "soft", 'font-size="11"')
-                y += bar_pitch
-    return picture.svg(top + group_pitch * max(len(panel.rows) for panel in panels) + 6, palette)
+    values = {
+        panel.title: {
+            SERVERS[server][0]: {label: figure(start, server) for label, start in panel.rows.items()}
+            for server in servers
+        }
+        for panel in panels
+    }
+    height = 98 + (13 * len(servers) + 10) * max(len(panel.rows) for panel in panels)
+    return chart_svg(Chart(title, values, dict(SERVERS[server] for server in servers), height), draw_bars, palette)
 
 
 def sizing(palette: Palette) -> str:
     """The sizes that `bench/sizing.py` has found with real processes, each above its prediction."""
-    rows = list(csv.DictReader(SIZING_RESULTS.read_text(encoding="utf-8").splitlines()))
-    picture = Picture("What real servers need, and what squall size predicts")
-    bars = {"real MB": "apart", "predicted MB": "primary"}
     panels = {"backlog": "Smallest backlog, MB", "buffer": "Smallest replica buffer, MB"}
-    top = 92
-    bar_pitch = 13
-    group_pitch = 36
-    label_width = 140
-    panel_width = (WIDTH - 2 * MARGIN - label_width) / len(panels)
-    scale = (panel_width - 50) / max(float(row[column]) for row in rows for column in bars)
-
-    picture.heading()
-    picture.legend(52, [("apart", "real processes"), ("primary", "predicted")])
-    for index, (setting, title) in enumerate(panels.items()):
-        left = MARGIN + label_width + panel_width * index
-        picture.text(left, top - 12, title, style='font-weight="600"')
-        for number, row in enumerate(row for row in rows if row["setting"] == setting):
-            y = top + group_pitch * number
-            if index == 0:
-                picture.text(MARGIN, y + 17, f"{SERVERS[row['server']][0]}, {row['load']}")
-            for column, colour in bars.items():
-                width = float(row[column]) * scale
-                picture.box(left, y, width, bar_pitch - 2, colour)
-                picture.text(left + width + 5, y + 10, row[column], "soft", 'font-size="11"')
-                y += bar_pitch
-    return picture.svg(top + group_pitch * len(rows) / len(panels) + 6, palette)
+    columns = {"real processes": "real MB", "predicted": "predicted MB"}
+    values: Values = {title: {series: {} for series in columns} for title in panels.values()}
+    rows = list(csv.DictReader(SIZING_RESULTS.read_text(encoding="utf-8").splitlines()))
+    for row in rows:
+        for series, column in columns.items():
+            values[panels[row["setting"]]][series][f"{SERVERS[row['server']][0]}, {row['load']}"] = row[column]
+    title = "What real servers need, and what squall size predicts"
+    colours = {"real processes": "apart", "predicted": "primary"}
+    height = 98 + 36 * len(rows) // len(panels)
+    return chart_svg(Chart(title, values, colours, height, has_one_scale=True), draw_bars, palette)
 
 
 def study(squall: Path, name: str) -> list[dict[str, str]]:
@@ -314,45 +390,14 @@ def study(squall: Path, name: str) -> list[dict[str, str]]:
 
 
 def line_chart(title: str, axis: str, panels: dict[str, str], points: list[dict[str, str]], palette: Palette) -> str:
-    """The curves of a study. `panels` maps outcomes to titles. The values that were tried stand at equal distances."""
-    picture = Picture(title)
-    values = list(dict.fromkeys(point["value"] for point in points))
+    """The curves of a study. `panels` maps outcomes to titles."""
+    values: Values = {label: {} for label in panels.values()}
+    for point in points:
+        if point["outcome"] in panels:
+            values[panels[point["outcome"]]].setdefault(point["series"], {})[point["value"]] = point["mean"]
     names = dict.fromkeys(point["series"] for point in points)
     colours = dict(zip(names, ["primary", "lost", "acknowledged"], strict=False))
-    top = 98
-    bottom = 248
-    panel_width = (WIDTH - 2 * MARGIN) / len(panels)
-    plot_width = panel_width - 70
-
-    picture.heading()
-    picture.legend(52, [(colour, series) for series, colour in colours.items()])
-    for index, (outcome, label) in enumerate(panels.items()):
-        left = MARGIN + panel_width * index + 36
-        x = {value: left + plot_width * number / (len(values) - 1) for number, value in enumerate(values)}
-        shown = [point for point in points if point["outcome"] == outcome]
-        marks = scale_marks(max(float(point["mean"]) for point in shown))
-        scale = (bottom - top) / marks[-1]
-        picture.text(left - 36, top - 16, label, style='font-weight="600"')
-        for mark in marks:
-            y = round(bottom - mark * scale)
-            picture.box(left, y, plot_width, 1, "line")
-            picture.text(left - 10, y + 4, f"{mark:g}", "soft", 'text-anchor="end"')
-        for value in values:
-            picture.text(x[value], bottom + 20, value, "soft", 'text-anchor="middle"')
-        picture.text(left + plot_width / 2, bottom + 40, axis, "soft", 'text-anchor="middle"')
-        for number, (series, colour) in enumerate(colours.items()):
-            own = [point for point in shown if point["series"] == series]
-            corners = [(x[point["value"]], bottom - float(point["mean"]) * scale) for point in own]
-            # Later curves have smaller dots, so that equal values do not hide each other.
-            picture.curve(corners, colour, radius=6 - 1.5 * number)
-    return picture.svg(bottom + 54, palette)
-
-
-def scale_marks(largest: float) -> list[float]:
-    """Round numbers from 0 up to at least `largest`, in at most five steps."""
-    steps = (factor * 10.0**power for power in range(-3, 9) for factor in (1, 2, 5))
-    step = next(step for step in steps if 5 * step >= largest)
-    return [number * step for number in range(max(math.ceil(largest / step), 1) + 1)]
+    return chart_svg(Chart(title, values, colours, 302, axis), draw_lines, palette)
 
 
 # For each study that has a picture: its title, its horizontal axis, and its panels.
@@ -427,7 +472,7 @@ def main() -> None:
         file = FOLDER / name
         if not options.check:
             file.write_text(svg, encoding="utf-8")
-        elif not file.exists() or file.read_text(encoding="utf-8") != svg:
+        elif not file.exists() or not is_current(file.read_text(encoding="utf-8"), svg):
             sys.exit(f"{file} is out of date. Draw it again: {sys.argv[0]} {options.squall}")
 
 
