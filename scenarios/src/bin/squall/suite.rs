@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "people wait in real time, and results go to real files")]
 
-use std::io::{ErrorKind, IsTerminal};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -10,6 +10,8 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use indicatif::ProgressBar;
+use squall_base::text::decode_string;
 use squall_runner::suite_world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::report::recording::VERSION;
@@ -22,12 +24,11 @@ use squall_suite::outcome::{Outcome, Status};
 use squall_suite::report::{Report, shell_line};
 
 use crate::additions::exit_status;
-use crate::progress::StatusLine;
-use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print_text};
+use crate::progress::{status_line, style};
+use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, has_colours, print_text};
 
 const DEFAULT_SEED: u64 = 1;
 const DEFAULT_MIN_JUDGED_PERCENT: u8 = 90;
-const BAR_WIDTH: usize = 24;
 /// Without a terminal, as in CI, a line is printed this often in place of the bar.
 const LOG_EVERY: Duration = Duration::from_secs(30);
 
@@ -170,9 +171,7 @@ fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
         json["mode"] = mode.name().into();
         print_text(&format!("{json:#}\n"));
     } else {
-        print_text(
-            &report.to_text(std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none()),
-        );
+        print_text(&report.to_text(has_colours()));
     }
     if let Some(path) = &arguments.junit {
         write(path, &report.to_junit())?;
@@ -193,11 +192,11 @@ fn run_campaign(options: &Options, worlds: Arc<dyn Worlds>, accepted: &Accepted)
     let mut bar = Bar::new(options.budget);
     let outcome = campaign::run(&options, &worlds, &mut |progress| {
         let mut findings: Vec<Finding> = first_alarms.try_iter().collect();
-        accepted.mark(&mut findings, true);
+        accepted.mark(&mut findings);
         findings.iter().filter(|finding| !finding.is_accepted).for_each(|finding| bar.announce(finding));
         bar.show(progress);
     });
-    bar.line.clear();
+    bar.line.finish_and_clear();
     outcome
 }
 
@@ -315,13 +314,13 @@ impl TestArguments {
     /// Marks the findings that the file lists, after adding the new ones to it if that was asked for.
     fn apply_accepted(&self, accepted: &Accepted, outcome: &mut Outcome) -> Result<(), String> {
         let file = self.accepted.display();
-        let unused = accepted.mark(&mut outcome.findings, outcome.had_bare_names);
+        let unused = accepted.mark(&mut outcome.findings);
         // Only a complete run shows that an accepted finding is gone.
         let is_whole = self.only.is_empty() && self.tests.is_empty() && self.budget.is_none();
         if is_whole && outcome.inconclusive.is_none() {
             outcome
                 .notes
-                .extend(unused.iter().map(|cause| format!("{file} lists {cause}, which was not found")));
+                .extend(unused.iter().map(|entry| format!("{file} lists {entry}, which was not found")));
         }
         // An open-ended entry accepts a finding in all code. `--accept` limits it to the functions that have it today.
         let unlisted = || outcome.findings.iter().filter(|it| !it.is_accepted || accepted.is_open_ended(it));
@@ -391,7 +390,7 @@ fn read_scenario(name: &str) -> Result<Scenario, String> {
 }
 
 fn read_accepted(path: &Path) -> Result<Accepted, String> {
-    let accepted = match std::fs::read_to_string(path) {
+    let accepted = match std::fs::read(path).and_then(|file| decode_string(&file)) {
         Ok(text) => Accepted::parse(&text),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Accepted::default()),
         Err(error) => Err(error.to_string()),
@@ -404,7 +403,7 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 }
 
 struct Bar {
-    line: StatusLine,
+    line: ProgressBar,
     begun: Instant,
     logged: Instant,
     forecast: Forecast,
@@ -416,14 +415,15 @@ impl Bar {
     fn new(budget: Option<Duration>) -> Bar {
         let begun = Instant::now();
         let forecast = Forecast::new(budget);
-        Bar { line: StatusLine::default(), begun, logged: begun, forecast, unlogged: String::new() }
+        let line =
+            status_line(String::new()).with_style(style("[{elapsed}] [{bar:24}] {msg}").progress_chars("# "));
+        Bar { line, begun, logged: begun, forecast, unlogged: String::new() }
     }
 
     fn announce(&mut self, finding: &Finding) {
         self.unlogged += &format!("found, {} severity: {}\n", finding.severity().name(), finding.headline());
-        if std::io::stderr().is_terminal() {
-            self.line.clear();
-            eprint!("{}", std::mem::take(&mut self.unlogged));
+        if !self.line.is_hidden() {
+            self.line.suspend(|| eprint!("{}", std::mem::take(&mut self.unlogged)));
         }
     }
 
@@ -431,16 +431,16 @@ impl Bar {
         let Progress { phase, done, total, alarms } = progress;
         let left = self.forecast.time_left(progress, self.begun.elapsed());
         let left = left.map(|left| format!(", about {} s left", left.as_secs() + 1)).unwrap_or_default();
-        let filled = BAR_WIDTH * done / total.max(1);
-        let bar = format!("[{}{}] {done}/{total}", "#".repeat(filled), " ".repeat(BAR_WIDTH - filled));
         let text = match phase {
             Phase::Starting => "starting the test command".to_owned(),
             Phase::Ending => "ending the test command".to_owned(),
-            Phase::Recording => format!("recording tests   {bar}{left}"),
-            Phase::Injecting => format!("injecting faults  {bar}, alarms: {alarms}{left}"),
+            Phase::Recording => format!("recording tests: {done}/{total}{left}"),
+            Phase::Injecting => format!("injecting faults: {done}/{total}, alarms: {alarms}{left}"),
         };
-        self.line.show(&text);
-        if !std::io::stderr().is_terminal() && self.logged.elapsed() >= LOG_EVERY {
+        self.line.set_length(total.max(1) as u64);
+        self.line.set_position(done as u64);
+        self.line.set_message(text.clone());
+        if self.line.is_hidden() && self.logged.elapsed() >= LOG_EVERY {
             self.logged = Instant::now();
             eprintln!("{}{text}", std::mem::take(&mut self.unlogged));
         }

@@ -8,6 +8,8 @@ mod text;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use squall_base::text::decode;
+
 use crate::finding::{Finding, Rule, SourceLine};
 use crate::mask::one_line;
 use crate::outcome::{Outcome, Status, quoted};
@@ -37,7 +39,7 @@ impl Report<'_> {
         let mut words =
             vec!["squall".to_owned(), "test".to_owned(), "--only".to_owned(), finding.cause.to_string()];
         // One test may not show that a function is a wrapper, and the finding would then have another name.
-        if self.outcome.coverage.tests > SMALL_SUITE_TESTS_MAX && finding.cause_in_wrapper.is_none() {
+        if self.outcome.coverage.tests > SMALL_SUITE_TESTS_MAX && !finding.is_behind_wrapper {
             words.extend(finding.tests().into_iter().flat_map(|test| ["--test", test]).map(str::to_owned));
         }
         words.extend(self.options.iter().cloned());
@@ -135,7 +137,8 @@ impl Report<'_> {
     /// The code at a source line, as it is on disk now.
     #[allow(clippy::disallowed_methods, reason = "reports are written outside of any world")]
     fn code_at(&self, source: &SourceLine) -> Option<String> {
-        let bytes = std::fs::read(self.project.join(&source.file)).ok()?;
+        let file = std::fs::read(self.project.join(&source.file)).ok()?;
+        let bytes = decode(&file);
         let line = bytes.split(|byte| *byte == b'\n').nth(source.line.checked_sub(1)? as usize)?;
         Some(one_line(String::from_utf8_lossy(line).trim(), 160))
     }
@@ -143,12 +146,9 @@ impl Report<'_> {
 
 /// The words as a line that a shell splits into the same words.
 pub fn shell_line(words: &[String]) -> String {
-    let quoted = |word: &String| {
-        let is_plain =
-            !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "-_./:+,@".contains(it));
-        if is_plain { word.clone() } else { format!("'{}'", word.replace('\'', "'\\''")) }
-    };
-    words.iter().map(quoted).collect::<Vec<_>>().join(" ")
+    // A function's name comes from a plugin and may have any character, which must not cost the report.
+    let quoter = shlex::Quoter::new().allow_nul(true);
+    quoter.join(words.iter().map(String::as_str)).expect("only a NUL could be refused")
 }
 
 /// The remedies for the locations of a finding, each once.
