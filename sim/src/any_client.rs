@@ -11,7 +11,7 @@ use crate::cluster_client::ClusterClient;
 use crate::host::SimHost;
 use crate::session::Session;
 use crate::testbed::{Testbed, TestbedHost};
-use crate::workload::{WorkSpec, Workload};
+use crate::workload::Workload;
 
 /// A client that talks to a list of nodes or to a cluster.
 pub enum AnyClient<H: Host = SimHost> {
@@ -27,11 +27,6 @@ const CLUSTER_ATTEMPTS_MAX: usize = 4;
 impl<H: TestbedHost> AnyClient<H> {
     /// The client that a workload asks for. `nodes` are the addresses that it knows at first.
     pub fn for_workload(host: &H, nodes: &[String], workload: &Workload) -> AnyClient<H> {
-        AnyClient::for_spec(host, nodes, &workload.clone().into())
-    }
-
-    /// Like [`AnyClient::for_workload`], for a [`WorkSpec`].
-    pub fn for_spec(host: &H, nodes: &[String], workload: &WorkSpec) -> AnyClient<H> {
         if workload.proxy {
             let client = Client::logged_in(host, workload.addresses_of(host, nodes), workload.timeout.0);
             return AnyClient::NodeList(client.with_database(workload.database));

@@ -77,7 +77,6 @@ mod machine;
 mod multiplexer;
 mod network_control;
 mod network_paths;
-mod old_names;
 pub mod page;
 mod quantity;
 pub mod random;
@@ -116,7 +115,6 @@ pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};
 pub use machine::{MachineId, MachineStatus, Process, Program};
 pub use network_paths::NetworkPaths;
-pub use old_names::*;
 pub use quantity::{Rate, Size, Span};
 pub use stream::{AcceptorTap, SimListener, SimStream};
 pub use testbed::{Testbed, TestbedHost};
@@ -124,7 +122,7 @@ pub use timeline::{Annotation, Message, StatusChange, Timeline};
 pub use trace::{TraceSink, TraceSummary};
 pub use workload::{
     BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT, WRONG_RESULT,
-    WorkKind, WorkSpec, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key,
-    database_of, is_denial, pair_key, parse_appended,
+    Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key, database_of, is_denial,
+    pair_key, parse_appended,
 };
 pub use world::{Run, RunFailure, World, WorldOptions, run};

@@ -20,7 +20,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::client::{CallError, with_timeout};
 use crate::history::{CONNECTION_CLOSED, History, PipelinePlace, TIMED_OUT};
 use crate::testbed::{Testbed, TestbedHost};
-use crate::workload::WorkSpec;
+use crate::workload::Workload;
 
 /// The size of a read, and the size up to which requests are joined into one write.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -70,10 +70,10 @@ struct Socket<S> {
 }
 
 impl Multiplexer {
-    pub(crate) fn new(host: &impl TestbedHost, workload: &WorkSpec, history: &History) -> Multiplexer {
+    pub(crate) fn new(host: &impl TestbedHost, workload: &Workload, history: &History) -> Multiplexer {
         let host = host.clone();
         let history = history.clone();
-        let WorkSpec { database, half_close, .. } = *workload;
+        let Workload { database, half_close, .. } = *workload;
         let open = move |address: &Address| {
             let next_place = PipelinePlace { connection: history.count_connection(), position: 0 };
             let connection = Rc::new(RefCell::new(Connection { next_place, ..Connection::default() }));

@@ -10,7 +10,7 @@ use squall_resp::Value;
 use crate::history::{History, PipelinePlace};
 use crate::multiplexer::Multiplexer;
 use crate::testbed::TestbedHost;
-use crate::workload::WorkSpec;
+use crate::workload::Workload;
 
 pub(crate) struct Session {
     /// `None` if the client uses its connections in the ordinary way.
@@ -42,7 +42,7 @@ impl Session {
     /// A client's first session, or a further one beside `sibling`.
     pub(crate) fn new(
         host: &impl TestbedHost,
-        workload: &WorkSpec,
+        workload: &Workload,
         history: &History,
         sibling: Option<&Session>,
     ) -> Session {

@@ -6,7 +6,7 @@
 use std::fmt::Write;
 
 use squall_resp::{Args, split_line};
-use squall_sim::WorkKind;
+use squall_sim::WorkloadKind;
 use toml::Spanned;
 
 use crate::file::{NodeSpec, Scenario};
@@ -207,7 +207,7 @@ impl Scenario {
     /// Returns a setting with which the simulated nodes could not be judged, or could not reach each other.
     pub fn lockout(&self) -> Option<String> {
         let mut works = self.clients.iter().map(|group| group.get_ref().work.kind);
-        if works.any(|kind| kind == WorkKind::CompareAndSwap) && self.login().is_some() {
+        if works.any(|kind| kind == WorkloadKind::CompareAndSwap) && self.login().is_some() {
             return Some("the clients of compare-and-swap have no password for memcached-port".to_owned());
         }
         self.judged_nodes().find_map(|node| {

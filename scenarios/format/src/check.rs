@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use squall_net::Address;
 use squall_sim::is_role;
-use squall_sim::{PROXY_PORT, WorkKind};
+use squall_sim::{PROXY_PORT, WorkloadKind};
 use toml::Spanned;
 
 use crate::backups::{BackupJob, BackupStep};
@@ -85,7 +85,7 @@ impl Scenario {
     /// Returns the redis.conf of a node.
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
-        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkKind::KeyspaceEvents) {
+        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::KeyspaceEvents) {
             text.push_str("notify-keyspace-events KA\n");
         }
         text.push_str(&self.management_config(node));

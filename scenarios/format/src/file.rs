@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use squall_clock::Nanos;
-use squall_sim::{Fault, FaultStep, LinkChange, LinkSettings, Size, Span, WorkSpec};
+use squall_sim::{Fault, FaultStep, LinkChange, LinkSettings, Size, Span, Workload};
 use toml::Spanned;
 
 use crate::amount::Unit;
@@ -267,7 +267,7 @@ pub struct ClientGroup {
     pub count: u32,
     /// What each client does.
     #[serde(default)]
-    pub work: WorkSpec,
+    pub work: Workload,
 }
 
 /// The number of random faults, and the machines that they may affect.

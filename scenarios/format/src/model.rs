@@ -10,7 +10,7 @@
 use std::borrow::Cow;
 
 use squall_clock::Nanos;
-use squall_sim::{Fault, LinkChange, Rate, Size, Span, WorkKind, WorkSpec};
+use squall_sim::{Fault, LinkChange, Rate, Size, Span, Workload, WorkloadKind};
 use toml::Spanned;
 
 use crate::amount::Amount;
@@ -100,11 +100,11 @@ impl SystemSpec {
         self.bandwidth.map(|rate| self.scale().rate(rate))
     }
 
-    fn load_work(&self, nodes: Vec<String>) -> WorkSpec {
+    fn load_work(&self, nodes: Vec<String>) -> Workload {
         let scale = self.scale();
         let operation_bytes = self.bytes_per_write.0 as f64 * scale.writes / scale.bytes;
         let filler = "x".repeat((operation_bytes - OPERATION_FRAME_BYTES) as usize);
-        let mut work = WorkSpec::on_nodes(WorkKind::Appends, nodes, 10_000);
+        let mut work = Workload::on_nodes(WorkloadKind::Appends, nodes, 10_000);
         work.rate = self.write_rate() / scale.writes;
         work.value = Size(APPENDED_BYTES);
         work.in_flight = 2_000;

@@ -153,7 +153,7 @@ fn clients(rng: &mut ChaCha8Rng, setup: Setup, names: &[String]) -> Vec<ClientGr
             value: Size(0),
             ..Workload::on_nodes(kind, names.to_vec(), 500)
         };
-        ClientGroup { name: name.to_owned(), count: 1, work: work.into() }
+        ClientGroup { name: name.to_owned(), count: 1, work }
     };
     let mut groups = vec![group("w", WorkloadKind::Appends)];
     if chance(rng, 0.4) {

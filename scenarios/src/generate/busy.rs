@@ -8,7 +8,7 @@
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{Bound, ClientGroup, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Backoff, Size, Span, WorkKind, WorkSpec};
+use squall_sim::{Backoff, Size, Span, Workload, WorkloadKind};
 
 use super::swarm::{expect_zero, family_of, pick, unspanned};
 
@@ -56,7 +56,7 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
             work.backoff = chance(variant, 0.5).then_some(backoff);
         }
         // The order of other writes shows only in their replies, which a failover may rightly take back.
-        if work.is_pipelined() && matches!(work.kind, WorkKind::Appends | WorkKind::Lists) {
+        if work.is_pipelined() && matches!(work.kind, WorkloadKind::Appends | WorkloadKind::Lists) {
             scenario.expectations.push(unspanned(expect_zero("reordered-requests")));
         }
         count_syncs_after_overflow(scenario, &work);
@@ -69,7 +69,7 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
 
 /// Adds one full sync for each replica to the scenario's bound, if the burst is larger than a replica's output buffer.
 /// Writes wait only for a replica that is catching up, so one that is in sync is disconnected at that limit.
-fn count_syncs_after_overflow(scenario: &mut Scenario, burst: &WorkSpec) {
+fn count_syncs_after_overflow(scenario: &mut Scenario, burst: &Workload) {
     let (Some(from), Some(until)) = (burst.from, burst.until) else { return };
     let seconds = (until.0.as_millis() - from.0.as_millis()) as f64 / 1_000.0;
     let bytes = (burst.rate * seconds) as u64 * burst.value.0;
@@ -111,7 +111,7 @@ pub(super) fn stalling_script(stall_ms: u64, speed: f64) -> String {
 }
 
 /// The work of a client that sends for a short time without waiting for replies. `None` if no workload allows that.
-pub(super) fn burst(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<WorkSpec> {
+pub(super) fn burst(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<Workload> {
     let mut work = copy_of_a_workload(rng, scenario)?;
     // The search for a linearization grows exponentially with the operations that overlap at one key.
     work.in_flight = if work.kind.is_append_only() { 32 } else { 4 };
@@ -137,7 +137,7 @@ pub(super) fn burst(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<WorkSpe
 }
 
 /// The work of a client that sends one heavy request.
-fn heavy_request(rng: &mut ChaCha8Rng, scenario: &Scenario, speed: f64) -> Option<WorkSpec> {
+fn heavy_request(rng: &mut ChaCha8Rng, scenario: &Scenario, speed: f64) -> Option<Workload> {
     let mut work = copy_of_a_workload(rng, scenario)?;
     // The longer stalls outlast the usual `group-timeout` and the shortest `cluster-node-timeout`.
     let stall_ms = (*pick(rng, &[100, 600, 1_500])).min(longest_stall_ms(scenario));
@@ -172,15 +172,15 @@ fn longest_stall_ms(scenario: &Scenario) -> u64 {
 }
 
 /// One of the scenario's workloads that write, and whose operations do not depend on each other.
-fn copy_of_a_workload(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<WorkSpec> {
+fn copy_of_a_workload(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<Workload> {
     // The key of a client that has stopped would be evicted, which looks like lost writes.
     if scenario.server.contains_key("maxmemory") {
         return None;
     }
-    let mut works: Vec<WorkSpec> = groups(scenario).map(|group| group.work.clone()).collect();
+    let mut works: Vec<Workload> = groups(scenario).map(|group| group.work.clone()).collect();
     // A query depends on its client's earlier writes, so appends at the same nodes take its place.
-    for work in works.iter_mut().filter(|work| work.kind == WorkKind::Queries) {
-        work.kind = WorkKind::Appends;
+    for work in works.iter_mut().filter(|work| work.kind == WorkloadKind::Queries) {
+        work.kind = WorkloadKind::Appends;
     }
     // A client of a channel also subscribes, and would miss the messages after its end.
     works.retain(|work| {
@@ -194,7 +194,7 @@ fn copy_of_a_workload(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<WorkS
 
 /// Half of the clients work early, where liveness is judged because hardly any fault has happened yet. The others
 /// may meet the faults.
-fn limit_in_time(rng: &mut ChaCha8Rng, scenario: &Scenario, work: &mut WorkSpec, lasting_ms: u64) {
+fn limit_in_time(rng: &mut ChaCha8Rng, scenario: &Scenario, work: &mut Workload, lasting_ms: u64) {
     let latest_ms = scenario.fault_phase.duration.0.as_millis().saturating_sub(lasting_ms);
     let from_ms = if chance(rng, 0.5) { EARLY_MS.min(latest_ms) } else { below(rng, latest_ms + 1) };
     work.from = Some(Span::from_millis(from_ms));
@@ -202,7 +202,7 @@ fn limit_in_time(rng: &mut ChaCha8Rng, scenario: &Scenario, work: &mut WorkSpec,
 }
 
 /// Adds one client, unless a user's file has already given its name to something else.
-pub(super) fn add_client(scenario: &mut Scenario, name: &str, work: WorkSpec) {
+pub(super) fn add_client(scenario: &mut Scenario, name: &str, work: Workload) {
     let is_taken = scenario.machine_names().iter().any(|machine| machine.starts_with(name));
     if !is_taken && scenario.zone(name).is_none() {
         scenario.clients.push(unspanned(ClientGroup { name: name.to_owned(), count: 1, work }));

@@ -12,7 +12,7 @@ use squall_scenario_format::file::{
 };
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
-    Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, WorkKind, Workload, WorkloadKind, slot_of,
+    Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind, slot_of,
 };
 
 use super::lasting;
@@ -195,7 +195,7 @@ pub(super) fn client_groups(rng: &mut ChaCha8Rng, moved: Option<[u16; 2]>) -> Ve
         };
         let count = 1 + below(rng, 3) as u32;
         if wanted {
-            groups.push(ClientGroup { name: name.to_owned(), count, work: work.into() });
+            groups.push(ClientGroup { name: name.to_owned(), count, work });
         }
     }
     groups
@@ -286,7 +286,7 @@ fn migration_under_mixed_commands(
     clients: &mut [ClientGroup],
 ) -> Vec<OperatorStep> {
     let family = &mut seeded_rng(family_of(seed), "cluster swarm moving medley", 0);
-    let mixed = clients.iter_mut().find(|group| group.work.kind == WorkKind::MixedCommands);
+    let mixed = clients.iter_mut().find(|group| group.work.kind == WorkloadKind::MixedCommands);
     let Some(mixed) = mixed.filter(|_| chance(family, 0.5)) else { return Vec::new() };
     // Above all other slots that move.
     let first = slots_of_shard(spec.primaries, 1).0 + 500;

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_runner::nodes::roles::slots_of_shard;
 use squall_scenario_format::file::{Bound, ClientGroup, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, Span, WorkKind, WorkSpec, slot_of};
+use squall_sim::{Fault, Span, Workload, WorkloadKind, slot_of};
 
 use super::cluster_swarm::send_once;
 use super::lasting::set;
@@ -29,12 +29,12 @@ const DEFAULT_VALUE: &str = "128";
 pub(super) fn add_newest_commands(seed: u64, scenario: &mut Scenario) {
     let rng = &mut seeded_rng(family_of(seed), "newest commands", 0);
     let mut works = scenario.clients.iter().map(|group| &group.get_ref().work);
-    let Some(mixed) = works.find(|work| work.kind == WorkKind::MixedCommands) else { return };
+    let Some(mixed) = works.find(|work| work.kind == WorkloadKind::MixedCommands) else { return };
     if may_change_one_key(scenario, mixed) || !chance(rng, 0.5) {
         return;
     }
     let mut work = mixed.clone();
-    work.kind = WorkKind::Members;
+    work.kind = WorkloadKind::Members;
     work.rate = 8.0;
     work.keys = *pick(rng, &[1, 4]);
     scenario.clients.push(unspanned(ClientGroup { name: "members".to_owned(), count: 1, work }));
@@ -44,8 +44,9 @@ pub(super) fn add_newest_commands(seed: u64, scenario: &mut Scenario) {
 /// other's BZMOVE.
 pub(super) fn add_newest_commands_at_proxy(seed: u64, scenario: &mut Scenario) {
     let rng = &mut seeded_rng(family_of(seed), "newest commands at the proxy", 0);
-    let Some(mut work) = work_at_proxy(scenario, WorkKind::Members) else { return };
-    let has_mixed = scenario.clients.iter().any(|group| group.get_ref().work.kind == WorkKind::MixedCommands);
+    let Some(mut work) = work_at_proxy(scenario, WorkloadKind::Members) else { return };
+    let has_mixed =
+        scenario.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::MixedCommands);
     if has_mixed || may_change_one_key(scenario, &work) || !chance(rng, 0.25) {
         return;
     }
@@ -56,7 +57,7 @@ pub(super) fn add_newest_commands_at_proxy(seed: u64, scenario: &mut Scenario) {
 
 /// The workload `members` compares keys with each other. An eviction or a flipped bit changes one of them alone, and
 /// MIGRATE leaves a blessing behind by design.
-fn may_change_one_key(scenario: &Scenario, work: &WorkSpec) -> bool {
+fn may_change_one_key(scenario: &Scenario, work: &Workload) -> bool {
     scenario.server.contains_key("maxmemory")
         || faults(scenario).any(|fault| matches!(fault, Fault::FlipBit { .. }))
         || work.slots.is_none() && orders(scenario).any(|order| matches!(order, Order::Reshard { .. }))
@@ -70,7 +71,7 @@ pub(super) fn add_cross_slot_transactions(seed: u64, scenario: &mut Scenario) {
     if scenario.cluster.is_none() || scenario.server.contains_key("maxmemory") || !chance(rng, 0.6) {
         return;
     }
-    let Some(mut work) = work_at_proxy(scenario, WorkKind::CrossSlotTransactions) else { return };
+    let Some(mut work) = work_at_proxy(scenario, WorkloadKind::CrossSlotTransactions) else { return };
     work.rate = 5.0;
     work.reads = 0.2;
     work.keys = 8;
@@ -110,7 +111,7 @@ fn move_whole_database(seed: u64, scenario: &mut Scenario) {
 
 /// In some clusters of groups, a rolling restart after the faults makes a further database whole, which a client then
 /// uses. Other clusters may lose writes in a restart, which their scenarios do not allow for.
-fn add_whole_database(seed: u64, scenario: &mut Scenario, mut work: WorkSpec) {
+fn add_whole_database(seed: u64, scenario: &mut Scenario, mut work: Workload) {
     const RESTART_PERIOD_MS: u64 = 300;
     const USE_MS: u64 = 2_000;
     let rng = &mut seeded_rng(seed, "further whole database", 0);
@@ -139,12 +140,12 @@ fn add_whole_database(seed: u64, scenario: &mut Scenario, mut work: WorkSpec) {
 }
 
 /// In half of the variants, consumers block at a queue of the whole database.
-fn add_blocking_consumers(seed: u64, scenario: &mut Scenario, mut work: WorkSpec) {
+fn add_blocking_consumers(seed: u64, scenario: &mut Scenario, mut work: Workload) {
     let rng = &mut seeded_rng(seed, "queue in a whole database", 0);
     if !chance(rng, 0.5) {
         return;
     }
-    work.kind = *pick(rng, &[WorkKind::Queues, WorkKind::ReliableQueues]);
+    work.kind = *pick(rng, &[WorkloadKind::Queues, WorkloadKind::ReliableQueues]);
     work.rate = 3.0;
     work.reads = 0.6;
     work.keys = 1;
@@ -154,7 +155,7 @@ fn add_blocking_consumers(seed: u64, scenario: &mut Scenario, mut work: WorkSpec
         expected.measure == "lost-writes" && matches!(expected.at_most, Some(Bound::Count(0)))
     }) {
         scenario.expectations.push(unspanned(expect_zero("missing-deliveries")));
-        if work.kind == WorkKind::Queues {
+        if work.kind == WorkloadKind::Queues {
             scenario.expectations.push(unspanned(expect_zero("repeated-deliveries")));
         }
     }
@@ -288,9 +289,9 @@ fn config_set(name: &str, value: &str) -> Vec<String> {
 
 /// A workload at `proxy-port`. It has the nodes and the timeout of the scenario's own clients, for which a limit of the
 /// outage was made.
-fn work_at_proxy(scenario: &Scenario, kind: WorkKind) -> Option<WorkSpec> {
+fn work_at_proxy(scenario: &Scenario, kind: WorkloadKind) -> Option<Workload> {
     let model = &scenario.clients.first()?.get_ref().work;
-    let mut work = WorkSpec::on_nodes(kind, model.write_to.clone(), model.timeout.0.as_millis());
+    let mut work = Workload::on_nodes(kind, model.write_to.clone(), model.timeout.0.as_millis());
     work.proxy = true;
     Some(work)
 }

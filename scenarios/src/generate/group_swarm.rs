@@ -150,7 +150,7 @@ fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
         let read_from = if at_replicas { names.to_vec() } else { Vec::new() };
         let work = Workload { replica_reads: at_replicas, read_from, ..work };
         if wanted {
-            groups.push(ClientGroup { name: name.to_owned(), count, work: work.into() });
+            groups.push(ClientGroup { name: name.to_owned(), count, work });
         }
     }
     groups

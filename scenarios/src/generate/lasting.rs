@@ -207,7 +207,7 @@ pub(super) fn start_afresh(scenario: &mut Scenario, timeout_ms: u64) {
     let names: Vec<String> = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
     let writers = |name: String, count, nodes| {
         let work = Workload { rate: 2.0, ..Workload::on_nodes(WorkloadKind::Appends, nodes, timeout_ms) };
-        unspanned(ClientGroup { name, count, work: work.into() })
+        unspanned(ClientGroup { name, count, work })
     };
     scenario.clients = match scenario.sites.as_slice() {
         [] => vec![writers("w".to_owned(), if scenario.cluster.is_some() { 8 } else { 2 }, names)],

@@ -151,7 +151,7 @@ fn heavy_keys(rng: &mut ChaCha8Rng) -> ClientGroup {
     let on_nodes = Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 2_000);
     let rate = if keys == 1 { 0.3 } else { 2.0 };
     let work = Workload { rate, reads: 0.0, keys, value: Size(bytes), slots: Some([100, 400]), ..on_nodes };
-    ClientGroup { name: "heavy".to_owned(), count: 1, work: work.into() }
+    ClientGroup { name: "heavy".to_owned(), count: 1, work }
 }
 
 fn step(at_ms: u64, lasting_ms: Option<u64>, fault: Fault) -> FaultStep {
@@ -282,7 +282,7 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
     remove_trouble(draft);
     draft.server.insert("appendfsync".to_owned(), Setting::Text("always".to_owned()));
     let work = Workload { rate: 2.0, ..Workload::on_nodes(WorkloadKind::Appends, Vec::new(), 1_000) };
-    draft.clients = vec![ClientGroup { name: "w".to_owned(), count: 8, work: work.into() }];
+    draft.clients = vec![ClientGroup { name: "w".to_owned(), count: 8, work }];
     let roles = ["primary", "replicas"]
         .into_iter()
         .flat_map(|role| (1..=spec.primaries).map(move |shard| format!("{role} of shard {shard}")));

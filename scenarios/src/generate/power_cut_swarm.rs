@@ -240,7 +240,7 @@ fn writers(spec: ClusterSpec) -> Vec<ClientGroup> {
     let group = |name: &str, count, slots| {
         let work =
             Workload { rate: 1.0, slots, ..Workload::on_nodes(WorkloadKind::Appends, Vec::new(), 1_000) };
-        ClientGroup { name: name.to_owned(), count, work: work.into() }
+        ClientGroup { name: name.to_owned(), count, work }
     };
     vec![group("m", u32::from(MOVED_SLOTS), Some(moved_slots(spec))), group("w", 8, None)]
 }

@@ -3,7 +3,7 @@
 
 use squall_scenario_format::file::{ClientGroup, Order, Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
-use squall_sim::{Fault, MEMCACHED_PORT, Span, WorkKind, WorkSpec, Workload, WorkloadKind};
+use squall_sim::{Fault, MEMCACHED_PORT, Span, Workload, WorkloadKind};
 
 use super::swarm::{expect_zero, pick, unspanned};
 use super::{cluster_group_swarm, cluster_swarm, features, group_swarm, managed_swarm, sentinel_swarm};
@@ -38,7 +38,7 @@ fn add_closing_clients(scenario: &mut Scenario) {
         return;
     }
     let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
-    let mut work = WorkSpec::on_nodes(WorkKind::Appends, nodes, 200);
+    let mut work = Workload::on_nodes(WorkloadKind::Appends, nodes, 200);
     work.proxy = true;
     // The pause after a timeout lets the close arrive before the next append begins.
     work.rate = 2.5;
@@ -96,11 +96,7 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
             scenario.server.insert("memcached-port".to_owned(), Setting::Number(MEMCACHED_PORT.into()));
         }
         let count = *pick(rng, &[2, 3]);
-        scenario.clients.push(unspanned(ClientGroup {
-            name: format!("plain-{name}"),
-            count,
-            work: work.into(),
-        }));
+        scenario.clients.push(unspanned(ClientGroup { name: format!("plain-{name}"), count, work }));
     }
     zeros.dedup();
     scenario.expectations.extend(zeros.into_iter().map(expect_zero).map(unspanned));

@@ -10,7 +10,7 @@ use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, Scenario, Setting,
 };
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Span, WorkKind, WorkSpec};
+use squall_sim::{Span, Workload, WorkloadKind};
 
 use super::cluster_swarm::scenario_of;
 use super::swarm::{expect_zero, family_of, links, pick};
@@ -68,7 +68,7 @@ pub fn draw(seed: u64) -> Scenario {
 }
 
 fn clients(rng: &mut ChaCha8Rng, name: &str, count: u32, slots: Option<[u16; 2]>) -> ClientGroup {
-    let mut work = WorkSpec::on_nodes(WorkKind::Queries, Vec::new(), 30_000);
+    let mut work = Workload::on_nodes(WorkloadKind::Queries, Vec::new(), 30_000);
     (work.proxy, work.slots) = (true, slots);
     (work.rate, work.keys) = (*pick(rng, &[10.0, 30.0]), *pick(rng, &[4, 24]));
     ClientGroup { name: name.to_owned(), count, work }

@@ -31,11 +31,7 @@ pub fn draw(seed: u64) -> Scenario {
         keys: 20,
         ..Workload::on_nodes(WorkloadKind::Appends, names.clone(), 500)
     };
-    let clients = vec![ClientGroup {
-        name: "w".to_owned(),
-        count: 1 + below(&mut family, 4) as u32,
-        work: work.into(),
-    }];
+    let clients = vec![ClientGroup { name: "w".to_owned(), count: 1 + below(&mut family, 4) as u32, work }];
     let mut variant = seeded_rng(seed, "sentinel swarm course", 0);
     let lasting = Span::from_secs(10 + below(&mut variant, 20));
     let machines: Vec<String> = names.iter().cloned().chain(sentinels.machine_names()).collect();

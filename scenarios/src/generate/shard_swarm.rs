@@ -174,7 +174,7 @@ fn writers(names: &[String], wait: Option<WriteConfirmation>) -> ClientGroup {
         wait,
         ..Workload::on_nodes(WorkloadKind::Appends, names.to_vec(), 500)
     };
-    ClientGroup { name: "w".to_owned(), count: 3, work: work.into() }
+    ClientGroup { name: "w".to_owned(), count: 3, work }
 }
 
 fn crash(rng: &mut ChaCha8Rng, node: String, may_lose_power: bool) -> Fault {

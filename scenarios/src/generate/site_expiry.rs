@@ -4,7 +4,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_clock::Nanos;
 use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, Span, WorkKind, WorkSpec};
+use squall_sim::{Fault, Span, Workload, WorkloadKind};
 
 use super::site_swarm::configure;
 use super::swarm::{pick, unspanned};
@@ -21,19 +21,25 @@ pub(super) fn reuse_names(seed: u64, scenario: &mut Scenario, has_proxy: bool) {
     }
     let rng = &mut seeded_rng(seed, "site swarm namesakes", 0);
     let lease = Span::from_millis(*pick(rng, &[300, 700, 1_500]));
-    add_client_at_each_site(scenario, WorkKind::Namesakes, 10.0, lease, has_proxy);
+    add_client_at_each_site(scenario, WorkloadKind::Namesakes, 10.0, lease, has_proxy);
 }
 
 /// Gives each site a client that prolongs keys while those of other sites delete them and create them again.
 pub(super) fn replace_prolonged_keys(seed: u64, scenario: &mut Scenario, has_proxy: bool) {
     let rng = &mut seeded_rng(seed, "site swarm successors", 0);
     let lease = Span::from_millis(*pick(rng, &[300, 1_500, 4_000]));
-    add_client_at_each_site(scenario, WorkKind::Successors, 5.0, lease, has_proxy);
+    add_client_at_each_site(scenario, WorkloadKind::Successors, 5.0, lease, has_proxy);
 }
 
-fn add_client_at_each_site(scenario: &mut Scenario, kind: WorkKind, rate: f64, lease: Span, has_proxy: bool) {
+fn add_client_at_each_site(
+    scenario: &mut Scenario,
+    kind: WorkloadKind,
+    rate: f64,
+    lease: Span,
+    has_proxy: bool,
+) {
     for site in &scenario.sites {
-        let mut work = WorkSpec::on_nodes(kind, site.nodes.clone(), 500);
+        let mut work = Workload::on_nodes(kind, site.nodes.clone(), 500);
         work.rate = rate;
         work.lease = lease;
         work.proxy = has_proxy;

@@ -271,7 +271,7 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], shape: Shape) -> Vec<
             groups.push(ClientGroup {
                 name: format!("{}-{}", site.name, kind.name_and_meaning().0),
                 count: 1,
-                work: work.into(),
+                work,
             });
         }
     }
@@ -334,7 +334,7 @@ fn equip(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
         scenario.clients.push(unspanned(ClientGroup {
             name: format!("{}-story", site.name),
             count: 1,
-            work: work.into(),
+            work,
         }));
         if let Some(policy) = policy {
             configure(scenario, &site.nodes, &[("maxmemory", "500kb"), ("maxmemory-policy", policy)]);

@@ -18,7 +18,7 @@ use squall_scenario_format::file::{
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
     DiskFault, DiskOp, Fault, FaultPlan, FaultStep, Latency, LinkChange, LinkSettings, LogNormal,
-    RandomPlanOptions, Size, Span, WorkKind, WorkSpec, Workload, WorkloadKind, WriteConfirmation,
+    RandomPlanOptions, Size, Span, Workload, WorkloadKind, WriteConfirmation,
 };
 use toml::Spanned;
 
@@ -51,7 +51,7 @@ pub fn draw(seed: u64) -> Scenario {
     let mut keeping = seeded_rng(family_of(seed), "swarm durability", 0);
     server.extend(durability(&mut keeping));
     // The first group that stores anything never waits for replicas, so that some writes are always acknowledged.
-    let from_first_writer = clients.iter_mut().skip_while(|group| group.work.kind == WorkKind::Channels);
+    let from_first_writer = clients.iter_mut().skip_while(|group| group.work.kind == WorkloadKind::Channels);
     from_first_writer.skip(1).for_each(|group| maybe_wait_for_replicas(&mut keeping, &mut group.work));
     clients.extend(mixed_command_clients(&mut seeded_rng(family_of(seed), "swarm medley", 0), &names));
     let mut variant = seeded_rng(seed, "swarm course", 0);
@@ -262,7 +262,7 @@ pub(super) fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<Clien
         let work = work(rng, kind, names);
         let count = 1 + below(rng, 4) as u32;
         if wanted {
-            groups.push(ClientGroup { name: name.to_owned(), count, work: work.into() });
+            groups.push(ClientGroup { name: name.to_owned(), count, work });
         }
     }
     groups
@@ -301,14 +301,14 @@ pub(super) fn mixed_command_clients(rng: &mut ChaCha8Rng, names: &[String]) -> O
         value: *pick(rng, &[Size(0), Size(64)]),
         ..Workload::on_nodes(WorkloadKind::MixedCommands, names.to_vec(), *pick(rng, &[200, 500, 1_000]))
     };
-    wanted.then(|| ClientGroup { name: "y".to_owned(), count, work: work.into() })
+    wanted.then(|| ClientGroup { name: "y".to_owned(), count, work })
 }
 
 /// Clients that write several times a small `maxmemory`.
 pub(super) fn cache_clients(nodes: Vec<String>, timeout_ms: u64) -> ClientGroup {
     let on_nodes = Workload::on_nodes(WorkloadKind::Registers, nodes, timeout_ms);
     let work = Workload { rate: 20.0, reads: 0.0, keys: 2_000, value: Size(15_000), ..on_nodes };
-    ClientGroup { name: "cache".to_owned(), count: 2, work: work.into() }
+    ClientGroup { name: "cache".to_owned(), count: 2, work }
 }
 
 /// In half of the families, clients use other databases than the first.
@@ -317,7 +317,7 @@ pub(super) fn spread_over_databases(rng: &mut ChaCha8Rng, clients: &mut [ClientG
     for group in clients.iter_mut().filter(|group| !group.work.kind.is_pubsub()) {
         let database = *pick(rng, &[0, 1, 1, 3]);
         // Mixed commands select databases themselves.
-        if is_wanted && group.work.kind != WorkKind::MixedCommands {
+        if is_wanted && group.work.kind != WorkloadKind::MixedCommands {
             group.work.database = database;
         }
     }
@@ -345,7 +345,7 @@ pub(super) fn maintenance(rng: &mut ChaCha8Rng, names: &[String], lasting: Span)
 
 /// In half of the families with `mixed-commands`, expired keys are only removed on access.
 fn lazy_expiry(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) -> Vec<OperatorStep> {
-    if !chance(rng, 0.5) || clients.iter().all(|group| group.work.kind != WorkKind::MixedCommands) {
+    if !chance(rng, 0.5) || clients.iter().all(|group| group.work.kind != WorkloadKind::MixedCommands) {
         return Vec::new();
     }
     let words = ["DEBUG", "SET-ACTIVE-EXPIRE", "0"].map(str::to_owned).to_vec();
@@ -355,25 +355,25 @@ fn lazy_expiry(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) 
 
 /// Differences caused by `mixed-commands` may soon be overwritten, so digests are sampled more often.
 fn observe(clients: &[ClientGroup]) -> Observe {
-    let has_medley = clients.iter().any(|group| group.work.kind == WorkKind::MixedCommands);
+    let has_medley = clients.iter().any(|group| group.work.kind == WorkloadKind::MixedCommands);
     let digest_every = Span::from_millis(if has_medley { 500 } else { 2_000 });
     Observe { digest_every, ..Observe::default() }
 }
 
 /// Some clients wait until replicas or disks have their writes.
-pub(super) fn maybe_wait_for_replicas(rng: &mut ChaCha8Rng, work: &mut WorkSpec) {
+pub(super) fn maybe_wait_for_replicas(rng: &mut ChaCha8Rng, work: &mut Workload) {
     let wants = chance(rng, 0.4);
     let replicas = 1 + below(rng, 2);
     let on_disks = chance(rng, 0.3);
-    let in_script = work.kind == WorkKind::Appends && chance(rng, 0.2);
+    let in_script = work.kind == WorkloadKind::Appends && chance(rng, 0.2);
     let within = Span::from_millis(work.timeout.0.as_millis() * 3 / 4);
     let writes = [
-        WorkKind::Registers,
-        WorkKind::Counters,
-        WorkKind::Transactions,
-        WorkKind::Appends,
-        WorkKind::Lists,
-        WorkKind::Sets,
+        WorkloadKind::Registers,
+        WorkloadKind::Counters,
+        WorkloadKind::Transactions,
+        WorkloadKind::Appends,
+        WorkloadKind::Lists,
+        WorkloadKind::Sets,
     ];
     if wants && writes.contains(&work.kind) {
         work.wait = Some(WriteConfirmation { replicas, within, on_disks, in_script });

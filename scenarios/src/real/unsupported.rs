@@ -4,7 +4,7 @@
 use std::fmt;
 
 use squall_scenario_format::file::Scenario;
-use squall_sim::{Fault, FaultStep, WorkKind};
+use squall_sim::{Fault, FaultStep, WorkloadKind};
 
 /// A `cpu_speed` near 1.0 describes this machine, for a comparison. One below this stands for a larger load, which real
 /// processes would not feel.
@@ -66,7 +66,7 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
         found.push(UnsupportedFault { asked: asked.to_owned(), reason, instead: "`squall run`" });
     }
     let mut works = scenario.clients.iter().map(|group| group.get_ref().work.kind);
-    found.extend(works.find(|kind| *kind == WorkKind::CompareAndSwap).map(|_| UnsupportedFault {
+    found.extend(works.find(|kind| *kind == WorkloadKind::CompareAndSwap).map(|_| UnsupportedFault {
         asked: "compare-and-swap".to_owned(),
         reason: "memcached-port is not led through the proxies",
         instead: "`squall run`",

@@ -9,7 +9,7 @@ use std::fmt::{Display, Write};
 use squall_clock::{Mono, Nanos};
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::file::Scenario;
-use squall_sim::{Action, Answer, ListAccess, Operation, Outcome, WorkKind};
+use squall_sim::{Action, Answer, ListAccess, Operation, Outcome, WorkloadKind};
 
 /// The models of Jepsen that workloads are exported for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,15 +21,15 @@ enum Model {
 }
 
 impl Model {
-    fn of(kind: WorkKind) -> Option<Model> {
+    fn of(kind: WorkloadKind) -> Option<Model> {
         match kind {
-            WorkKind::ListAppend => Some(Model::ListAppend),
-            WorkKind::Registers => Some(Model::Register),
-            WorkKind::Counters
-            | WorkKind::Transactions
-            | WorkKind::CrossSlotTransactions
-            | WorkKind::Scripts
-            | WorkKind::CompareAndSwap => Some(Model::Counter),
+            WorkloadKind::ListAppend => Some(Model::ListAppend),
+            WorkloadKind::Registers => Some(Model::Register),
+            WorkloadKind::Counters
+            | WorkloadKind::Transactions
+            | WorkloadKind::CrossSlotTransactions
+            | WorkloadKind::Scripts
+            | WorkloadKind::CompareAndSwap => Some(Model::Counter),
             _ if kind.is_append_only() => Some(Model::Set),
             _ => None,
         }
@@ -83,7 +83,7 @@ pub fn clients_left_out(scenario: &Scenario) -> Result<Vec<String>, String> {
     if left_out.len() < scenario.clients.len() {
         return Ok(left_out);
     }
-    let kinds = WorkKind::ALL.iter().filter(|kind| Model::of(**kind).is_some());
+    let kinds = WorkloadKind::ALL.iter().filter(|kind| Model::of(**kind).is_some());
     let names: Vec<&str> = kinds.map(|kind| kind.name_and_meaning().0).collect();
     Err(format!("--history needs [[clients]] with one of the workloads {}", names.join(", ")))
 }

@@ -2,7 +2,7 @@
 //! no violation. Also checks the latency between zones.
 
 use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
-use squall_sim::WorkKind;
+use squall_sim::WorkloadKind;
 
 /// Two nodes, and clients that run `work` for three seconds.
 fn played(work: &str, more: &str) -> Report {
@@ -28,25 +28,25 @@ fn counted(report: &Report, measure: &str) -> u64 {
 
 #[test]
 fn every_workload_runs_without_violations() {
-    for &kind in WorkKind::ALL {
+    for &kind in WorkloadKind::ALL {
         let name = kind.name_and_meaning().0;
         let only_writes = kind.is_append_only()
             || kind.is_pubsub()
             || kind.is_locking()
             || matches!(
                 kind,
-                WorkKind::RateLimits
-                    | WorkKind::MixedCommands
-                    | WorkKind::Races
-                    | WorkKind::EditRaces
-                    | WorkKind::Promises
-                    | WorkKind::Caches
-                    | WorkKind::Sessions
-                    | WorkKind::Namesakes
-                    | WorkKind::Successors
-                    | WorkKind::Members
-                    | WorkKind::Queries
-                    | WorkKind::CompareAndSwap
+                WorkloadKind::RateLimits
+                    | WorkloadKind::MixedCommands
+                    | WorkloadKind::Races
+                    | WorkloadKind::EditRaces
+                    | WorkloadKind::Promises
+                    | WorkloadKind::Caches
+                    | WorkloadKind::Sessions
+                    | WorkloadKind::Namesakes
+                    | WorkloadKind::Successors
+                    | WorkloadKind::Members
+                    | WorkloadKind::Queries
+                    | WorkloadKind::CompareAndSwap
             );
         let reads = if only_writes { "0.0" } else { "0.5" };
         let report = played(&format!("kind = \"{name}\", keys = 4, reads = {reads}"), "");
@@ -86,10 +86,10 @@ fn every_workload_runs_without_violations() {
         // channels, or one.
         let heard = counted(&report, "received-messages");
         let expected = match kind {
-            WorkKind::Channels => 1_000..=1_400,
-            WorkKind::ShardChannels => 250..=350,
+            WorkloadKind::Channels => 1_000..=1_400,
+            WorkloadKind::ShardChannels => 250..=350,
             // Each write has three events, but the last keys outlive the run.
-            WorkKind::KeyspaceEvents => 3_000..=4_200,
+            WorkloadKind::KeyspaceEvents => 3_000..=4_200,
             _ => 0..=0,
         };
         assert!(expected.contains(&heard), "{name}: {heard} messages");

@@ -50,17 +50,8 @@ pub enum MessageOrder {
     WithinChannel,
 }
 
-/// Checks received messages against publications and subscriptions, with [`MessageOrder::WithinChannel`].
-pub fn check_pubsub(
-    history: &[Operation],
-    received: &[ReceivedMessage],
-    subscriptions: &[Subscription],
-) -> PubSubReport {
-    check_pubsub_with(MessageOrder::WithinChannel, history, received, subscriptions)
-}
-
 /// Checks received messages against publications and subscriptions, and requires the given order.
-pub fn check_pubsub_with(
+pub fn check_pubsub(
     order: MessageOrder,
     history: &[Operation],
     received: &[ReceivedMessage],
@@ -180,7 +171,7 @@ mod tests {
 
     /// Checks received messages without subscriptions, so no message counts as missed.
     fn channels(history: &[Operation], received: &[ReceivedMessage]) -> PubSubReport {
-        super::check_pubsub(history, received, &[])
+        check_pubsub(MessageOrder::WithinChannel, history, received, &[])
     }
 
     fn published() -> Vec<Operation> {
@@ -205,7 +196,7 @@ mod tests {
         published[1].key = "other".to_owned();
         let mut received = hear(&[(1, 2), (1, 1)]);
         received[0].channel = "other".to_owned();
-        let reordered = |order| check_pubsub_with(order, &published, &received, &[]).reordered;
+        let reordered = |order| check_pubsub(order, &published, &received, &[]).reordered;
         assert_eq!(reordered(MessageOrder::AcrossChannels), [OpId(1)]);
         assert!(reordered(MessageOrder::WithinChannel).is_empty());
     }
@@ -248,7 +239,7 @@ mod tests {
         };
         let later = DELIVERY_TIME_MAX.0;
         let judge = |script: &[(u64, u64)], stood: &[Subscription]| {
-            let found = super::check_pubsub(&published(), &hear(script), stood);
+            let found = check_pubsub(MessageOrder::WithinChannel, &published(), &hear(script), stood);
             (found.missed, found.longest_gap)
         };
         assert_eq!(judge(&[(1, 2)], &[stood(1, 15, later + 35)]), (vec![], Nanos(0)), "3 may be on its way");

@@ -16,7 +16,7 @@ use super::replies::{interpret, taken_element};
 use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
-use super::{WorkKind, WorkSpec, Workload, WriteConfirmation};
+use super::{Workload, WorkloadKind, WriteConfirmation};
 use super::{cross_slot, list_append, members, merging, mixed_commands, namesakes, successors, user};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
@@ -41,7 +41,7 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     session: u32,
     /// With `in_flight`: when the current operation was due.
     due: Option<Mono>,
-    workload: WorkSpec,
+    workload: Workload,
     history: History,
     rng: ChaCha8Rng,
     letters: ChaCha8Rng,
@@ -70,11 +70,6 @@ enum AttemptResult {
 impl<H: TestbedHost> WorkloadClient<H> {
     /// Creates the client with this number.
     pub fn new(host: &H, number: u64, workload: &Workload, history: &History) -> WorkloadClient<H> {
-        WorkloadClient::for_spec(host, number, &workload.clone().into(), history)
-    }
-
-    /// Like [`WorkloadClient::new`], for a [`WorkSpec`].
-    pub fn for_spec(host: &H, number: u64, workload: &WorkSpec, history: &History) -> WorkloadClient<H> {
         WorkloadClient::beside(None, host, number, workload, history)
     }
 
@@ -94,12 +89,12 @@ impl<H: TestbedHost> WorkloadClient<H> {
         sibling: Option<&WorkloadClient<H>>,
         host: &H,
         number: u64,
-        workload: &WorkSpec,
+        workload: &Workload,
         history: &History,
     ) -> WorkloadClient<H> {
         let seed = host.world().seed();
         let client = |names: &[String], sibling: Option<&AnyClient<H>>| {
-            let mut client = AnyClient::for_spec(host, names, workload);
+            let mut client = AnyClient::for_workload(host, names, workload);
             if workload.is_impatient() {
                 client.set_session(Session::new(
                     host,
@@ -131,10 +126,10 @@ impl<H: TestbedHost> WorkloadClient<H> {
             letters: seeded_rng(seed, "letters", number),
             writer: client(&write_to, sibling.map(|sibling| &sibling.writer)),
             reader,
-            items: (workload.kind == WorkKind::CompareAndSwap)
+            items: (workload.kind == WorkloadKind::CompareAndSwap)
                 .then(|| ItemClient::new(host, &write_to, workload)),
             keys: sibling.map_or_else(|| Keys::new(workload), |sibling| sibling.keys.clone()),
-            queries: (workload.kind == WorkKind::Queries).then(|| Queries::new(host.name())),
+            queries: (workload.kind == WorkloadKind::Queries).then(|| Queries::new(host.name())),
             transaction: Vec::new(),
             claimed: None,
             host: host.clone(),
@@ -218,7 +213,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             let outcome = self.items.as_mut().expect("it was found above").run(&key).await;
             return self.complete(id, &outcome);
         }
-        if self.workload.kind == WorkKind::RateLimits {
+        if self.workload.kind == WorkloadKind::RateLimits {
             let window = self.host.now().unix_us / self.workload.lease.0.as_micros();
             key = format!("{key}:{window}{LIMIT_MARK}{}", self.workload.limit);
         }
@@ -275,7 +270,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             holder: self.name.clone(),
         });
         // A holder that was paused writes to the resource late, which is what its token is for.
-        let is_fenced = self.workload.kind == WorkKind::FencedLocks;
+        let is_fenced = self.workload.kind == WorkloadKind::FencedLocks;
         let since = if is_fenced { self.host.now().mono } else { release };
         self.execute(Action::Release, &key, since).await;
     }
@@ -320,7 +315,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if let Some(node) = self.client(action).redirected_to() {
             self.history.set_node(id, &node);
         }
-        if self.workload.kind == WorkKind::ListAppend && matches!(outcome, Outcome::Done(_)) {
+        if self.workload.kind == WorkloadKind::ListAppend && matches!(outcome, Outcome::Done(_)) {
             self.record_transaction(id);
         }
         self.record_dispatch(id, action, dispatch);
@@ -363,7 +358,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if let Some(queries) = &self.queries {
             return vec![queries.request(key, id)];
         }
-        if self.workload.kind == WorkKind::ListAppend {
+        if self.workload.kind == WorkloadKind::ListAppend {
             let earlier = self.history.count_transaction(key);
             self.transaction = list_append::draw(&mut self.rng, action, key, id, earlier);
             self.record_transaction(id);
@@ -376,34 +371,36 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if let Some(wait) = self.workload.script_wait() {
             return vec![wait.script(key.as_bytes(), &value)];
         }
-        let WorkSpec { kind, lease, timeout, cluster, .. } = self.workload;
-        if kind == WorkKind::MixedCommands {
+        let Workload { kind, lease, timeout, cluster, .. } = self.workload;
+        if kind == WorkloadKind::MixedCommands {
             return mixed_commands::requests(&mut self.rng, key, cluster == Some(true), &value);
         }
         match kind {
-            WorkKind::Races | WorkKind::EditRaces => {
-                let races = if kind == WorkKind::Races { merging::RACES } else { merging::EDIT_RACES };
+            WorkloadKind::Races | WorkloadKind::EditRaces => {
+                let races = if kind == WorkloadKind::Races { merging::RACES } else { merging::EDIT_RACES };
                 return vec![merging::race(&mut self.rng, races, key, id.0, self.host.world().now())];
             }
-            WorkKind::Caches => return vec![merging::cache(&self.workload, key, id.0, &self.name)],
-            WorkKind::Sessions => {
+            WorkloadKind::Caches => return vec![merging::cache(&self.workload, key, id.0, &self.name)],
+            WorkloadKind::Sessions => {
                 return vec![merging::session(&mut self.rng, &self.workload, key, id.0)];
             }
-            WorkKind::Namesakes => return vec![namesakes::request(&mut self.rng, &self.workload, key, id.0)],
-            WorkKind::Successors => {
+            WorkloadKind::Namesakes => {
+                return vec![namesakes::request(&mut self.rng, &self.workload, key, id.0)];
+            }
+            WorkloadKind::Successors => {
                 return vec![successors::request(&mut self.rng, &self.workload, key, id.0)];
             }
-            WorkKind::Members if self.workload.proxy => {
+            WorkloadKind::Members if self.workload.proxy => {
                 return vec![
                     members::plain_command(&mut self.rng, key),
                     members::request(&mut self.rng, key),
                 ];
             }
-            WorkKind::Members => return vec![members::request(&mut self.rng, key)],
-            WorkKind::CrossSlotTransactions if action == Action::Increment => {
+            WorkloadKind::Members => return vec![members::request(&mut self.rng, key)],
+            WorkloadKind::CrossSlotTransactions if action == Action::Increment => {
                 return cross_slot::requests(key, id.0, self.workload.database);
             }
-            WorkKind::Promises => {
+            WorkloadKind::Promises => {
                 return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];
             }
             _ => {}
@@ -458,7 +455,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             requests.iter().map(|request| request.iter().map(Vec::as_slice).collect()).collect();
         let requests: Vec<&[&[u8]]> = requests.iter().map(Vec::as_slice).collect();
         let replies = client.pipeline(key.as_bytes(), &requests, at_replicas).await;
-        if kind == WorkKind::ListAppend && replies.as_deref().is_ok_and(list_append::ran_without_multi) {
+        if kind == WorkloadKind::ListAppend && replies.as_deref().is_ok_and(list_append::ran_without_multi) {
             return AttemptResult::Completed(Outcome::Unknown("the commands ran without MULTI".to_owned()));
         }
         let reply = replies.map(|mut replies| replies.pop().expect("there is a reply to each request"));
@@ -470,13 +467,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let client = self.client(action);
         match reply {
             Ok(Value::Error(message))
-                if matches!(kind, WorkKind::Races | WorkKind::EditRaces)
+                if matches!(kind, WorkloadKind::Races | WorkloadKind::EditRaces)
                     && merging::is_lost_race(&message) =>
             {
                 AttemptResult::Completed(Outcome::Done(Answer::Acknowledged))
             }
             Ok(Value::Error(message))
-                if kind == WorkKind::CrossSlotTransactions && cross_slot::rejects_keys(&message) =>
+                if kind == WorkloadKind::CrossSlotTransactions && cross_slot::rejects_keys(&message) =>
             {
                 // After a resend, `GiveUp` would make the outcome unknown, and so hide the broken promise.
                 AttemptResult::Completed(Outcome::Refused(format!("{}: {message}", merging::BROKEN_PROMISE)))
@@ -498,7 +495,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
                     self.claimed = given.map(|given| given.receipt).zip(client.connection_number());
                 }
                 let outcome = match kind {
-                    WorkKind::ListAppend => list_append::interpret(&mut self.transaction, &reply),
+                    WorkloadKind::ListAppend => list_append::interpret(&mut self.transaction, &reply),
                     _ => interpret(kind, action, &reply),
                 };
                 match outcome {
@@ -558,7 +555,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
     }
 }
 
-impl WorkSpec {
+impl Workload {
     /// The WAIT that a writing script runs itself, if the workload asks for it.
     fn script_wait(&self) -> Option<WriteConfirmation> {
         self.wait.filter(|wait| wait.in_script)

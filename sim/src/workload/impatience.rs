@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall_clock::Nanos;
 
-use super::{WorkKind, WorkSpec};
+use super::{Workload, WorkloadKind};
 use crate::quantity::Span;
 use crate::random::below;
 
@@ -15,7 +15,6 @@ const IN_FLIGHT_MAX: u32 = 100_000;
 
 /// Exponential backoff with jitter: before a retry, the client waits for a random time below a limit that doubles.
 #[derive(Clone, Copy, PartialEq, Debug, JsonSchema, Serialize, Deserialize)]
-#[non_exhaustive]
 #[serde(deny_unknown_fields, expecting = "a table such as { first = \"100ms\", max = \"5s\" }")]
 pub struct Backoff {
     /// The limit before the first retry of an operation.
@@ -37,21 +36,21 @@ impl Backoff {
     }
 }
 
-impl WorkSpec {
+impl Workload {
     /// Whether the workload may have `in_flight` above 1, or `half_close`. That needs operations which neither block
     /// nor depend on the client's previous operation or on its connection.
     pub fn can_overlap(&self) -> bool {
         let is_independent = match self.kind {
-            WorkKind::Registers
-            | WorkKind::Counters
-            | WorkKind::Transactions
-            | WorkKind::CrossSlotTransactions
-            | WorkKind::Scripts
-            | WorkKind::ListAppend
-            | WorkKind::RateLimits
-            | WorkKind::Races
-            | WorkKind::EditRaces
-            | WorkKind::MixedCommands => true,
+            WorkloadKind::Registers
+            | WorkloadKind::Counters
+            | WorkloadKind::Transactions
+            | WorkloadKind::CrossSlotTransactions
+            | WorkloadKind::Scripts
+            | WorkloadKind::ListAppend
+            | WorkloadKind::RateLimits
+            | WorkloadKind::Races
+            | WorkloadKind::EditRaces
+            | WorkloadKind::MixedCommands => true,
             kind if kind.is_consumed() => self.reads == 0.0,
             kind => kind.is_append_only() || kind.is_pubsub(),
         };
@@ -106,7 +105,7 @@ impl WorkSpec {
         if self.until.is_some_and(|until| until <= self.from.unwrap_or_default()) {
             return Err("until must be later than from".to_owned());
         }
-        if !self.preceded_by.is_empty() && self.kind == WorkKind::CompareAndSwap {
+        if !self.preceded_by.is_empty() && self.kind == WorkloadKind::CompareAndSwap {
             return Err("preceded_by needs clients of Redis's protocol".to_owned());
         }
         Ok(())

@@ -3,7 +3,7 @@
 
 use squall_net::Address;
 
-use super::WorkSpec;
+use super::Workload;
 use crate::client::{CallError, Client};
 use crate::history::{Action, Answer, CAS_LOST, Outcome};
 use crate::testbed::{Testbed, TestbedHost};
@@ -18,7 +18,7 @@ pub(super) struct ItemClient<H: TestbedHost> {
 }
 
 impl<H: TestbedHost> ItemClient<H> {
-    pub fn new(host: &H, nodes: &[String], workload: &WorkSpec) -> ItemClient<H> {
+    pub fn new(host: &H, nodes: &[String], workload: &Workload) -> ItemClient<H> {
         let address = |name: &String| Address { port: MEMCACHED_PORT, ..host.world().address_of(name) };
         let nodes = nodes.iter().map(address).collect();
         ItemClient { client: Client::new(host, nodes, workload.timeout.0), read: None }

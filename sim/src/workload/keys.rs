@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use rand_chacha::ChaCha8Rng;
 
-use super::WorkSpec;
+use super::Workload;
 use crate::cluster_client::slot_of;
 use crate::random::{below, unit_interval};
 
@@ -26,8 +26,8 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    pub(super) fn new(workload: &WorkSpec) -> Keys {
-        let WorkSpec { kind, slots, database, keys, .. } = *workload;
+    pub(super) fn new(workload: &Workload) -> Keys {
+        let Workload { kind, slots, database, keys, .. } = *workload;
         Keys {
             prefix: kind.key_prefix(),
             database,
@@ -93,7 +93,7 @@ fn tag_within([first, last]: [u16; 2], which: u64) -> String {
 }
 
 /// The cumulative Zipf weights; empty if all keys are equally likely. libm gives equal results on every machine.
-fn weights_of(workload: &WorkSpec) -> Vec<f64> {
+fn weights_of(workload: &Workload) -> Vec<f64> {
     if workload.skew == 0.0 {
         return Vec::new();
     }
@@ -110,11 +110,12 @@ mod tests {
     use rand_core::SeedableRng;
 
     use super::*;
-    use crate::workload::WorkKind;
+    use crate::workload::WorkloadKind;
 
     #[test]
     fn keys_are_in_the_required_slots() {
-        let work = WorkSpec { slots: Some([100, 103]), ..WorkSpec::on_nodes(WorkKind::Sets, Vec::new(), 1) };
+        let work =
+            Workload { slots: Some([100, 103]), ..Workload::on_nodes(WorkloadKind::Sets, Vec::new(), 1) };
         let mut keys = Keys::new(&work);
         let names: std::collections::BTreeSet<String> = (0..50).map(|number| keys.name(number)).collect();
         assert_eq!(names.len(), 50);
@@ -125,7 +126,8 @@ mod tests {
     #[test]
     fn a_key_tells_its_database() {
         for (database, slots) in [(0, None), (3, None), (12, Some([7, 9]))] {
-            let work = WorkSpec { database, slots, ..WorkSpec::on_nodes(WorkKind::Registers, Vec::new(), 1) };
+            let work =
+                Workload { database, slots, ..Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 1) };
             assert_eq!(database_of(&Keys::new(&work).name(5)), database);
         }
     }
@@ -135,7 +137,8 @@ mod tests {
     #[test]
     fn skew_makes_some_keys_popular() {
         let share_of_first = |skew| {
-            let work = WorkSpec { keys: 100, skew, ..WorkSpec::on_nodes(WorkKind::Registers, Vec::new(), 1) };
+            let work =
+                Workload { keys: 100, skew, ..Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 1) };
             let (keys, mut rng) = (Keys::new(&work), ChaCha8Rng::seed_from_u64(1));
             (0..10_000).filter(|_| keys.draw(&mut rng) == 0).count()
         };

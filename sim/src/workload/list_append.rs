@@ -6,7 +6,7 @@
 use rand_chacha::ChaCha8Rng;
 use squall_resp::Value;
 
-use super::WorkSpec;
+use super::Workload;
 use super::requests::{Request, words};
 use super::values::{encode_value, leading_number};
 use crate::history::{Action, Answer, ListAccess, OpId, Outcome};
@@ -52,7 +52,7 @@ fn list_name(key: &str, number: u64) -> String {
 /// The commands of a transaction, from MULTI to EXEC.
 pub(super) fn requests(
     accesses: &[ListAccess],
-    workload: &WorkSpec,
+    workload: &Workload,
     letters: &mut ChaCha8Rng,
 ) -> Vec<Request> {
     let mut requests = vec![words(&["MULTI"])];

@@ -4,7 +4,7 @@
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Mono;
 
-use super::WorkSpec;
+use super::Workload;
 use super::requests::{Request, words};
 use crate::random::below;
 
@@ -211,7 +211,7 @@ pub(super) fn race(rng: &mut ChaCha8Rng, races: &[&[&str]], key: &str, id: u64, 
 
 pub(super) fn promise(
     rng: &mut ChaCha8Rng,
-    workload: &WorkSpec,
+    workload: &Workload,
     key: &str,
     id: u64,
     client: &str,
@@ -222,13 +222,13 @@ pub(super) fn promise(
     words(&["EVAL", &script, "1", &key, &id.to_string(), client])
 }
 
-pub(super) fn cache(workload: &WorkSpec, key: &str, id: u64, client: &str) -> Request {
+pub(super) fn cache(workload: &Workload, key: &str, id: u64, client: &str) -> Request {
     let [id, bytes, lease] =
         [id, workload.value.0, workload.lease.0.as_millis()].map(|number| number.to_string());
     words(&["EVAL", CACHE, "1", &tagged(key), &id, client, &bytes, &lease])
 }
 
-pub(super) fn session(rng: &mut ChaCha8Rng, workload: &WorkSpec, key: &str, id: u64) -> Request {
+pub(super) fn session(rng: &mut ChaCha8Rng, workload: &Workload, key: &str, id: u64) -> Request {
     let [id, lease] = [id, workload.lease.0.as_millis()].map(|number| number.to_string());
     let step = pick(rng, &["open", "prolong", "keep", "keep", "keep", "keep"]);
     let script = SESSION.replace("$LOST", LOST_PROLONGED_KEY);

@@ -1,9 +1,9 @@
 //! Workloads: the operations of a scenario's clients, and how these are recorded in the history.
 //!
 //! Every written value is unique (the number of its operation), so the history shows which write a read returned.
-//! This file has the settings of a workload and its [`WorkKind`]; [`client`] runs the operations, [`requests`]
+//! This file has the settings of a workload and its [`WorkloadKind`]; [`client`] runs the operations, [`requests`]
 //! encodes them, [`replies`] interprets their replies, and [`subscriber`] receives messages of channels.
-//! [`user`] gives a client an ACL user. [`released`] has the forms of the settings that can no longer grow.
+//! [`user`] gives a client an ACL user.
 //! [`impatience`] has the settings of clients that do not wait, and [`open_loop`] their schedule.
 
 mod client;
@@ -18,7 +18,6 @@ mod mixed_commands;
 mod namesakes;
 mod open_loop;
 mod queries;
-mod released;
 mod replies;
 mod requests;
 mod subscriber;
@@ -43,7 +42,6 @@ pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
 pub use merging::{BROKEN_PROMISE, LOST_PROLONGED_KEY};
 pub use queries::WRONG_RESULT;
-pub use released::{Workload, WorkloadKind};
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
 pub use user::is_denial;
 pub use values::{pair_key, parse_appended};
@@ -52,18 +50,12 @@ pub use values::{pair_key, parse_appended};
 pub const PROXY_PORT: u16 = 6380;
 
 /// The workload of a group of clients. Each client runs on a machine of its own.
-///
-/// Later releases may add fields. Begin with [`WorkSpec::on_nodes`] or convert a [`Workload`], and then assign to fields.
 #[derive(Clone, PartialEq, Debug, JsonSchema, Serialize, Deserialize)]
-#[non_exhaustive]
-// Editors and other tools read the schema of scenario files, so it keeps its released names and descriptions.
-#[serde(rename = "Workload")]
-#[schemars(description = "The workload of a group of clients. Each client runs on a machine of its own.")]
 #[serde(deny_unknown_fields, expecting = "a table such as { kind = \"appends\", rate = 20 }")]
-pub struct WorkSpec {
+pub struct Workload {
     /// What the clients do.
     #[serde(default)]
-    pub kind: WorkKind,
+    pub kind: WorkloadKind,
     /// Operations per second of each client. A client runs one operation at a time, unless it has `in_flight`.
     #[serde(default = "twenty")]
     pub rate: f64,
@@ -173,12 +165,10 @@ pub struct WriteConfirmation {
     pub in_script: bool,
 }
 
-/// The kinds of workloads; see [`WorkKind::name_and_meaning`]. Later releases may add variants.
+/// The kinds of workloads; see [`WorkloadKind::name_and_meaning`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, JsonSchema, Serialize, Deserialize)]
-#[non_exhaustive]
-#[serde(rename = "WorkloadKind", rename_all = "kebab-case", expecting = "enum WorkloadKind")]
-#[schemars(description = "The kinds of workloads; see [`WorkloadKind::name_and_meaning`].")]
-pub enum WorkKind {
+#[serde(rename_all = "kebab-case")]
+pub enum WorkloadKind {
     /// SET and GET.
     Registers,
     /// INCR and GET.
@@ -295,13 +285,13 @@ fn one_second() -> Span {
     Span::from_secs(1)
 }
 
-impl Default for WorkSpec {
-    fn default() -> WorkSpec {
-        WorkSpec::on_nodes(WorkKind::default(), Vec::new(), 1_000)
+impl Default for Workload {
+    fn default() -> Workload {
+        Workload::on_nodes(WorkloadKind::default(), Vec::new(), 1_000)
     }
 }
 
-impl WorkSpec {
+impl Workload {
     /// How long subscribers at `proxy-port` go on reading after the clients have stopped. A message that TCP is still
     /// retransmitting is not a missed one.
     pub fn drain_time(&self) -> Option<Nanos> {
@@ -309,8 +299,8 @@ impl WorkSpec {
     }
 
     /// A default workload: a few writes per second.
-    pub fn on_nodes(kind: WorkKind, nodes: Vec<String>, timeout_ms: u64) -> WorkSpec {
-        WorkSpec {
+    pub fn on_nodes(kind: WorkloadKind, nodes: Vec<String>, timeout_ms: u64) -> Workload {
+        Workload {
             kind,
             rate: 20.0,
             write_to: nodes,
@@ -368,16 +358,16 @@ impl WorkSpec {
         if self.wait.is_some_and(|wait| wait.within >= self.timeout) {
             return Err("wait needs a time below the timeout of the client".to_owned());
         }
-        if self.wait.is_some_and(|wait| wait.in_script) && self.kind != WorkKind::Appends {
+        if self.wait.is_some_and(|wait| wait.in_script) && self.kind != WorkloadKind::Appends {
             return Err("in_script needs the workload appends".to_owned());
         }
         if self.proxy && self.replica_reads {
             return Err("at proxy-port the primary serves all reads; replica_reads must be false".to_owned());
         }
-        if self.own_user && (!self.proxy || self.kind == WorkKind::CompareAndSwap) {
+        if self.own_user && (!self.proxy || self.kind == WorkloadKind::CompareAndSwap) {
             return Err("own_user needs proxy, and clients of Redis's protocol".to_owned());
         }
-        if self.subscribers_publish && self.kind != WorkKind::Channels {
+        if self.subscribers_publish && self.kind != WorkloadKind::Channels {
             return Err("subscribers_publish needs the workload channels".to_owned());
         }
         if self.keys == 0 {
@@ -395,7 +385,7 @@ impl WorkSpec {
         if (self.kind.is_locking() || self.kind.is_pubsub()) && self.reads > 0.0 {
             return Err("locks and channels have no reads; reads must be 0".to_owned());
         }
-        if self.kind == WorkKind::RateLimits && (self.reads > 0.0 || self.limit == 0) {
+        if self.kind == WorkloadKind::RateLimits && (self.reads > 0.0 || self.limit == 0) {
             return Err("limit must be at least 1 for rate-limits, and reads must be 0".to_owned());
         }
         let waits = self.kind.is_locking() || self.kind.is_consumed() && self.reads > 0.0;
@@ -410,13 +400,13 @@ impl WorkSpec {
             return Err("elements are consumed at the nodes of write_to; read_from must be empty".to_owned());
         }
         let has_options = self.reads > 0.0 || self.retries > 0 || self.database != 0 || self.wait.is_some();
-        if self.kind == WorkKind::CompareAndSwap && (has_options || !self.read_from.is_empty()) {
+        if self.kind == WorkloadKind::CompareAndSwap && (has_options || !self.read_from.is_empty()) {
             return Err("compare-and-swap reads before each write, and has no reads, read_from, retries, database or wait".to_owned());
         }
-        if self.kind == WorkKind::Queries && (has_options || self.keys > 10_000) {
+        if self.kind == WorkloadKind::Queries && (has_options || self.keys > 10_000) {
             return Err("queries has at most 10000 keys, and no retries, database or wait".to_owned());
         }
-        if self.kind == WorkKind::ListAppend && self.retries > 0 {
+        if self.kind == WorkloadKind::ListAppend && self.retries > 0 {
             return Err(
                 "list-append needs unique elements, which a retry would repeat; retries must be 0".to_owned()
             );
@@ -428,133 +418,135 @@ impl WorkSpec {
     }
 }
 
-impl WorkKind {
+impl WorkloadKind {
     /// In the order of the documentation. It is a slice because the length of an array is part of its type.
-    pub const ALL: &[WorkKind] = &[
-        WorkKind::Registers,
-        WorkKind::Counters,
-        WorkKind::Transactions,
-        WorkKind::Scripts,
-        WorkKind::ListAppend,
-        WorkKind::Namesakes,
-        WorkKind::Successors,
-        WorkKind::CrossSlotTransactions,
-        WorkKind::Members,
-        WorkKind::Appends,
-        WorkKind::Lists,
-        WorkKind::Sets,
-        WorkKind::Locks,
-        WorkKind::FencedLocks,
-        WorkKind::RateLimits,
-        WorkKind::Queues,
-        WorkKind::ReliableQueues,
-        WorkKind::Streams,
-        WorkKind::Channels,
-        WorkKind::ShardChannels,
-        WorkKind::KeyspaceEvents,
-        WorkKind::MixedCommands,
-        WorkKind::Races,
-        WorkKind::EditRaces,
-        WorkKind::Promises,
-        WorkKind::CompareAndSwap,
-        WorkKind::Caches,
-        WorkKind::Sessions,
-        WorkKind::Queries,
+    pub const ALL: &[WorkloadKind] = &[
+        WorkloadKind::Registers,
+        WorkloadKind::Counters,
+        WorkloadKind::Transactions,
+        WorkloadKind::Scripts,
+        WorkloadKind::ListAppend,
+        WorkloadKind::Namesakes,
+        WorkloadKind::Successors,
+        WorkloadKind::CrossSlotTransactions,
+        WorkloadKind::Members,
+        WorkloadKind::Appends,
+        WorkloadKind::Lists,
+        WorkloadKind::Sets,
+        WorkloadKind::Locks,
+        WorkloadKind::FencedLocks,
+        WorkloadKind::RateLimits,
+        WorkloadKind::Queues,
+        WorkloadKind::ReliableQueues,
+        WorkloadKind::Streams,
+        WorkloadKind::Channels,
+        WorkloadKind::ShardChannels,
+        WorkloadKind::KeyspaceEvents,
+        WorkloadKind::MixedCommands,
+        WorkloadKind::Races,
+        WorkloadKind::EditRaces,
+        WorkloadKind::Promises,
+        WorkloadKind::CompareAndSwap,
+        WorkloadKind::Caches,
+        WorkloadKind::Sessions,
+        WorkloadKind::Queries,
     ];
 
     /// The name in scenario files, and a description of the operations and the checks.
     pub fn name_and_meaning(self) -> (&'static str, &'static str) {
         match self {
-            WorkKind::Registers => {
+            WorkloadKind::Registers => {
                 ("registers", "SET and GET of strings: linearizability, stale and non-monotonic reads")
             }
-            WorkKind::Counters => ("counters", "INCR and GET: lost and repeated increments"),
-            WorkKind::Transactions => {
+            WorkloadKind::Counters => ("counters", "INCR and GET: lost and repeated increments"),
+            WorkloadKind::Transactions => {
                 ("transactions", "MULTI and EXEC increment or read two counters together: atomicity")
             }
-            WorkKind::Scripts => ("scripts", "a script increments or reads two counters together: atomicity"),
-            WorkKind::ListAppend => (
+            WorkloadKind::Scripts => {
+                ("scripts", "a script increments or reads two counters together: atomicity")
+            }
+            WorkloadKind::ListAppend => (
                 "list-append",
                 "MULTI and EXEC append to and read the lists of a hash tag: dependency cycles, strict serializability",
             ),
-            WorkKind::Appends => {
+            WorkloadKind::Appends => {
                 ("appends", "APPEND to a string of each client: lost, repeated and resurrected writes")
             }
-            WorkKind::Lists => ("lists", "RPUSH to a list of each client: the same"),
-            WorkKind::Sets => ("sets", "SADD to a set of each client: the same"),
-            WorkKind::Locks => {
+            WorkloadKind::Lists => ("lists", "RPUSH to a list of each client: the same"),
+            WorkloadKind::Sets => ("sets", "SADD to a set of each client: the same"),
+            WorkloadKind::Locks => {
                 ("locks", "SET NX PX, held for half of the lease, then released: mutual exclusion")
             }
-            WorkKind::FencedLocks => (
+            WorkloadKind::FencedLocks => (
                 "fenced-locks",
                 "SET NX PX and INCR of a token, by which a resource refuses earlier holders: one writer at a time",
             ),
-            WorkKind::RateLimits => (
+            WorkloadKind::RateLimits => (
                 "rate-limits",
                 "INCR of a counter for each window of `lease`: at most `limit` requests are admitted",
             ),
-            WorkKind::Queues => {
+            WorkloadKind::Queues => {
                 ("queues", "RPUSH, and BLPOP for the share of reads: no element is delivered twice")
             }
-            WorkKind::ReliableQueues => (
+            WorkloadKind::ReliableQueues => (
                 "reliable-queues",
                 "RPUSH, and BLMOVE to a list of each consumer, then LREM: no element is lost",
             ),
-            WorkKind::Streams => {
+            WorkloadKind::Streams => {
                 ("streams", "XADD, and XREADGROUP or XAUTOCLAIM, then XACK: no entry is lost or skipped")
             }
-            WorkKind::Channels => (
+            WorkloadKind::Channels => (
                 "channels",
                 "PUBLISH, while each client subscribes to all channels: no repeated or reordered message",
             ),
-            WorkKind::ShardChannels => {
+            WorkloadKind::ShardChannels => {
                 ("shard-channels", "SPUBLISH, while each client subscribes to one channel: the same")
             }
-            WorkKind::KeyspaceEvents => (
+            WorkloadKind::KeyspaceEvents => (
                 "keyspace-events",
                 "SET of new keys that live for `lease`, while each client subscribes to their events: none is repeated or made up",
             ),
-            WorkKind::Races => {
+            WorkloadKind::Races => {
                 ("races", "a few writes of all clients to one key after another: equal data at all sites")
             }
-            WorkKind::EditRaces => ("edit-races", "the same with changes of parts of values"),
-            WorkKind::Promises => (
+            WorkloadKind::EditRaces => ("edit-races", "the same with changes of parts of values"),
+            WorkloadKind::Promises => (
                 "promises",
                 "scripts add, delete, and prolong keys of 0.45 `lease`: causes come first, nothing returns or vanishes",
             ),
-            WorkKind::Sessions => (
+            WorkloadKind::Sessions => (
                 "sessions",
                 "scripts write keys before and after their `lease` ends, and prolong some just in time: those keep every write",
             ),
-            WorkKind::Namesakes => (
+            WorkloadKind::Namesakes => (
                 "namesakes",
                 "scripts write keys and fields that expire after a `lease`, and use their names again: old elements stay gone, new ones stay",
             ),
-            WorkKind::Successors => (
+            WorkloadKind::Successors => (
                 "successors",
                 "scripts prolong keys and fields, delete them, and create keys of the same names: a new key keeps its own TTL, a deleted field stays gone",
             ),
-            WorkKind::CrossSlotTransactions => (
+            WorkloadKind::CrossSlotTransactions => (
                 "cross-slot-transactions",
                 "MULTI and EXEC increment two counters of one slot, and write keys of two others: atomicity in a slot, each reply in its place",
             ),
-            WorkKind::Members => (
+            WorkloadKind::Members => (
                 "members",
                 "scripts send SADDEX, SPEXPIRE, ZMOVE, BLESS and related commands: expiry times, members and blessings stay as they were set",
             ),
-            WorkKind::Queries => (
+            WorkloadKind::Queries => (
                 "queries",
                 "FT.SEARCH, FT.AGGREGATE and TS.MRANGE over the client's own keys: missing, doubled and old results",
             ),
-            WorkKind::Caches => (
+            WorkloadKind::Caches => (
                 "caches",
                 "scripts add to hashes of each client that live for `lease`: each is whole or missing, and finds room",
             ),
-            WorkKind::CompareAndSwap => (
+            WorkloadKind::CompareAndSwap => (
                 "compare-and-swap",
                 "Memcached's gets and cas increment the keys of `counters`, at `memcached-port` 11211: linearizability",
             ),
-            WorkKind::MixedCommands => (
+            WorkloadKind::MixedCommands => (
                 "mixed-commands",
                 "random changes of all types, in several databases, with expiry and scripts: equal data on all nodes",
             ),
@@ -563,51 +555,55 @@ impl WorkKind {
 
     /// Whether each client appends to its own key, which is read at the end.
     pub fn is_append_only(self) -> bool {
-        matches!(self, WorkKind::Appends | WorkKind::Lists | WorkKind::Sets)
+        matches!(self, WorkloadKind::Appends | WorkloadKind::Lists | WorkloadKind::Sets)
     }
 
     /// Whether clients acquire, hold and release locks.
     pub fn is_locking(self) -> bool {
-        matches!(self, WorkKind::Locks | WorkKind::FencedLocks)
+        matches!(self, WorkloadKind::Locks | WorkloadKind::FencedLocks)
     }
 
     /// Whether clients consume the elements that they put in.
     pub fn is_consumed(self) -> bool {
-        matches!(self, WorkKind::Queues | WorkKind::ReliableQueues | WorkKind::Streams)
+        matches!(self, WorkloadKind::Queues | WorkloadKind::ReliableQueues | WorkloadKind::Streams)
     }
 
     /// Whether the operations cause messages, which subscribers check.
     pub fn is_pubsub(self) -> bool {
-        matches!(self, WorkKind::Channels | WorkKind::ShardChannels | WorkKind::KeyspaceEvents)
+        matches!(self, WorkloadKind::Channels | WorkloadKind::ShardChannels | WorkloadKind::KeyspaceEvents)
     }
 
     /// The next operation: a read (or pop, or claim) if `reads`, otherwise a write.
     fn action(self, reads: bool) -> Action {
         match self {
-            WorkKind::Locks | WorkKind::FencedLocks | WorkKind::RateLimits => Action::Acquire,
-            WorkKind::Channels | WorkKind::ShardChannels | WorkKind::KeyspaceEvents => Action::Publish,
-            WorkKind::Races
-            | WorkKind::EditRaces
-            | WorkKind::Promises
-            | WorkKind::Caches
-            | WorkKind::Sessions
-            | WorkKind::Namesakes
-            | WorkKind::Successors
-            | WorkKind::Members
-            | WorkKind::Queries
-            | WorkKind::MixedCommands => Action::Change,
-            WorkKind::Queues if reads => Action::Pop,
-            WorkKind::ReliableQueues | WorkKind::Streams if reads => Action::Claim,
-            WorkKind::Queues | WorkKind::ReliableQueues => Action::Put,
+            WorkloadKind::Locks | WorkloadKind::FencedLocks | WorkloadKind::RateLimits => Action::Acquire,
+            WorkloadKind::Channels | WorkloadKind::ShardChannels | WorkloadKind::KeyspaceEvents => {
+                Action::Publish
+            }
+            WorkloadKind::Races
+            | WorkloadKind::EditRaces
+            | WorkloadKind::Promises
+            | WorkloadKind::Caches
+            | WorkloadKind::Sessions
+            | WorkloadKind::Namesakes
+            | WorkloadKind::Successors
+            | WorkloadKind::Members
+            | WorkloadKind::Queries
+            | WorkloadKind::MixedCommands => Action::Change,
+            WorkloadKind::Queues if reads => Action::Pop,
+            WorkloadKind::ReliableQueues | WorkloadKind::Streams if reads => Action::Claim,
+            WorkloadKind::Queues | WorkloadKind::ReliableQueues => Action::Put,
             _ if reads => Action::Read,
-            WorkKind::Registers => Action::Write,
-            WorkKind::ListAppend => Action::Change,
-            WorkKind::Counters
-            | WorkKind::Transactions
-            | WorkKind::CrossSlotTransactions
-            | WorkKind::Scripts
-            | WorkKind::CompareAndSwap => Action::Increment,
-            WorkKind::Appends | WorkKind::Lists | WorkKind::Sets | WorkKind::Streams => Action::Append,
+            WorkloadKind::Registers => Action::Write,
+            WorkloadKind::ListAppend => Action::Change,
+            WorkloadKind::Counters
+            | WorkloadKind::Transactions
+            | WorkloadKind::CrossSlotTransactions
+            | WorkloadKind::Scripts
+            | WorkloadKind::CompareAndSwap => Action::Increment,
+            WorkloadKind::Appends | WorkloadKind::Lists | WorkloadKind::Sets | WorkloadKind::Streams => {
+                Action::Append
+            }
         }
     }
 
@@ -615,8 +611,8 @@ impl WorkKind {
     /// long time, which is as expensive for the simulation as for a server.
     fn rare_request_share(self) -> f64 {
         match self {
-            WorkKind::Streams => 1.0 / 16.0,
-            WorkKind::Scripts => 1.0 / 128.0,
+            WorkloadKind::Streams => 1.0 / 16.0,
+            WorkloadKind::Scripts => 1.0 / 128.0,
             _ => 0.0,
         }
     }
@@ -624,33 +620,33 @@ impl WorkKind {
     /// The prefix of the workload's keys. The final check recognises the type of a key by it.
     fn key_prefix(self) -> &'static str {
         match self {
-            WorkKind::Registers => "register",
-            WorkKind::Counters | WorkKind::CompareAndSwap => "counter",
-            WorkKind::Transactions | WorkKind::CrossSlotTransactions => "pair",
-            WorkKind::Members => "members",
-            WorkKind::Scripts => "script",
-            WorkKind::Appends => "ledger",
-            WorkKind::Lists => "list",
-            WorkKind::Sets => "set",
-            WorkKind::Locks => "lock",
-            WorkKind::FencedLocks => "fenced-lock",
-            WorkKind::RateLimits => "rate-limit",
-            WorkKind::Queues => "queue",
-            WorkKind::ReliableQueues => "jobs",
-            WorkKind::Streams => "stream",
-            WorkKind::Channels => "channel",
-            WorkKind::ShardChannels => "shard-channel",
-            WorkKind::KeyspaceEvents => "event",
-            WorkKind::MixedCommands => "medley",
-            WorkKind::Races => "race",
-            WorkKind::EditRaces => "edit",
-            WorkKind::Promises => "promise",
-            WorkKind::Caches => "cache",
-            WorkKind::Sessions => "session",
-            WorkKind::Namesakes => "namesake",
-            WorkKind::Successors => "successor",
-            WorkKind::Queries => "query",
-            WorkKind::ListAppend => "txn",
+            WorkloadKind::Registers => "register",
+            WorkloadKind::Counters | WorkloadKind::CompareAndSwap => "counter",
+            WorkloadKind::Transactions | WorkloadKind::CrossSlotTransactions => "pair",
+            WorkloadKind::Members => "members",
+            WorkloadKind::Scripts => "script",
+            WorkloadKind::Appends => "ledger",
+            WorkloadKind::Lists => "list",
+            WorkloadKind::Sets => "set",
+            WorkloadKind::Locks => "lock",
+            WorkloadKind::FencedLocks => "fenced-lock",
+            WorkloadKind::RateLimits => "rate-limit",
+            WorkloadKind::Queues => "queue",
+            WorkloadKind::ReliableQueues => "jobs",
+            WorkloadKind::Streams => "stream",
+            WorkloadKind::Channels => "channel",
+            WorkloadKind::ShardChannels => "shard-channel",
+            WorkloadKind::KeyspaceEvents => "event",
+            WorkloadKind::MixedCommands => "medley",
+            WorkloadKind::Races => "race",
+            WorkloadKind::EditRaces => "edit",
+            WorkloadKind::Promises => "promise",
+            WorkloadKind::Caches => "cache",
+            WorkloadKind::Sessions => "session",
+            WorkloadKind::Namesakes => "namesake",
+            WorkloadKind::Successors => "successor",
+            WorkloadKind::Queries => "query",
+            WorkloadKind::ListAppend => "txn",
         }
     }
 }

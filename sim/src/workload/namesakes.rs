@@ -9,7 +9,7 @@
 
 use rand_chacha::ChaCha8Rng;
 
-use super::WorkSpec;
+use super::Workload;
 use super::merging::{LOST_PROLONGED_KEY, pick, tagged};
 use super::requests::{Request, words};
 
@@ -95,7 +95,7 @@ for age = 0, 7 do
 end
 if #lost > 0 then return table.concat(lost, '; ') end"#;
 
-pub(super) fn request(rng: &mut ChaCha8Rng, workload: &WorkSpec, key: &str, id: u64) -> Request {
+pub(super) fn request(rng: &mut ChaCha8Rng, workload: &Workload, key: &str, id: u64) -> Request {
     let script = [TYPES, STEPS, &CHECKS.replace("$LOST", LOST_PROLONGED_KEY)].concat();
     let lease_ms = workload.lease.0.as_millis().max(1).to_string();
     let step = pick(rng, &["old", "old", "new", "new", "race"]);

@@ -7,7 +7,7 @@ use std::task::{Poll, Waker};
 
 use squall_clock::{Mono, Nanos};
 
-use super::WorkSpec;
+use super::Workload;
 use super::client::WorkloadClient;
 use crate::testbed::TestbedHost;
 
@@ -22,7 +22,7 @@ struct Sessions<H: TestbedHost> {
 /// All sessions are siblings of `client`.
 pub(super) async fn run<H: TestbedHost>(
     host: &H,
-    workload: &WorkSpec,
+    workload: &Workload,
     client: &WorkloadClient<H>,
     schedule: std::ops::Range<Mono>,
     stop: impl Fn() -> bool,

@@ -3,7 +3,7 @@
 use squall_resp::Value;
 
 use super::values::leading_number;
-use super::{WorkKind, cross_slot};
+use super::{WorkloadKind, cross_slot};
 use crate::history::{Action, Answer, LIMIT_REACHED, LOCK_TAKEN, Outcome};
 
 /// The element that a claim returned, and the receipt that confirms it.
@@ -13,15 +13,15 @@ pub(super) struct TakenElement {
     pub value: Vec<u8>,
 }
 
-pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcome {
+pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Outcome {
     match (kind, action, reply) {
         (
-            WorkKind::Promises
-            | WorkKind::Caches
-            | WorkKind::Sessions
-            | WorkKind::Namesakes
-            | WorkKind::Successors
-            | WorkKind::Members,
+            WorkloadKind::Promises
+            | WorkloadKind::Caches
+            | WorkloadKind::Sessions
+            | WorkloadKind::Namesakes
+            | WorkloadKind::Successors
+            | WorkloadKind::Members,
             _,
             Value::Bulk(broken),
         ) => Outcome::Refused(broken.escape_ascii().to_string()),
@@ -29,17 +29,17 @@ pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcom
         (_, Action::Write | Action::Acquire | Action::Publish, Value::Simple(ok)) if ok == "OK" => {
             Outcome::Done(Answer::Acknowledged)
         }
-        (WorkKind::FencedLocks, Action::Acquire, Value::Integer(token)) => {
+        (WorkloadKind::FencedLocks, Action::Acquire, Value::Integer(token)) => {
             Outcome::Done(Answer::Count(*token))
         }
-        (WorkKind::RateLimits, _, Value::Integer(_)) => Outcome::Done(Answer::Acknowledged),
-        (WorkKind::RateLimits, _, Value::Null) => Outcome::Refused(LIMIT_REACHED.to_owned()),
+        (WorkloadKind::RateLimits, _, Value::Integer(_)) => Outcome::Done(Answer::Acknowledged),
+        (WorkloadKind::RateLimits, _, Value::Null) => Outcome::Refused(LIMIT_REACHED.to_owned()),
         (_, Action::Acquire, Value::Null) => Outcome::Refused(LOCK_TAKEN.to_owned()),
-        (WorkKind::CrossSlotTransactions, Action::Increment, Value::Array(replies)) => {
+        (WorkloadKind::CrossSlotTransactions, Action::Increment, Value::Array(replies)) => {
             cross_slot::outcome(replies)
         }
         (
-            WorkKind::Transactions | WorkKind::CrossSlotTransactions | WorkKind::Scripts,
+            WorkloadKind::Transactions | WorkloadKind::CrossSlotTransactions | WorkloadKind::Scripts,
             Action::Increment | Action::Read,
             Value::Array(both),
         ) => pair_outcome(both),
@@ -48,7 +48,7 @@ pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcom
             Action::Append | Action::Put | Action::Release | Action::Publish | Action::Confirm,
             Value::Integer(_),
         )
-        | (WorkKind::Streams, Action::Append, Value::Bulk(_)) => Outcome::Done(Answer::Acknowledged),
+        | (WorkloadKind::Streams, Action::Append, Value::Bulk(_)) => Outcome::Done(Answer::Acknowledged),
         (_, Action::Pop | Action::Claim, reply) => match taken_element(kind, action, reply) {
             Ok(given) => {
                 Outcome::Done(Answer::Taken(given.map(|given| leading_number(&given.value).unwrap_or(0))))
@@ -56,8 +56,8 @@ pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcom
             Err(odd) => Outcome::Unknown(odd),
         },
         (_, Action::Increment, Value::Integer(count)) => Outcome::Done(Answer::Count(*count)),
-        (WorkKind::Counters, Action::Read, Value::Null) => Outcome::Done(Answer::Count(0)),
-        (WorkKind::Counters, Action::Read, Value::Bulk(text)) => match leading_number(text) {
+        (WorkloadKind::Counters, Action::Read, Value::Null) => Outcome::Done(Answer::Count(0)),
+        (WorkloadKind::Counters, Action::Read, Value::Bulk(text)) => match leading_number(text) {
             Some(count) => Outcome::Done(Answer::Count(count as i64)),
             None => Outcome::Unknown(format!("an odd count: {text:?}")),
         },
@@ -69,14 +69,14 @@ pub(super) fn interpret(kind: WorkKind, action: Action, reply: &Value) -> Outcom
 
 /// The element that a pop or claim returned, if any.
 pub(super) fn taken_element(
-    kind: WorkKind,
+    kind: WorkloadKind,
     action: Action,
     reply: &Value,
 ) -> Result<Option<TakenElement>, String> {
     let odd = || format!("an odd reply: {reply:?}");
     match (kind, action, reply) {
         (_, _, Value::Null) => Ok(None),
-        (WorkKind::Streams, _, Value::Array(parts)) => match &parts[..] {
+        (WorkloadKind::Streams, _, Value::Array(parts)) => match &parts[..] {
             // XAUTOCLAIM: the next start ID, the entries, and since Redis 7.0 the deleted IDs.
             [Value::Bulk(_), Value::Array(entries)]
             | [Value::Bulk(_), Value::Array(entries), Value::Array(_)] => {

@@ -2,7 +2,7 @@
 
 use squall_clock::Nanos;
 
-use super::WorkKind;
+use super::WorkloadKind;
 use super::values::{leading_number, pair_key};
 use crate::history::Action;
 
@@ -27,7 +27,7 @@ const ROUNDS: [&str; 2] = ["0", "150000"];
 
 /// Everything that the requests of an operation depend on.
 pub(super) struct OperationSpec<'a> {
-    pub kind: WorkKind,
+    pub kind: WorkloadKind,
     pub action: Action,
     pub key: &'a str,
     /// The client's name.
@@ -69,35 +69,35 @@ impl OperationSpec<'_> {
     pub(super) fn requests(&self) -> Vec<Request> {
         let key = self.key;
         match (self.action, self.kind) {
-            (Action::Read | Action::Increment, WorkKind::Transactions)
-            | (Action::Read, WorkKind::CrossSlotTransactions) => {
+            (Action::Read | Action::Increment, WorkloadKind::Transactions)
+            | (Action::Read, WorkloadKind::CrossSlotTransactions) => {
                 let word = if self.action == Action::Read { "GET" } else { "INCR" };
                 vec![words(&["MULTI"]), words(&[word, key]), words(&[word, &pair_key(key)]), words(&["EXEC"])]
             }
-            (Action::Read, WorkKind::Scripts) => {
+            (Action::Read, WorkloadKind::Scripts) => {
                 vec![words(&["EVAL_RO", READ_BOTH, "2", key, &pair_key(key)])]
             }
-            (Action::Increment, WorkKind::Scripts) => {
+            (Action::Increment, WorkloadKind::Scripts) => {
                 let rounds = ROUNDS[usize::from(self.is_rare_form)];
                 vec![words(&["EVAL", INCREMENT_BOTH, "2", key, &pair_key(key), rounds])]
             }
             (Action::Read, _) => vec![words(&["GET", key])],
             (Action::Write, _) => vec![self.with_value(&["SET", key])],
             (Action::Increment, _) => vec![words(&["INCR", key])],
-            (Action::Append, WorkKind::Lists) | (Action::Put, _) => {
+            (Action::Append, WorkloadKind::Lists) | (Action::Put, _) => {
                 vec![self.with_value(&["RPUSH", key])]
             }
-            (Action::Append, WorkKind::Sets) => vec![self.with_value(&["SADD", key])],
-            (Action::Append, WorkKind::Streams) => vec![self.with_value(&["XADD", key, "*", "v"])],
+            (Action::Append, WorkloadKind::Sets) => vec![self.with_value(&["SADD", key])],
+            (Action::Append, WorkloadKind::Streams) => vec![self.with_value(&["XADD", key, "*", "v"])],
             (Action::Append, _) => vec![self.with_value(&["APPEND", key])],
-            (Action::Acquire, WorkKind::FencedLocks) => {
+            (Action::Acquire, WorkloadKind::FencedLocks) => {
                 let lease = self.lease.as_millis().to_string();
                 vec![words(&["EVAL", ACQUIRE_WITH_TOKEN, "2", key, &pair_key(key), self.client, &lease])]
             }
-            (Action::Release, WorkKind::FencedLocks) => {
+            (Action::Release, WorkloadKind::FencedLocks) => {
                 vec![words(&["EVAL", RELEASE_IF_OWN, "1", key, self.client])]
             }
-            (Action::Acquire, WorkKind::RateLimits) => {
+            (Action::Acquire, WorkloadKind::RateLimits) => {
                 let kept = (self.lease + WINDOW_KEPT).as_millis().to_string();
                 vec![words(&["EVAL", ADMIT, "1", key, &self.limit.to_string(), &kept])]
             }
@@ -105,20 +105,20 @@ impl OperationSpec<'_> {
                 vec![words(&["SET", key, self.client, "NX", "PX", &self.lease.as_millis().to_string()])]
             }
             (Action::Release, _) => vec![words(&["DEL", key])],
-            (Action::Publish, WorkKind::ShardChannels) => vec![self.with_value(&["SPUBLISH", key])],
-            (Action::Publish, WorkKind::KeyspaceEvents) => {
+            (Action::Publish, WorkloadKind::ShardChannels) => vec![self.with_value(&["SPUBLISH", key])],
+            (Action::Publish, WorkloadKind::KeyspaceEvents) => {
                 let key = event_key(key, leading_number(self.value).unwrap_or(0));
                 vec![words(&["SET", &key, "1", "PX", &self.lease.as_millis().to_string()])]
             }
             (Action::Publish, _) => vec![self.with_value(&["PUBLISH", key])],
             (Action::Pop, _) => vec![words(&["BLPOP", key, &self.block_seconds()])],
-            (Action::Claim, WorkKind::Streams) => self.claim_of_stream(),
+            (Action::Claim, WorkloadKind::Streams) => self.claim_of_stream(),
             (Action::Claim, _) => {
                 let own = claimed_list_key(key, self.client);
                 vec![words(&["BLMOVE", key, &own, "LEFT", "RIGHT", &self.block_seconds()])]
             }
             (Action::Change, _) => unreachable!("a medley is drawn, not worded"),
-            (Action::Confirm, WorkKind::Streams) => vec![self.with_value(&["XACK", key, CONSUMER_GROUP])],
+            (Action::Confirm, WorkloadKind::Streams) => vec![self.with_value(&["XACK", key, CONSUMER_GROUP])],
             (Action::Confirm, _) => {
                 vec![self.with_value(&["LREM", &claimed_list_key(key, self.client), "1"])]
             }

@@ -10,7 +10,7 @@ use super::keys::Keys;
 use super::replies::interpret;
 use super::requests::parse_event_key;
 use super::values::leading_number;
-use super::{WorkKind, WorkSpec};
+use super::{Workload, WorkloadKind};
 use crate::checkers::{ReceivedMessage, Subscription};
 use crate::client::Client;
 use crate::history::{Action, History, OpId, Outcome};
@@ -21,7 +21,7 @@ pub(super) struct Subscriber<H: TestbedHost> {
     name: String,
     history: History,
     client: Client<H>,
-    work: WorkSpec,
+    work: Workload,
     channels: Vec<String>,
     /// When the subscription began.
     subscribed_at: Mono,
@@ -37,13 +37,13 @@ const SWITCH_NODE_DELAY: Nanos = Nanos::from_millis(20);
 
 impl<H: TestbedHost> Subscriber<H> {
     /// The subscriber of client `number`. Subscribers start at different nodes.
-    pub(super) fn new(host: &H, number: u64, work: &WorkSpec, history: &History) -> Subscriber<H> {
+    pub(super) fn new(host: &H, number: u64, work: &Workload, history: &History) -> Subscriber<H> {
         let mut nodes =
             if work.read_from.is_empty() { work.write_to.clone() } else { work.read_from.clone() };
         let first = number as usize % nodes.len();
         nodes.rotate_left(first);
         let nodes = work.addresses_of(host, &nodes);
-        let (sharded, mut keys) = (work.kind == WorkKind::ShardChannels, Keys::new(work));
+        let (sharded, mut keys) = (work.kind == WorkloadKind::ShardChannels, Keys::new(work));
         // Channels of different shards are not available at one node.
         let received =
             if sharded { vec![number % work.keys] } else { (0..work.keys.min(CHANNELS_MAX)).collect() };
@@ -91,8 +91,8 @@ impl<H: TestbedHost> Subscriber<H> {
         let events = format!("__keyspace@{}__:*event:*", self.work.database);
         let channels = self.channels.iter().map(String::as_bytes);
         let request: Vec<&[u8]> = match self.work.kind {
-            WorkKind::KeyspaceEvents => vec![b"PSUBSCRIBE", events.as_bytes()],
-            WorkKind::ShardChannels => [&b"SSUBSCRIBE"[..]].into_iter().chain(channels).collect(),
+            WorkloadKind::KeyspaceEvents => vec![b"PSUBSCRIBE", events.as_bytes()],
+            WorkloadKind::ShardChannels => [&b"SSUBSCRIBE"[..]].into_iter().chain(channels).collect(),
             _ => [&b"SUBSCRIBE"[..]].into_iter().chain(channels).collect(),
         };
         match self.client.call(&request).await {

@@ -7,7 +7,7 @@
 
 use rand_chacha::ChaCha8Rng;
 
-use super::WorkSpec;
+use super::Workload;
 use super::merging::{LOST_PROLONGED_KEY, pick, tagged};
 use super::requests::{Request, words};
 
@@ -64,7 +64,7 @@ for _, name in ipairs(call('SRANDMEMBER', k'ended', 12)) do
   if finding and call('SADD', k'reported', name) == 1 then return finding .. ' ' .. key end
 end"#;
 
-pub(super) fn request(rng: &mut ChaCha8Rng, workload: &WorkSpec, key: &str, id: u64) -> Request {
+pub(super) fn request(rng: &mut ChaCha8Rng, workload: &Workload, key: &str, id: u64) -> Request {
     let script = SCRIPT.replace("$LOST", LOST_PROLONGED_KEY);
     let lease_ms = workload.lease.0.as_millis().to_string();
     // A step that opens a key also lengthens the lives of the others.

@@ -3,7 +3,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 
-use super::{WorkKind, WorkSpec};
+use super::{Workload, WorkloadKind};
 
 /// The other half of a pair. In a cluster it is in the same slot.
 pub fn pair_key(key: &str) -> String {
@@ -15,10 +15,10 @@ pub fn pair_key(key: &str) -> String {
 
 /// The operation's number, a separator, and random letters up to the required length. Random letters keep compression
 /// from shrinking the dataset. Appended values are padded with spaces.
-pub(super) fn encode_value(number: u64, workload: &WorkSpec, letters: &mut ChaCha8Rng) -> Vec<u8> {
+pub(super) fn encode_value(number: u64, workload: &Workload, letters: &mut ChaCha8Rng) -> Vec<u8> {
     let mut buffer = itoa::Buffer::new();
     let digits = buffer.format(number);
-    let (mark, is_appended) = (digits.len(), workload.kind == WorkKind::Appends);
+    let (mark, is_appended) = (digits.len(), workload.kind == WorkloadKind::Appends);
     let mut value = vec![if is_appended { b' ' } else { b'.' }; (workload.value.0 as usize).max(mark + 1)];
     value[..mark].copy_from_slice(digits.as_bytes());
     if is_appended {
@@ -53,12 +53,14 @@ mod tests {
     fn a_value_contains_the_number_of_its_operation() {
         let mut letters = ChaCha8Rng::seed_from_u64(1);
         for (number, value) in [(1, 0), (7, 1), (42, 2), (4222, 1), (4222, 5), (90210, 64)] {
-            let workload =
-                WorkSpec { value: Size(value), ..WorkSpec::on_nodes(WorkKind::Registers, Vec::new(), 1_000) };
+            let workload = Workload {
+                value: Size(value),
+                ..Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 1_000)
+            };
             let written = encode_value(number, &workload, &mut letters);
             assert!(written.len() as u64 >= value);
             assert_eq!(super::leading_number(&written), Some(number));
-            let ledger = WorkSpec { kind: WorkKind::Appends, ..workload };
+            let ledger = Workload { kind: WorkloadKind::Appends, ..workload };
             let twice = [encode_value(number, &ledger, &mut letters), encode_value(8, &ledger, &mut letters)]
                 .concat();
             assert_eq!(parse_appended(&twice), [number, 8]);

@@ -6,5 +6,4 @@ mod fault_effects;
 mod faults;
 mod machines;
 mod network;
-mod old_names;
 mod transactions;

@@ -2,7 +2,7 @@
 //! So each one runs again on a record without the ground for the excuse, and the additional violations are the excused ones.
 
 use squall_sim::checkers::{
-    DELIVERY_TIME_MAX, MEMORY_SLACK_BYTES, check_deliveries, check_memory, check_pubsub_with, check_sessions,
+    DELIVERY_TIME_MAX, MEMORY_SLACK_BYTES, check_deliveries, check_memory, check_pubsub, check_sessions,
     lost_writes, stale_reads,
 };
 use squall_sim::{Action, Answer, Operation, Outcome};
@@ -32,7 +32,7 @@ fn resent_operations(run: &CheckedRun<'_>) -> usize {
     let violations = |history: &[Operation]| {
         let writes = lost_writes(history, &run.final_data);
         let deliveries = check_deliveries(history, &run.final_data);
-        let messages = check_pubsub_with(run.message_order(), history, &record.received_messages, &[]);
+        let messages = check_pubsub(run.message_order(), history, &record.received_messages, &[]);
         let sessions = check_sessions(history);
         writes.duplicated.len()
             + writes.increments_excess as usize
@@ -86,7 +86,7 @@ fn echoed_messages(run: &CheckedRun<'_>) -> usize {
     // If every subscription begins at time zero, no message is older than its subscription.
     let mut received = run.record.received_messages.clone();
     received.iter_mut().for_each(|message| message.subscribed_at = Default::default());
-    let reordered = check_pubsub_with(run.message_order(), &run.record.history, &received, &[]).reordered;
+    let reordered = check_pubsub(run.message_order(), &run.record.history, &received, &[]).reordered;
     reordered.len().saturating_sub(run.pubsub().reordered.len())
 }
 
@@ -97,13 +97,9 @@ fn ending_subscriptions(run: &CheckedRun<'_>) -> usize {
     for subscription in &mut subscriptions {
         subscription.until = subscription.until + DELIVERY_TIME_MAX;
     }
-    let missed = check_pubsub_with(
-        run.message_order(),
-        &run.record.history,
-        &run.record.received_messages,
-        &subscriptions,
-    )
-    .missed;
+    let missed =
+        check_pubsub(run.message_order(), &run.record.history, &run.record.received_messages, &subscriptions)
+            .missed;
     missed.len().saturating_sub(run.pubsub().missed.len())
 }
 

@@ -14,7 +14,7 @@ use squall_analysis::anomalies::{Question, Tally};
 use squall_analysis::outage::Outage;
 use squall_scenario_format::amount::{Amount, Unit};
 use squall_scenario_format::file::Scenario;
-use squall_sim::{Action, Operation, WorkSpec};
+use squall_sim::{Action, Operation, Workload};
 
 use super::checked_run::CheckedRun;
 use super::lag::Lag;
@@ -275,7 +275,7 @@ fn served(
 /// - All the time of a spike may lie within a fault.
 /// - A client that only writes to replicas is there to show whether one of them becomes a primary.
 /// - A WAIT within a script does not wait, so no replica can have confirmed that script's write.
-fn may_stay_unserved(scenario: &Scenario, work: &WorkSpec) -> bool {
+fn may_stay_unserved(scenario: &Scenario, work: &Workload) -> bool {
     let is_replica = |name: &String| {
         scenario
             .nodes

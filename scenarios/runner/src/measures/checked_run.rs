@@ -13,7 +13,7 @@ use squall_sim::checkers::{
     AtomicityViolations, DeliveryReport, Divergence, FencingReport, ImpossibleOffset, Linearizability,
     LockOverlap, LostWrites, MemoryReport, MessageOrder, OffsetSample, PubSubReport, RateLimitReport,
     SessionViolations, StaleReads, TransactionReport, check_atomicity, check_deliveries, check_fencing,
-    check_memory, check_pubsub_with, check_rate_limits, check_sessions, check_transactions, find_divergences,
+    check_memory, check_pubsub, check_rate_limits, check_sessions, check_transactions, find_divergences,
     impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, reordered_requests, stale_reads,
     withdrawn_reads,
 };
@@ -78,7 +78,7 @@ results! {
     lock_overlaps(run): Vec<LockOverlap> = lock_overlaps(&run.record.lock_holds);
     atomicity(run): AtomicityViolations = check_atomicity(&run.record.history, &run.final_data);
     deliveries(run): DeliveryReport = check_deliveries(&run.record.history, &run.final_data);
-    pubsub(run): PubSubReport = check_pubsub_with(
+    pubsub(run): PubSubReport = check_pubsub(
         run.message_order(),
         &run.record.history,
         &run.record.received_messages,

@@ -2,11 +2,11 @@
 //! anything of the measure, and reports do not show it.
 
 use squall_scenario_format::file::Scenario;
-use squall_sim::WorkKind::{
+use squall_sim::Workload;
+use squall_sim::WorkloadKind::{
     self, Counters, CrossSlotTransactions, FencedLocks, Queues, RateLimits, Registers, ReliableQueues,
     Scripts, Streams, Transactions,
 };
-use squall_sim::WorkSpec;
 
 #[derive(Clone, Copy)]
 pub enum Subject {
@@ -26,50 +26,50 @@ pub enum Subject {
     /// Nodes whose work takes time, or impatient clients.
     Liveness,
     /// Clients with one of these workloads.
-    Work(fn(WorkKind) -> bool),
+    Work(fn(WorkloadKind) -> bool),
     /// The same, with a share of reads.
-    Reads(fn(WorkKind) -> bool),
+    Reads(fn(WorkloadKind) -> bool),
 }
 
-fn counts(kind: WorkKind) -> bool {
-    matches!(kind, Counters | Transactions | CrossSlotTransactions | Scripts | WorkKind::CompareAndSwap)
+fn counts(kind: WorkloadKind) -> bool {
+    matches!(kind, Counters | Transactions | CrossSlotTransactions | Scripts | WorkloadKind::CompareAndSwap)
 }
 
 /// Whether a client appends to a key of its own at the proxy, one operation at a time, so that a timeout closes its
 /// connection.
-pub(super) fn appends_at_proxy(work: &WorkSpec) -> bool {
-    work.proxy && work.in_flight == 1 && matches!(work.kind, WorkKind::Appends | WorkKind::Lists)
+pub(super) fn appends_at_proxy(work: &Workload) -> bool {
+    work.proxy && work.in_flight == 1 && matches!(work.kind, WorkloadKind::Appends | WorkloadKind::Lists)
 }
 
 impl Subject {
     pub(crate) const CLIENTS: Subject = Subject::Work(|_| true);
     pub const KEPT_WRITES: Subject = Subject::Work(|kind| {
-        kind.is_append_only() || counts(kind) || matches!(kind, Streams | WorkKind::ListAppend)
+        kind.is_append_only() || counts(kind) || matches!(kind, Streams | WorkloadKind::ListAppend)
     });
     pub(crate) const REGISTER_READS: Subject = Subject::Reads(|kind| kind == Registers);
     pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
     pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
     pub(crate) const PAIRS: Subject =
         Subject::Work(|kind| matches!(kind, Transactions | CrossSlotTransactions | Scripts));
-    pub(crate) const LIST_TRANSACTIONS: Subject = Subject::Work(|kind| kind == WorkKind::ListAppend);
-    pub(crate) const QUEUES: Subject = Subject::Work(WorkKind::is_consumed);
+    pub(crate) const LIST_TRANSACTIONS: Subject = Subject::Work(|kind| kind == WorkloadKind::ListAppend);
+    pub(crate) const QUEUES: Subject = Subject::Work(WorkloadKind::is_consumed);
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
     pub(crate) const CLAIMS: Subject = Subject::Reads(|kind| matches!(kind, ReliableQueues | Streams));
-    pub(crate) const CHANNELS: Subject = Subject::Work(WorkKind::is_pubsub);
+    pub(crate) const CHANNELS: Subject = Subject::Work(WorkloadKind::is_pubsub);
     pub(crate) const PROMISES: Subject = Subject::Work(|kind| {
         matches!(
             kind,
-            WorkKind::Promises
-                | WorkKind::Caches
-                | WorkKind::Sessions
-                | WorkKind::Namesakes
-                | WorkKind::Successors
-                | WorkKind::Members
+            WorkloadKind::Promises
+                | WorkloadKind::Caches
+                | WorkloadKind::Sessions
+                | WorkloadKind::Namesakes
+                | WorkloadKind::Successors
+                | WorkloadKind::Members
                 | CrossSlotTransactions
         )
     });
-    pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkKind::Queries);
-    pub(crate) const LOCKS: Subject = Subject::Work(WorkKind::is_locking);
+    pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkloadKind::Queries);
+    pub(crate) const LOCKS: Subject = Subject::Work(WorkloadKind::is_locking);
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
     pub(crate) const LIMITS: Subject = Subject::Work(|kind| kind == RateLimits);
 
@@ -86,7 +86,7 @@ impl Subject {
     }
 
     /// Whether clients with this work give a scenario the subject.
-    pub(super) fn is_about(self, work: &WorkSpec) -> bool {
+    pub(super) fn is_about(self, work: &Workload) -> bool {
         match self {
             Subject::Anything | Subject::Programs | Subject::Sites | Subject::Cluster | Subject::Liveness => {
                 false
@@ -102,10 +102,10 @@ impl Subject {
 
     /// What a scenario needs to have the subject.
     pub(crate) fn requirement(self) -> String {
-        let clients = |fits: fn(WorkKind) -> bool| {
-            let kinds = WorkKind::ALL.iter().copied().filter(|kind| fits(*kind));
+        let clients = |fits: fn(WorkloadKind) -> bool| {
+            let kinds = WorkloadKind::ALL.iter().copied().filter(|kind| fits(*kind));
             let names: Vec<&str> = kinds.map(|kind| kind.name_and_meaning().0).collect();
-            match names.len() == WorkKind::ALL.len() {
+            match names.len() == WorkloadKind::ALL.len() {
                 true => "[[clients]]".to_owned(),
                 false => format!("clients with one of the workloads {}", names.join(", ")),
             }

@@ -158,7 +158,7 @@ pub(crate) fn start_clients<W: Testbed>(
             let (work, history, pool) = (group.get_ref().work.clone(), history.clone(), pool.clone());
             pool.running.set(pool.running.get() + 1);
             let program = move |host: W::Host| {
-                let client = WorkloadClient::for_spec(&host, number, &work, &history);
+                let client = WorkloadClient::new(&host, number, &work, &history);
                 let (pool, drain_time) = (pool.clone(), work.drain_time());
                 Box::pin(async move {
                     let stopped = Rc::clone(&pool.stopped);

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use squall_driver::Probe;
 use squall_scenarios::MEASURES;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, GENERATED_SCENARIOS, load};
-use squall_sim::WorkKind;
+use squall_sim::WorkloadKind;
 
 /// Each scenario with its title. The swarms generate scenarios that may fail, so scripts that run all scenarios leave
 /// them out.
@@ -25,7 +25,7 @@ pub fn markdown() -> String {
     );
     let rows = scenarios(true);
     table(&mut page, "Scenarios", rows.iter().map(|(name, title)| (*name, title.as_str())));
-    table(&mut page, "Workloads", WorkKind::ALL.iter().map(|kind| kind.name_and_meaning()));
+    table(&mut page, "Workloads", WorkloadKind::ALL.iter().map(|kind| kind.name_and_meaning()));
     table(&mut page, "Measures", MEASURES.iter().map(|measure| (measure.name, measure.meaning)));
     table(&mut page, "Probes", Probe::ALL.iter().map(|probe| (probe.name(), probe.meaning())));
     page

@@ -23,7 +23,7 @@ use squall_scenario_format::format_reference;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, find_source};
 use squall_scenarios::report::recording::VERSION;
 use squall_scenarios::{MEASURES, Report, ScenarioError};
-use squall_sim::WorkKind;
+use squall_sim::WorkloadKind;
 
 use hunt::HuntArguments;
 use inspect::InspectArguments;
@@ -176,8 +176,9 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Command::Workloads => {
-            let width = WorkKind::ALL.iter().map(|kind| kind.name_and_meaning().0.len()).max().unwrap_or(0);
-            for (name, meaning) in WorkKind::ALL.iter().map(|kind| kind.name_and_meaning()) {
+            let width =
+                WorkloadKind::ALL.iter().map(|kind| kind.name_and_meaning().0.len()).max().unwrap_or(0);
+            for (name, meaning) in WorkloadKind::ALL.iter().map(|kind| kind.name_and_meaning()) {
                 print_text(&format!("{name:width$}  {meaning}\n"));
             }
             ExitCode::SUCCESS

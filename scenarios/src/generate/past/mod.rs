@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{ClientGroup, ConfigFile, NodeSpec, OperatorStep, Scenario, Setting};
 use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::{chance, seeded_rng};
-use squall_sim::{Span, WorkSpec, Workload, WorkloadKind};
+use squall_sim::{Span, Workload, WorkloadKind};
 
 use super::compared::REDIS;
 use super::group_swarm::node;
@@ -95,7 +95,7 @@ fn draw_installation(rng: &mut ChaCha8Rng, has_sentinels: bool) -> Installation 
 fn clients(rng: &mut ChaCha8Rng, installation: &Installation) -> Vec<ClientGroup> {
     let client = |name: String, nodes: &[&str]| {
         let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
-        let mut work = WorkSpec::from(Workload::on_nodes(WorkloadKind::Appends, nodes, 500));
+        let mut work = Workload::on_nodes(WorkloadKind::Appends, nodes, 500);
         work.rate = 5.0;
         work.from = Some(CLIENTS_FROM);
         ClientGroup { name, count: 1, work }

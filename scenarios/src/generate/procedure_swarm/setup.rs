@@ -67,7 +67,7 @@ impl Setup {
             work.rate = 10.0;
             // Clients of a cluster follow redirects, so their keys have to lie in the first shard.
             work.slots = (self.topology == Topology::Cluster).then_some([0, 5_000]);
-            ClientGroup { name: format!("at-{node}-"), count: 1, work: work.into() }
+            ClientGroup { name: format!("at-{node}-"), count: 1, work }
         };
         self.nodes.iter().map(client).collect()
     }

@@ -87,7 +87,7 @@ fn text(text: &str) -> Option<Setting> {
 }
 
 fn client_group(name: &str, count: u32, work: Workload) -> ClientGroup {
-    ClientGroup { name: name.to_owned(), count, work: work.into() }
+    ClientGroup { name: name.to_owned(), count, work }
 }
 
 /// Clients that each append to a key of their own. No acknowledged write may be lost.

@@ -15,7 +15,7 @@ use squall_analysis::outage::waits_for_elements;
 use squall_clock::{Mono, Nanos};
 use squall_commands::proxy;
 use squall_scenario_format::file::Scenario;
-use squall_sim::{Action, Latency, OpId, Operation, Outcome, WorkKind, WorkSpec};
+use squall_sim::{Action, Latency, OpId, Operation, Outcome, Workload, WorkloadKind};
 
 use super::Liveness;
 use super::calm::{Disturbances, delays_in_transit};
@@ -160,14 +160,14 @@ pub(super) fn overtaken_writes(scenario: &Scenario, record: &RunRecord) -> Vec<O
 }
 
 /// The workload of each client, by the name of its machine.
-pub(super) fn workloads_by_client(scenario: &Scenario) -> BTreeMap<String, &WorkSpec> {
+pub(super) fn workloads_by_client(scenario: &Scenario) -> BTreeMap<String, &Workload> {
     let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
     groups.flat_map(|group| group.machine_names().map(|name| (name, &group.work))).collect()
 }
 
 /// Until when a client has waited for a reply that it never recorded. A subscriber ignores the reply to its last
 /// publication as soon as it is told to stop, whereas the run goes on until the slowest client has stopped.
-fn awaited_until(record: &RunRecord, workload: &WorkSpec, operation: &Operation) -> Mono {
+fn awaited_until(record: &RunRecord, workload: &Workload, operation: &Operation) -> Mono {
     if !workload.subscribers_publish {
         return record.stopped;
     }
@@ -177,7 +177,7 @@ fn awaited_until(record: &RunRecord, workload: &WorkSpec, operation: &Operation)
 
 /// Whether the operation went to the `proxy-port` of a drained node, which closes each new connection after an error.
 /// If the request arrives first, a reset takes the place of that error.
-fn is_at_drained_proxy(record: &RunRecord, workload: &WorkSpec, operation: &Operation) -> bool {
+fn is_at_drained_proxy(record: &RunRecord, workload: &Workload, operation: &Operation) -> bool {
     if !workload.proxy {
         return false;
     }
@@ -297,7 +297,7 @@ impl SlowestLink {
     }
 
     /// How long one attempt of a small operation may take at idle nodes.
-    fn allowance(&self, workload: &WorkSpec, operation: &Operation) -> Nanos {
+    fn allowance(&self, workload: &Workload, operation: &Operation) -> Nanos {
         // Every proxy serves any key, and a cluster client is redirected. Only other clients try one node after
         // another.
         let walks_its_list = !workload.proxy && workload.cluster != Some(true);
@@ -312,7 +312,7 @@ impl SlowestLink {
     }
 
     /// How long a proxy may need for the full windows of requests that are ahead of an operation on its connection.
-    fn wait_at_proxy(&self, workload: &WorkSpec, operations_ahead: u64) -> Nanos {
+    fn wait_at_proxy(&self, workload: &Workload, operations_ahead: u64) -> Nanos {
         if !workload.proxy || !workload.is_pipelined() {
             return Nanos::ZERO;
         }
@@ -348,11 +348,11 @@ struct Traffic {
 }
 
 impl Traffic {
-    fn of(record: &RunRecord, workloads: &BTreeMap<String, &WorkSpec>) -> Traffic {
+    fn of(record: &RunRecord, workloads: &BTreeMap<String, &Workload>) -> Traffic {
         let mut traffic = Traffic { begun: Vec::new(), ended: Vec::new() };
         for operation in &record.history {
             let Some(workload) = workloads.get(&operation.client) else { continue };
-            let values = if workload.kind == WorkKind::ListAppend { VALUES_PER_TRANSACTION } else { 1 };
+            let values = if workload.kind == WorkloadKind::ListAppend { VALUES_PER_TRANSACTION } else { 1 };
             let extra = record.dispatches.get(&operation.id).map_or(0, |dispatch| dispatch.extra_bytes);
             let bytes = (OVERHEAD_BYTES + values * workload.value.0 + extra) * u64::from(operation.sends);
             traffic.begun.push((operation.invoked, bytes));
