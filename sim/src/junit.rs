@@ -1,28 +1,12 @@
 //! JUnit files, which CI systems read.
 
-use std::fmt::Write;
+use std::time::Duration;
 
-/// The result of one seed.
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+
+/// A test case, such as the run of one seed.
 #[derive(Clone, Debug)]
 pub struct Case {
-    /// The experiment or scenario.
-    pub suite: String,
-    /// The seed.
-    pub seed: u64,
-    /// How long the run took.
-    pub seconds: f64,
-    /// One line per failure; empty if the run passed.
-    pub failures: Vec<String>,
-    /// Whether the run ended in a panic.
-    pub panicked: bool,
-    /// The command that repeats the run.
-    pub replay: String,
-}
-
-/// A test case with any name.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct NamedCase {
     /// The suite that it belongs to.
     pub suite: String,
     /// Its name within the suite.
@@ -39,7 +23,6 @@ pub struct NamedCase {
 
 /// How a test case has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Status {
     /// It has passed.
     Passed,
@@ -51,10 +34,10 @@ pub enum Status {
     Skipped,
 }
 
-impl NamedCase {
+impl Case {
     /// A case without a duration, a message or details.
-    pub fn new(suite: &str, name: &str, status: Status) -> NamedCase {
-        NamedCase {
+    pub fn new(suite: &str, name: &str, status: Status) -> Case {
+        Case {
             suite: suite.to_owned(),
             name: name.to_owned(),
             seconds: 0.0,
@@ -64,78 +47,31 @@ impl NamedCase {
         }
     }
 
-    fn of_seed(run: &Case) -> NamedCase {
-        let status = if run.failures.is_empty() {
-            Status::Passed
-        } else if run.panicked {
-            Status::Error
-        } else {
-            Status::Failed
+    fn to_test_case(&self) -> TestCase {
+        let mut status = match self.status {
+            Status::Passed => TestCaseStatus::success(),
+            Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
+            Status::Error => TestCaseStatus::non_success(NonSuccessKind::Error),
+            Status::Skipped => TestCaseStatus::skipped(),
         };
-        NamedCase {
-            seconds: run.seconds,
-            message: run.failures.first().cloned().unwrap_or_default(),
-            details: format!("{}\n{}", run.failures.join("\n"), run.replay),
-            ..NamedCase::new(&run.suite, &format!("seed {}", run.seed), status)
-        }
+        status.set_message(&self.message).set_description(&self.details);
+        let mut case = TestCase::new(&self.name, status);
+        case.set_classname(&self.suite).set_time(Duration::from_secs_f64(self.seconds));
+        case
     }
 }
 
-/// The file's text: a suite for each experiment or scenario, a case for each seed.
-pub fn render(runs: &[Case]) -> String {
-    render_named(&runs.iter().map(NamedCase::of_seed).collect::<Vec<_>>())
-}
-
-/// The file's text. The cases of one suite have to be adjacent.
-pub fn render_named(cases: &[NamedCase]) -> String {
-    let mut names: Vec<&str> = cases.iter().map(|case| case.suite.as_str()).collect();
-    names.dedup();
-    let mut text = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"squall\">\n");
-    for name in names {
-        let suite: Vec<&NamedCase> = cases.iter().filter(|case| case.suite == name).collect();
-        let count = |status| suite.iter().filter(|case| case.status == status).count();
-        let seconds: f64 = suite.iter().map(|case| case.seconds).sum();
-        let _ = writeln!(
-            text,
-            "  <testsuite name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\" time=\"{seconds:.3}\">",
-            escaped(name),
-            suite.len(),
-            count(Status::Failed),
-            count(Status::Error),
-        );
-        for case in suite {
-            write_case(&mut text, case);
-        }
-        text.push_str("  </testsuite>\n");
+/// The file's text, which has no timestamp and no UUID, so that it depends only on the cases. The cases of one suite have
+/// to be adjacent.
+pub fn render(cases: &[Case]) -> String {
+    let mut report = Report::new("squall");
+    for of_suite in cases.chunk_by(|one, next| one.suite == next.suite) {
+        let mut suite = TestSuite::new(&of_suite[0].suite);
+        suite.set_time(Duration::from_secs_f64(of_suite.iter().map(|case| case.seconds).sum()));
+        suite.add_test_cases(of_suite.iter().map(Case::to_test_case));
+        report.add_test_suite(suite);
     }
-    text.push_str("</testsuites>\n");
-    text
-}
-
-fn write_case(text: &mut String, case: &NamedCase) {
-    let _ = write!(
-        text,
-        "    <testcase classname=\"{}\" name=\"{}\" time=\"{:.3}\"",
-        escaped(&case.suite),
-        escaped(&case.name),
-        case.seconds,
-    );
-    let element = match case.status {
-        Status::Passed => return text.push_str("/>\n"),
-        Status::Failed => "failure",
-        Status::Error => "error",
-        Status::Skipped => "skipped",
-    };
-    let _ = writeln!(
-        text,
-        ">\n      <{element} message=\"{}\">{}</{element}>\n    </testcase>",
-        escaped(&case.message),
-        escaped(&case.details),
-    );
-}
-
-fn escaped(text: &str) -> String {
-    let plain = crate::page::escaped(text).replace('"', "&quot;");
-    // XML cannot represent most control characters.
-    plain.chars().map(|c| if c.is_control() && c != '\n' { ' ' } else { c }).collect()
+    let text = report.to_string().expect("writing to memory does not fail");
+    // Besides control characters, which the library removes, XML forbids only these two in Rust's strings.
+    text.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }

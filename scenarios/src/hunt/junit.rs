@@ -1,6 +1,6 @@
 //! The JUnit cases for what a hunt says about all its seeds together. They follow the cases of the single seeds.
 
-use squall_sim::junit::{NamedCase, Status};
+use squall_sim::junit::{Case, Status};
 
 use super::{HuntSummary, Occurrences};
 use crate::catalog::Source;
@@ -8,9 +8,9 @@ use crate::catalog::Source;
 impl HuntSummary {
     /// A skipped case for each anomaly that fails no seed and for each gap, and an error if the hunt is inconclusive. A
     /// file with only passed cases would hide these.
-    pub fn junit_cases(&self, source: &Source) -> Vec<NamedCase> {
+    pub fn junit_cases(&self, source: &Source) -> Vec<Case> {
         let case = |name: &str, status: Status, message: &str| {
-            let mut case = NamedCase::new(source.name(), name, status);
+            let mut case = Case::new(source.name(), name, status);
             message.clone_into(&mut case.message);
             case
         };
@@ -19,7 +19,7 @@ impl HuntSummary {
             case.details = format!("{count} seeds; {}", source.replay_command(*seed));
             case
         };
-        let mut cases: Vec<NamedCase> =
+        let mut cases: Vec<Case> =
             self.seen().map(|(measure, seeds)| in_seeds(&format!("seen: {measure}"), seeds)).collect();
         for (number, seeds) in (1..).zip(self.not_judged.values()) {
             cases.push(in_seeds(&format!("not judged {number}"), seeds));

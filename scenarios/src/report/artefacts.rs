@@ -11,7 +11,7 @@ use squall_guest::HaltKind;
 use squall_runner::rules::SquallRules;
 use squall_runner::run::simulation::RunOptions;
 use squall_scenario_format::file::Scenario;
-use squall_sim::junit::{NamedCase, Status, render_named};
+use squall_sim::junit::{Case, Status, render};
 
 use crate::catalog::LoadedScenario;
 use crate::play::play;
@@ -45,14 +45,14 @@ impl FinishedRun {
         self.replay.clone().unwrap_or_else(simulated)
     }
 
-    pub fn junit_case(&self) -> NamedCase {
+    pub fn junit_case(&self) -> Case {
         let status = match self.passed() {
             true => Status::Passed,
             // In JUnit, a failure is a verdict. A run that has not reached one is an error.
             false if self.panicked || self.halt.is_some() || self.tested_nothing => Status::Error,
             false => Status::Failed,
         };
-        let mut case = NamedCase::new(&self.scenario, &format!("seed {}", self.seed), status);
+        let mut case = Case::new(&self.scenario, &format!("seed {}", self.seed), status);
         case.seconds = self.seconds;
         case.message = self.failures.first().cloned().unwrap_or_default();
         case.details = format!("{}\n{}", self.failures.join("\n"), self.replay_command());
@@ -138,5 +138,5 @@ pub fn write_junit(path: &Path, runs: &[FinishedRun]) -> io::Result<()> {
 }
 
 pub fn junit(runs: &[FinishedRun]) -> String {
-    render_named(&runs.iter().map(FinishedRun::junit_case).collect::<Vec<_>>())
+    render(&runs.iter().map(FinishedRun::junit_case).collect::<Vec<_>>())
 }

@@ -14,8 +14,11 @@ fn junit_contains_failures_and_the_command_to_repeat_them() {
         panicked,
         replay: None,
     };
-    let runs =
-        [run(1, &[], false), run(2, &["lag is <3 s", "and \u{1}more"], false), run(3, &["boom"], true)];
+    let runs = [
+        run(1, &[], false),
+        run(2, &["lag is <3 s", "and \u{1}more"], false),
+        run(3, &["boom\u{ffff}"], true),
+    ];
     insta::assert_snapshot!(junit(&runs), @r#"
     <?xml version="1.0" encoding="UTF-8"?>
     <testsuites name="squall">

@@ -40,7 +40,7 @@ use squall_clock::Nanos;
 
 use crate::fault::{FaultInjector, FaultPlan, InjectedFault, RandomPlanOptions};
 use crate::history::{History, Operation};
-use crate::junit::Case;
+use crate::junit::{Case, Status};
 use crate::link::LinkSettings;
 use crate::quantity::Span;
 use crate::trace::TraceSink;
@@ -297,16 +297,17 @@ impl Experiment {
         took: Duration,
         played: &Result<Run<Played>, RunFailure>,
     ) {
-        if self.artefacts.is_some() {
-            cases.push(Case {
-                suite: self.name.clone(),
-                seed,
-                seconds: took.as_secs_f64(),
-                failures: problem_of(played).into_iter().collect(),
-                panicked: played.is_err(),
-                replay: replay_command(seed),
-            });
+        if self.artefacts.is_none() {
+            return;
         }
+        let mut case = Case::new(&self.name, &format!("seed {seed}"), Status::Passed);
+        case.seconds = took.as_secs_f64();
+        if let Some(problem) = problem_of(played) {
+            case.status = if played.is_err() { Status::Error } else { Status::Failed };
+            case.details = format!("{problem}\n{}", replay_command(seed));
+            case.message = problem;
+        }
+        cases.push(case);
     }
 
     #[allow(clippy::disallowed_methods, reason = "results go to real files, outside of any world")]

@@ -62,7 +62,7 @@ fn is_result(path: &Path) -> bool {
     }
     let mark = match path.extension().and_then(|extension| extension.to_str()) {
         Some("html") => "<meta name=\"generator\" content=\"squall\">",
-        Some("xml") => "<testsuites name=\"squall\">",
+        Some("xml") => "<testsuites name=\"squall\"",
         Some("toml") => "# Shrunk from ",
         _ => return false,
     };

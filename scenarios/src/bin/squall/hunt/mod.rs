@@ -19,7 +19,7 @@ use squall_scenarios::catalog::Source;
 use squall_scenarios::hunt::{HuntSignals, HuntSummary, SeedRange, hunt};
 use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json};
 use squall_sim::Span;
-use squall_sim::junit::render_named;
+use squall_sim::junit::render;
 
 use self::timer::HuntTimer;
 use crate::additions::{GuestArguments, exit_status};
@@ -174,7 +174,7 @@ fn write_results(
         cases.sort_by_key(|case| case.seed);
         let mut cases: Vec<_> = cases.iter().map(FinishedRun::junit_case).collect();
         cases.extend(summary.junit_cases(source));
-        std::fs::write(path, render_named(&cases))?;
+        std::fs::write(path, render(&cases))?;
     }
     Ok(())
 }
