@@ -81,7 +81,7 @@ def play(squall: str, scenario: str, program: str, seeds: str) -> list[Any]:
     played = subprocess.run(command, cwd=HERE, capture_output=True, text=True)
     runs = [json.loads(line) for line in played.stdout.splitlines()]
     for run in runs:
-        doubts = run["failures"] or run["program"]["not_judged"]
+        doubts = run["failures"] or run["programs"][0]["not_judged"]
         if doubts or not run.get("replayed", {"same": True})["same"]:
             raise RuntimeError(f"seed {run['seed']}: {doubts or run['replayed']}")
     if played.returncode:

@@ -610,7 +610,7 @@ pub fn load(name: &str) -> Result<LoadedScenario, ScenarioError> {
     if let Some((whole, variant)) = name.rsplit_once('#').filter(|_| !Path::new(name).exists()) {
         return load(whole)?.variant(variant);
     }
-    let (file, mut text, recording) = match BUILTIN_SCENARIOS.iter().find(|entry| entry.name == name) {
+    let (file, text, recording) = match BUILTIN_SCENARIOS.iter().find(|entry| entry.name == name) {
         Some(entry) => (format!("{name}.toml"), entry.text.to_owned(), None),
         None if Recording::is_at(name) => {
             let refuse =
@@ -620,11 +620,7 @@ pub fn load(name: &str) -> Result<LoadedScenario, ScenarioError> {
         }
         None => (name.to_owned(), read_file(name)?, None),
     };
-    let mut scenario = Scenario::read(&file, &text, &SquallRules)?;
-    if !scenario.programs.is_empty() && recording.as_ref().is_some_and(|it| it.has_shared_entropy) {
-        text.insert_str(0, "shared_entropy = true\n");
-        scenario.shared_entropy = Some(true);
-    }
+    let scenario = Scenario::read(&file, &text, &SquallRules)?;
     Ok(LoadedScenario { name: name.to_owned(), text, scenario, recording })
 }
 

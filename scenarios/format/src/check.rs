@@ -55,17 +55,8 @@ impl Scenario {
             scenario.form_group();
         }
         scenario.set_duration();
-        scenario.rename_measures(rules);
         Checker { file, text, scenario: &scenario, rules }.check()?;
         Ok(scenario)
-    }
-
-    /// Replaces old names of measures by their current ones.
-    fn rename_measures(&mut self, measures: &dyn MeasureTable) {
-        for expectation in &mut self.expectations {
-            let expectation = expectation.get_mut();
-            expectation.measure = measures.current_name(&expectation.measure).to_owned();
-        }
     }
 
     /// Returns the names of all machines: nodes, sentinels, clients, programs, operator and observer.

@@ -1,7 +1,5 @@
 //! The format of scenario files: TOML, in which every field is validated. The comments of the fields are the reference
 //! that `squall help format` prints, so they are written for the authors of scenarios.
-//!
-//! The words of earlier versions still work; `tests/suite/old_words.rs` lists them.
 
 use std::collections::BTreeMap;
 
@@ -46,9 +44,6 @@ pub struct Scenario {
     /// When the run begins, in UTC: `"2027-03-14"` or `"2027-03-14T01:59:30"`. Default: 1 January 2026, or the time at
     /// which the newest certificate of your project became valid.
     pub date: Option<String>,
-    /// The threads of a program share one stream of entropy, as in earlier versions. Set it to repeat a seed that was
-    /// found with one of those. Their pages and saved runs imply it.
-    pub shared_entropy: Option<bool>,
     /// Harm fails the run: doubled writes, two holders of a lock, lost or stranded jobs, and an outage that never ends.
     /// An `[[expect]]` of such a measure sets another bound for it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -135,7 +130,6 @@ pub struct Scenario {
     #[schemars(with = "Vec<FaultEntry>")]
     pub faults: Vec<Spanned<FaultStep>>,
     /// Additional random faults, generated from the seed; `squall show NAME --seed N` prints them.
-    #[serde(alias = "drawn")]
     pub random_faults: Option<RandomFaults>,
     /// An order of a person or a controller. It is sent over the network and repeated until the node accepts it; the next
     /// order waits for it.
@@ -152,13 +146,13 @@ pub struct Scenario {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub encrypted_backups: bool,
     /// The time in which faults and orders happen.
-    #[serde(default, rename = "faults", alias = "chaos")]
+    #[serde(default, rename = "faults")]
     pub fault_phase: FaultPhase,
     /// After the faults, all nodes must agree on one primary (in a cluster, on roles and slots) and serve writes.
-    #[serde(default, alias = "repair")]
+    #[serde(default)]
     pub recovery: RecoveryPhase,
     /// Coverage probes (see `squall probes`) that some node must reach; otherwise the run fails.
-    #[serde(default, alias = "reaches", skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub covers: Vec<String>,
     /// Limits for a measure; the run fails if it is outside. `squall measures` lists the measures.
     #[serde(default, rename = "expect")]
@@ -230,7 +224,6 @@ pub enum ClusterFormation {
     #[default]
     FromFiles,
     /// An operator joins empty nodes, as redis-cli does.
-    #[serde(alias = "by-orders")]
     ByCommands,
     /// Empty nodes with `cluster-seeds` do it, and the spares join them. They choose roles and shards themselves, by
     /// `[[zone]]`. Times count from the start of the nodes.
@@ -318,7 +311,7 @@ pub struct OperatorStep {
 #[serde(deny_unknown_fields)]
 pub struct FaultPhase {
     /// All faults end after this time. Default: five seconds after the last fault and the last order.
-    #[serde(alias = "lasting", default = "open_end", skip_serializing_if = "is_open_end")]
+    #[serde(default = "open_end", skip_serializing_if = "is_open_end")]
     pub duration: Span,
     /// Faults without `for` never end, and the nodes have to recover in spite of them. A node that stays down belongs
     /// into `without` of `[recovery]`.

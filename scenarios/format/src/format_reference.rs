@@ -138,7 +138,7 @@ pub(crate) fn home_of(field: &str, here: &[&str]) -> Option<String> {
         ("LinkSettings", "belongs in [links], or in the `link` of a [[route]]"),
     ];
     let home = homes.iter().find(|(definition, _)| has(definition)).map(|(_, home)| (*home).to_owned());
-    let top_fields = "title about seed date shared_entropy strict min_judged allow_unjudged compatible group binaries never_worse_than cpu_speed change_cost encrypted_backups covers";
+    let top_fields = "title about seed date strict min_judged allow_unjudged compatible group binaries never_worse_than cpu_speed change_cost encrypted_backups covers";
     if top_fields.split(' ').any(|name| name == field) {
         return Some("belongs at the top of the file, before the first section".to_owned());
     }

@@ -6,13 +6,10 @@ use crate::file::Scenario;
 
 /// The measures that an `[[expect]]` may name.
 pub trait MeasureTable {
-    /// Returns the current names of all measures.
+    /// Returns the names of all measures.
     fn measure_names(&self) -> Vec<String>;
 
-    /// Returns the current name of a measure that is given by its old one. Any other name is returned as it is.
-    fn current_name<'a>(&self, name: &'a str) -> &'a str;
-
-    /// Looks a measure up by its current name.
+    /// Looks a measure up by its name.
     fn find_measure(&self, name: &str) -> Option<&dyn MeasureRules>;
 }
 

@@ -33,7 +33,6 @@ pub enum Order {
         of: String,
     },
     /// Sends any command until the node accepts it.
-    #[serde(alias = "command")]
     Send {
         /// The node.
         node: String,
@@ -41,7 +40,6 @@ pub enum Order {
         words: Vec<String>,
     },
     /// Sends any command once, whatever the reply.
-    #[serde(alias = "try")]
     SendOnce {
         /// The node.
         node: String,

@@ -15,26 +15,6 @@ pub struct ScenarioError {
     pub suggestion: Option<String>,
 }
 
-/// These words are from earlier versions. They still work, but no message recommends them.
-const OLD_WORDS: &[&str] = &[
-    "drawn",
-    "chaos",
-    "repair",
-    "reaches",
-    "lasting",
-    "ledgers",
-    "medleys",
-    "jobs",
-    "pairs",
-    "mute",
-    "proxied",
-    "move",
-    "stutter",
-    "command",
-    "try",
-    "by-orders",
-];
-
 /// The parser's names of types, and what to write for each.
 const TYPES: &[(&str, &str)] = &[
     ("a string", "a text in quotes"),
@@ -61,12 +41,11 @@ impl ScenarioError {
         let message = error.message();
         let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
         let (wrong, known) = quoted.split_first().map_or(("", &[][..]), |(wrong, known)| (*wrong, known));
-        let known: Vec<&str> = known.iter().copied().filter(|word| !OLD_WORDS.contains(word)).collect();
         // Only messages about an unknown field or variant quote the wrong word and then the valid ones.
         let is_unknown = message.starts_with("unknown");
         let mut suggestion = closest_name(wrong, known.iter().copied()).filter(|_| is_unknown);
         let is_field = message.starts_with("unknown field");
-        let home = if is_field && !wrong.is_empty() { home_of(wrong, &known) } else { None };
+        let home = if is_field && !wrong.is_empty() { home_of(wrong, known) } else { None };
         let translated = match (is_unknown, home) {
             (true, Some(home)) => {
                 suggestion = None;

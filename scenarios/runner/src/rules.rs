@@ -6,7 +6,7 @@ use squall_driver::{CONFIG_READER, Probe};
 use squall_scenario_format::measure_table::{MeasureRules, MeasureTable};
 use squall_scenario_format::rules::{RefusedLine, Rules};
 
-use crate::measures::{MEASURES, current_name, measure_by_name};
+use crate::measures::{MEASURES, measure_by_name};
 
 /// The parameters of the server, for reports that name those without effect.
 pub use squall_commands::config;
@@ -20,10 +20,6 @@ pub struct SquallRules;
 impl MeasureTable for SquallRules {
     fn measure_names(&self) -> Vec<String> {
         MEASURES.iter().map(|measure| measure.name.to_owned()).collect()
-    }
-
-    fn current_name<'a>(&self, name: &'a str) -> &'a str {
-        current_name(name)
     }
 
     fn find_measure(&self, name: &str) -> Option<&dyn MeasureRules> {

@@ -262,7 +262,7 @@ impl HuntSummary {
             "failovers": self.failovers, "failovers_under_traffic": self.failovers_under_traffic,
             "simulated_seconds": self.simulated.0 as f64 / 1e9,
             "events": self.events, "operations": self.operations,
-            "findings": findings.collect::<Vec<_>>(), "probes": probes, "marks": probes,
+            "findings": findings.collect::<Vec<_>>(), "probes": probes,
         });
         let not_judged = self.not_judged.values().map(|Occurrences { count, seed, text }| {
             json!({ "title": text, "count": count, "seed": seed, "replay": source.replay_command(*seed) })

@@ -1,12 +1,12 @@
-//! The report as JSON. Renamed fields are written with their old names as well.
+//! The report as JSON.
 
 use serde_json::{Value, json};
 use squall_driver::Probe;
 use squall_guest::HaltKind;
 use squall_runner::comparison::Remedy;
-use squall_runner::measures::MEASURES;
 use squall_runner::measures::basis::Basis;
 use squall_runner::measures::judged_share::JudgedShare;
+use squall_runner::measures::{MEASURES, Measure};
 use squall_runner::run::replay::Replayed;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Compatible;
@@ -16,8 +16,10 @@ use crate::report::recording::VERSION;
 
 impl Report {
     pub fn to_json(&self, wall: Option<WallTime>) -> Value {
-        let measures: serde_json::Map<_, _> =
-            self.measures.all().map(|(name, amount)| (name.to_owned(), amount.to_json())).collect();
+        // A number for a measure that nothing in the scenario can change would pass for a result.
+        let measures = MEASURES.iter().map(|Measure { name, .. }| {
+            (*name, self.measures.applies(name).then(|| self.measures.get(name).to_json()))
+        });
         let lag: serde_json::Map<_, _> = self
             .measures
             .lag
@@ -47,24 +49,14 @@ impl Report {
             "failures": self.failures.iter().map(|failure| failure.text.as_str()).collect::<Vec<_>>(),
             "proofs": self.failures.iter().map(Failure::first_of_proof).collect::<Vec<_>>(),
             "not_tested": self.untested,
-            "measures": measures,
+            "measures": measures.collect::<Value>(),
             "taken_from": bases.collect::<Value>(),
             "probes": probes,
-            "marks": probes,
             "unfinished_orders": self.unfinished_orders,
             "cluster": self.measures.cluster.to_json(),
             "lag": { "columns": ["seconds", "bytes", "seconds_behind"], "nodes": lag },
             "replay": self.replay_command(),
         });
-        if !self.measures.applies("lost-writes") {
-            // Writes of other workloads may be lost without being counted here.
-            for name in ["lost-writes", "lost-window", "oldest-lost-write"] {
-                report["measures"][name] = Value::Null;
-            }
-        }
-        // Readers of released reports expect numbers for the other measures, so this list names those that say nothing.
-        let names = MEASURES.iter().map(|measure| measure.name);
-        report["not_applicable"] = names.filter(|name| !self.measures.applies(name)).collect();
         if let Some(bound) = self.measures.lag.peak_at_most {
             report["lag"]["lower_bounds"] = json!(true);
             report["lag"]["peak_at_least"] = Amount::Time(self.measures.lag.peak).to_json();
@@ -86,8 +78,7 @@ impl Report {
             report["remedies"] = self.remedies.iter().map(Remedy::to_json).collect();
         }
         let programs = self.programs_json();
-        if let Some(first) = programs.first() {
-            report["program"] = first.clone();
+        if !programs.is_empty() {
             report["programs"] = programs.into();
             report["anomalies"] = self.anomalies_json();
             report["judged"] = JudgedShare::of_programs(&self.measures).to_json();

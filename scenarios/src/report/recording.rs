@@ -23,9 +23,6 @@ pub struct Recording {
     server: Option<String>,
     /// Hashes of what its guests have read.
     inputs: Value,
-    /// Whether the run had guests whose threads shared one stream of entropy, as in earlier versions. Recordings of
-    /// those versions are recognized by their lack of the field `anomalies`.
-    pub(crate) has_shared_entropy: bool,
 }
 
 impl Recording {
@@ -65,7 +62,6 @@ impl Recording {
             trace_hash: text(trace_hash),
             server: text(&data["server"]),
             inputs: data["inputs"].clone(),
-            has_shared_entropy: data["inputs"].is_object() && data.get("anomalies").is_none(),
         }
     }
 

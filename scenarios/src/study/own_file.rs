@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-use squall_runner::measures::{MEASURES, current_name, key_measures, measure_by_name};
+use squall_runner::measures::{MEASURES, key_measures, measure_by_name};
 use squall_runner::rules::SquallRules;
 use squall_scenario_format::amount::Unit;
 use squall_scenario_format::file::Scenario;
@@ -177,7 +177,7 @@ fn outcomes(measures: &[String], scenarios: &[Scenario]) -> Result<Vec<StudyOutc
     let default: Vec<String> = key_measures(&scenarios[0]).map(|measure| measure.name.to_owned()).collect();
     let names = if measures.is_empty() { &default[..] } else { measures };
     let outcome = |name: &String| {
-        let measure = measure_by_name(current_name(name)).ok_or_else(|| {
+        let measure = measure_by_name(name).ok_or_else(|| {
             let close = closest_name(name, MEASURES.iter().map(|measure| measure.name));
             let close = close.map(|close| format!("; did you mean `{close}`?")).unwrap_or_default();
             format!("there is no measure called `{name}`{close}")

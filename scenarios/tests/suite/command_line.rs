@@ -21,11 +21,7 @@ fn the_help_text_contains_examples() {
     let names = text(&squall(&["list", "--names"]).stdout);
     assert!(names.lines().all(|name| !name.contains(' ')), "{names}");
     assert!(text(&squall(&["measures"]).stdout).contains("lost-window"));
-    assert_eq!(
-        squall(&["probes"]).stdout,
-        squall(&["marks"]).stdout,
-        "the old name of the command still works"
-    );
+    assert!(text(&squall(&["probes"]).stdout).contains("full-sync-served"));
 }
 
 #[test]
@@ -46,7 +42,11 @@ fn json_holds_every_measure() {
     let measures = report["measures"].as_object().expect("measures by name");
     for measure in squall_scenarios::MEASURES {
         assert!(measures.contains_key(measure.name), "{}", measure.name);
-        assert_eq!(measures.get(measure.old_name.unwrap_or(measure.name)), measures.get(measure.name));
+    }
+    assert_eq!(measures.len(), squall_scenarios::MEASURES.len());
+    assert!(measures["peak-lag"].as_f64() > Some(0.0), "{report}");
+    for without_subject in ["moved-slots", "site-lag", "mutual-exclusion-violations", "doubled-writes"] {
+        assert!(measures[without_subject].is_null(), "{without_subject}: {report}");
     }
     let lag = report["lag"]["nodes"]["b"].as_array().expect("the lag of b over time");
     assert!(lag.len() > 100 && lag.iter().any(|point| point[1].as_u64() > Some(1 << 20)), "{}", lag.len());

@@ -87,7 +87,7 @@ pub(crate) fn project(more: &str) -> tempfile::TempDir {
 fn a_machine_behaves_as_linux_and_keeps_its_writes_to_itself() {
     if has("python3 -V") {
         let report = assert_passes_twice_alike(GUESTS, &["one-node.toml", "--exec", "python3 linux.py"]);
-        assert!(report["program"]["output"].to_string().contains("entropy ok"));
+        assert!(report["programs"][0]["output"].to_string().contains("entropy ok"));
         assert!(!Path::new(GUESTS).join("written-by-a-guest").exists());
     }
 }
@@ -99,7 +99,7 @@ fn python_replays_with_threads_and_with_asyncio_and_another_seed_differs() {
         let threads = ["failover.toml", "--exec", "python3 counter.py threads"];
         let (one, other) =
             (assert_passes_twice_alike(GUESTS, &threads), [&threads[..], &["--seed", "2"]].concat());
-        assert_ne!(one["program"]["output"], report(GUESTS, &other)["program"]["output"]);
+        assert_ne!(one["programs"][0]["output"], report(GUESTS, &other)["programs"][0]["output"]);
     }
 }
 
@@ -152,7 +152,7 @@ fn test_runners_work() {
     ] {
         if has(needed) {
             let report = assert_passes_twice_alike(&folder, &["scenario.toml", "--exec", runner]);
-            assert!(report["program"]["output"].to_string().contains(passed), "{report}");
+            assert!(report["programs"][0]["output"].to_string().contains(passed), "{report}");
         }
     }
 }
@@ -291,7 +291,7 @@ fn a_program_that_the_faults_kill_for_good_fails_and_one_that_they_miss_is_noted
         let (folder, exec) = (project(fault), format!("{PING}; sleep 10"));
         let report = report(&folder, &["scenario.toml", "--exec", &exec]);
         assert!(report["failures"][0].to_string().contains("never finished"), "{report}");
-        assert!(report["program"]["note"].to_string().contains("no connection"), "{report}");
+        assert!(report["programs"][0]["note"].to_string().contains("no connection"), "{report}");
     }
 }
 
@@ -329,7 +329,7 @@ fn a_connect_timeout_works_on_a_cut_path_from_the_start() {
                 print(s.connect_ex(('a', 6379)) != 0, round(time.time() - t, 2))";
     if has("python3 -V") {
         let report = report(&folder, &["scenario.toml", "--exec", &format!("python3 -c \"{code}\"")]);
-        assert_eq!(report["program"]["output"], serde_json::json!(["True 0.5"]));
+        assert_eq!(report["programs"][0]["output"], serde_json::json!(["True 0.5"]));
     }
 }
 

@@ -24,7 +24,7 @@ fn a_hunt_gives_the_same_result_with_any_number_of_threads() {
     let alone = result_of(&["swarm", "--seeds", "1..8", "--json"]);
     assert_eq!(alone, result_of(&["swarm", "--seeds", "1..8", "--jobs", "3", "--json"]));
     assert_eq!((&alone["seeds"], &alone["failed"]), (&8.into(), &0.into()));
-    assert_eq!(alone["marks"]["full-sync-served"]["seeds"], 8, "{alone}");
+    assert_eq!(alone["probes"]["full-sync-served"]["seeds"], 8, "{alone}");
     let shard = |shard| result_of(&["swarm", "--seeds", "1..8", "--shard", shard, "--json"]);
     let (first, second) = (shard("0/2"), shard("1/2"));
     for number in ["seeds", "events", "operations"] {

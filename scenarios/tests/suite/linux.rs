@@ -40,7 +40,7 @@ fn lines(program: &Value) -> Vec<String> {
 #[track_caller]
 fn simulated(folder: &TempDir, command: &str) -> Vec<String> {
     let exec = format!("{PING}; {command}");
-    lines(&assert_passes_twice_alike(folder, &["scenario.toml", "--exec", &exec])["program"])
+    lines(&assert_passes_twice_alike(folder, &["scenario.toml", "--exec", &exec])["programs"][0])
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_real_server_loses_writes_with_its_power_unless_it_syncs_them() {
             "[server]\nappendonly = \"yes\"\nappendfsync = \"{policy}\"\n{faults}{NO_JITTER}"
         ));
         let counts = lines(
-            &report(&folder, &["scenario.toml", "--server", "redis-server", "--exec", exec])["program"],
+            &report(&folder, &["scenario.toml", "--server", "redis-server", "--exec", exec])["programs"][0],
         );
         assert!(counts.len() == 4 && (counts == ["1", "2", "3", "4"]) == keeps_all, "{policy}: {counts:?}");
     }
@@ -240,7 +240,7 @@ fn a_file_that_has_appeared_is_named_and_changes_no_random_number() {
     let first = report(&folder, &["scenario.toml", "--exec", &exec, "--report", "page.html"]);
     natively(&folder, "python3 -m py_compile settings.py");
     let again = text(&squall(&folder, &["run", "page.html"]));
-    assert!(again.contains(&lines(&first["program"])[0]) && again.contains("/__pycache__"), "{again}");
+    assert!(again.contains(&lines(&first["programs"][0])[0]) && again.contains("/__pycache__"), "{again}");
 }
 
 #[test]
@@ -256,21 +256,15 @@ fn a_run_that_does_not_replay_says_that_the_processor_cannot_hide_rdrand() {
 
 #[test]
 #[ignore = "slow"]
-fn a_page_of_an_earlier_version_gets_its_random_numbers_again() {
+fn a_page_gets_its_random_numbers_again() {
     if !has("python3 -V") {
         return;
     }
     let folder = project(&format!("[[program]]\nrun = {:?}", format!("{PING}; od -N8 /dev/urandom")));
-    let numbers = |arguments: &[&str]| lines(&report(&folder, arguments)["program"]);
+    let numbers = |arguments: &[&str]| lines(&report(&folder, arguments)["programs"][0]);
     let own = numbers(&["scenario.toml", "--report", "page.html"]);
     assert_eq!(numbers(&["page.html"]), own);
-    natively(
-        &folder,
-        r#"sed -i 's/"anomalies":/"unknown":/' page.html; sed -i '1i shared_entropy = true' scenario.toml"#,
-    );
-    let shared = numbers(&["scenario.toml"]);
-    assert_ne!(shared, own);
-    assert_eq!(numbers(&["page.html"]), shared);
+    assert_ne!(numbers(&["scenario.toml", "--seed", "2"]), own);
 }
 
 #[test]

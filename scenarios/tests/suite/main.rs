@@ -36,7 +36,6 @@ mod linux;
 mod loads;
 mod node_runners;
 mod node_states;
-mod old_words;
 mod operators;
 mod planted_bugs;
 mod planting;

@@ -315,7 +315,10 @@ fn a_program_of_the_users_is_part_of_the_result() {
     let run = place.run(&[&server[..], &["--exec", PINGS, "--report", "page.html"]].concat());
     let report: Value = serde_json::from_slice(&run.stdout).expect("it is JSON");
     assert_eq!(run.status.code(), Some(0), "{report}{}", text(&run.stderr));
-    assert_eq!((&report["program"]["commands"], &report["program"]["unanswered"]), (&2.into(), &0.into()));
+    assert_eq!(
+        (&report["programs"][0]["commands"], &report["programs"][0]["unanswered"]),
+        (&2.into(), &0.into())
+    );
     // Without clients of the scenario's own, the run ends with the program, not after twenty seconds.
     assert!(report["seconds"].as_f64() < Some(15.0), "{report}");
     let page = text(&std::fs::read(place.0.path().join("page.html")).expect("a page"));

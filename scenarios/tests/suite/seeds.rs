@@ -81,7 +81,7 @@ fn a_summary_groups_failures_and_lists_unreached_probes() {
     let of_cluster = HuntSummary { is_clustered: true, ..summary.clone() };
     assert_eq!(of_cluster.unreached().count(), Probe::ALL.len() - 3, "one was reached, two cannot be");
     assert_eq!(
-        summary.to_json(&squall_scenarios::catalog::find_source("swarm").unwrap())["marks"]["promoted"]["seeds"],
+        summary.to_json(&squall_scenarios::catalog::find_source("swarm").unwrap())["probes"]["promoted"]["seeds"],
         2
     );
 }

@@ -91,7 +91,7 @@ fn sentinels_fail_over_behind_each_kind_of_password() {
         if has(REDIS_CLI) {
             let report = report(&folder, &["s.toml", "--exec", &exec, "--no-replay-check"]);
             assert_eq!(report["failures"], json!([]));
-            assert_eq!(report["program"]["output"], json!(["NOAUTH Authentication required.", "", "1"]));
+            assert_eq!(report["programs"][0]["output"], json!(["NOAUTH Authentication required.", "", "1"]));
         }
     }
 }
@@ -106,8 +106,11 @@ fn tls_with_a_certificate_of_today_replays_and_its_commands_are_read() {
         let folder = project(&format!("{FAILOVER}\n[server]\n{TLS}\ntls-protocols = '{protocol}'"));
         if certify(&folder, key) {
             let report = assert_passes_twice_alike(&folder, &["s.toml", "--exec", &exec]);
-            assert_eq!(report["program"]["output"], json!(["refused", "100000", "100001", "10.0.0.2 6380"]));
-            assert_eq!([&report["program"]["commands"], &report["program"]["unanswered"]], [4, 1]);
+            assert_eq!(
+                report["programs"][0]["output"],
+                json!(["refused", "100000", "100001", "10.0.0.2 6380"])
+            );
+            assert_eq!([&report["programs"][0]["commands"], &report["programs"][0]["unanswered"]], [4, 1]);
         }
     }
 }

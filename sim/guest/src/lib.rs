@@ -52,8 +52,6 @@ pub struct Command {
     pub files: Vec<(String, Vec<u8>)>,
     /// A thread that uses this much CPU time without a system call is stuck.
     pub stuck_after: Nanos,
-    /// Its threads take entropy from the machine's one stream, which scheduling also advances.
-    pub shares_entropy: bool,
 }
 
 /// An environment variable that every program of a machine gets, even if its parent has dropped or replaced it.

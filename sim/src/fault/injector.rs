@@ -68,10 +68,10 @@ impl<W: Testbed> FaultInjector<W> {
     pub fn begin(&self, fault: &Fault, lasting: Option<Nanos>) -> Result<(), String> {
         fault.check(&self.world)?;
         let Some(fault) = fault.resolve_roles(&self.roles) else {
-            self.world.trace("*", format_args!("befalls nobody: {}", trace_text(fault)));
+            self.world.trace("*", format_args!("befalls nobody: {fault:?}"));
             return Ok(());
         };
-        self.world.trace("*", format_args!("begin {}", trace_text(&fault)));
+        self.world.trace("*", format_args!("begin {fault:?}"));
         let undo = fault.apply(&self.world)?;
         let (now, number) = (self.world.now(), self.injected.borrow().len());
         let until = undo.is_none().then_some(now);
@@ -142,14 +142,4 @@ impl<W: Testbed> FaultInjector<W> {
         let active = self.active.borrow();
         active.iter().rev().map(|(number, _)| &injected[*number].fault).find(is_of_same_device).cloned()
     }
-}
-
-/// The text of a fault in the trace. Renamed faults keep their old names here, so that traces of different versions can
-/// be compared.
-fn trace_text(fault: &Fault) -> String {
-    const OLD_NAMES: [(&str, &str); 4] =
-        [("Blackhole", "Mute"), ("SourceNat", "Proxied"), ("ChangeAddress", "Move"), ("CpuStall", "Stutter")];
-    let text = format!("{fault:?}");
-    let renamed = OLD_NAMES.iter().find_map(|(name, old)| Some(format!("{old}{}", text.strip_prefix(name)?)));
-    renamed.unwrap_or(text)
 }

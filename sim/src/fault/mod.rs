@@ -89,7 +89,6 @@ pub enum Fault {
         to: Vec<String>,
     },
     /// Silently drops all data on the connections that `from` has opened to `to` so far; later connections work.
-    #[serde(alias = "mute")]
     Blackhole {
         /// The machines that opened the connections.
         from: Vec<String>,
@@ -100,7 +99,6 @@ pub enum Fault {
         answers: bool,
     },
     /// New connections pass a proxy on the machine of `to`, so they seem to come from that machine's own address.
-    #[serde(alias = "proxied")]
     SourceNat {
         /// The machines that open connections.
         from: Vec<String>,
@@ -136,7 +134,6 @@ pub enum Fault {
     },
     /// The process is killed and starts again at another address. The machine's name resolves to the new address; the
     /// old one does not answer.
-    #[serde(alias = "move")]
     ChangeAddress {
         /// The machine.
         node: String,
@@ -147,7 +144,6 @@ pub enum Fault {
         node: String,
     },
     /// The process is paused again and again, as on an overloaded machine.
-    #[serde(alias = "stutter")]
     CpuStall {
         /// The machine of the process.
         node: String,

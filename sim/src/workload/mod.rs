@@ -174,13 +174,11 @@ pub enum WorkloadKind {
     /// INCR and GET.
     Counters,
     /// MULTI and EXEC with two counters.
-    #[serde(alias = "pairs")]
     Transactions,
     /// Scripts with two counters.
     Scripts,
     /// APPEND to a string of each client.
     #[default]
-    #[serde(alias = "ledgers")]
     Appends,
     /// RPUSH to a list of each client.
     Lists,
@@ -191,7 +189,6 @@ pub enum WorkloadKind {
     /// RPUSH and BLPOP.
     Queues,
     /// RPUSH, BLMOVE and LREM.
-    #[serde(alias = "jobs")]
     ReliableQueues,
     /// Streams with a consumer group.
     Streams,
@@ -200,7 +197,6 @@ pub enum WorkloadKind {
     /// SPUBLISH and SSUBSCRIBE.
     ShardChannels,
     /// Random changes of all types.
-    #[serde(alias = "medleys")]
     MixedCommands,
     /// Locks with fencing tokens, which the resource checks.
     FencedLocks,

@@ -131,7 +131,6 @@ impl SimulatedProgram {
             arguments: self.0.supervision.start(spec),
             environment: variables.into_iter().collect(),
             has_own_folder: spec.load.is_some(),
-            shares_entropy: guests.0.scenario.shared_entropy == Some(true),
             files: guests.0.loads.get(&spec.name).cloned().unwrap_or_default(),
             stuck_after: spec.stuck_after.0,
         };

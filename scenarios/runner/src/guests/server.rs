@@ -144,7 +144,6 @@ impl Guests {
                 ("TZ".to_owned(), "UTC".to_owned()),
             ],
             has_own_folder: true,
-            shares_entropy: true,
             files: files.into_iter().map(|(name, content)| (name.to_owned(), content)).collect(),
             stuck_after: stuck_after().0,
         }

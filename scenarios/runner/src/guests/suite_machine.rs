@@ -97,7 +97,6 @@ impl SuiteMachine {
             has_own_folder: false,
             files,
             stuck_after: self.0.spec.stuck_after.0,
-            shares_entropy: false,
         }
     }
 

@@ -16,8 +16,6 @@ use super::subject::Subject;
 #[derive(Clone, Copy)]
 pub struct Measure {
     pub name: &'static str,
-    /// The name in older scenario files and in the JSON that programs read.
-    pub old_name: Option<&'static str>,
     pub meaning: &'static str,
     pub unit: Unit,
     pub(crate) subject: Subject,
@@ -56,7 +54,6 @@ pub(super) const fn measure(
 ) -> Measure {
     Measure {
         name,
-        old_name: None,
         meaning,
         unit: Unit::Count,
         rule: None,
@@ -92,10 +89,6 @@ impl Measure {
 
     pub(super) const fn only_in_simulator(self) -> Measure {
         Measure { needs_simulator: true, ..self }
-    }
-
-    pub(super) const fn formerly(self, old_name: &'static str) -> Measure {
-        Measure { old_name: Some(old_name), ..self }
     }
 
     pub(super) const fn must_be_zero(self, violation: &'static str) -> Measure {

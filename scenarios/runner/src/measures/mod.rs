@@ -125,7 +125,6 @@ pub const MEASURES: &[Measure] = &[
         let written = run.losses().resurrected.iter().chain(&run.losses().duplicated);
         written.chain(&run.deliveries().resurrected).chain(&run.pubsub().resurrected).copied().collect()
     })
-    .formerly("risen-writes")
     .must_be_zero("writes are present although they were refused, or more often than sent")
     .taken_from(basis::final_state),
     measure("reads", "reads of registers that were answered", |run| count(run.reads().reads))
@@ -171,7 +170,6 @@ pub const MEASURES: &[Measure] = &[
         |run| count(run.sessions().non_monotonic.len() as u64),
     )
     .with_proof(|run| run.sessions().non_monotonic.clone())
-    .formerly("backward-reads")
     .anomaly()
     .of(Subject::REGISTER_READS)
     .taken_from(basis::reads),
@@ -181,7 +179,6 @@ pub const MEASURES: &[Measure] = &[
         |run| count(run.sessions().missing_own_write.len() as u64),
     )
     .with_proof(|run| run.sessions().missing_own_write.clone())
-    .formerly("blind-reads")
     .anomaly()
     .of(Subject::REGISTER_READS)
     .taken_from(basis::reads),
@@ -191,7 +188,6 @@ pub const MEASURES: &[Measure] = &[
         |run| count(run.atomicity().count()),
     )
     .with_proof(|run| run.atomicity().observed.clone())
-    .formerly("torn-transactions")
     .must_be_zero("transactions or scripts were seen half applied")
     .of(Subject::PAIRS)
     .taken_from(|run, subject| basis::with_final_state(run, basis::operations(run, subject))),
@@ -258,7 +254,6 @@ pub const MEASURES: &[Measure] = &[
     .harm("jobs claimed twice")
     .taken_from(basis::requests_for_jobs),
     measure("received-messages", "messages that subscribers received", |run| count(run.pubsub().received))
-        .formerly("heard-messages")
         .of(Subject::CHANNELS),
     measure("repeated-messages", "messages that a subscriber received twice over one connection", |run| {
         count(run.pubsub().repeated.len() as u64)
@@ -304,7 +299,6 @@ pub const MEASURES: &[Measure] = &[
         |run| Amount::Time(run.pubsub().longest_gap),
     )
     .in_time()
-    .formerly("longest-deafness")
     .of(Subject::CHANNELS)
     .taken_from(basis::messages),
     measure("acquired-locks", "times that a client acquired a lock", |run| {
@@ -317,7 +311,6 @@ pub const MEASURES: &[Measure] = &[
         "times that a client acquired a lock while another client held it",
         |run| count(run.lock_overlaps().len() as u64),
     )
-    .formerly("shared-locks")
     .of(Subject::LOCKS)
     .and_of_programs()
     .harm("locks held twice")
@@ -328,7 +321,6 @@ pub const MEASURES: &[Measure] = &[
         Amount::Time(run.lock_overlaps().iter().map(|shared| shared.length).max().unwrap_or_default())
     })
     .in_time()
-    .formerly("longest-shared-lock")
     .of(Subject::LOCKS)
     .and_of_programs()
     .taken_from(basis::acquisitions)
@@ -366,7 +358,6 @@ pub const MEASURES: &[Measure] = &[
         }
     })
     .with_proof(|run| run.linearizability().values().filter_map(first_unexplained).collect())
-    .formerly("violated-keys")
     .anomaly()
     .of(Subject::VALUES)
     .taken_from(basis::operations),
@@ -637,7 +628,6 @@ pub const MEASURES: &[Measure] = &[
         "times that a node used more memory than its configuration allows",
         |run| count(run.memory().violations.len() as u64),
     )
-    .formerly("overgrown-memory")
     .taken_from(basis::samples_of_memory),
     measure("votes", "votes for replicas in elections of a cluster", |run| count(run.cluster().votes))
         .of(Subject::Cluster)
@@ -674,13 +664,11 @@ pub const MEASURES: &[Measure] = &[
         "nodes that saw a cycle of replicas, or replicas of replicas at the end",
         |run| count(run.cluster().cycles.len() as u64),
     )
-    .formerly("cycles")
     .of(Subject::Cluster)
     .taken_from(|run, subject| basis::with_final_state(run, basis::samples(run, subject))),
     measure("false-suspicions", "nodes that were suspected after the cluster had recovered", |run| {
         count(run.cluster().false_suspicions.len() as u64)
     })
-    .formerly("relapses")
     .of(Subject::Cluster)
     .taken_from(|run, subject| basis::with_recovery(run, basis::samples(run, subject))),
     measure(
@@ -688,7 +676,6 @@ pub const MEASURES: &[Measure] = &[
         "members of the cluster at the end with an ID that no node had at the beginning",
         |run| count(run.cluster().unexpected_members),
     )
-    .formerly("strangers")
     .of(Subject::Cluster)
     .at_the_end(),
     measure("members", "nodes of the cluster at the end", |run| count(run.cluster().members))
@@ -778,11 +765,6 @@ fn harms_in(scenario: &Scenario) -> impl Iterator<Item = &'static Measure> {
 pub fn key_measures(scenario: &Scenario) -> impl Iterator<Item = &'static Measure> {
     let times = ["failover", "longest-outage", "recovery"].into_iter().filter_map(measure_by_name);
     harms_in(scenario).chain(times.filter(|measure| measure.is_in(scenario)))
-}
-
-/// The current name of a measure that may be given by its old one.
-pub fn current_name(name: &str) -> &str {
-    MEASURES.iter().find(|measure| measure.old_name == Some(name)).map_or(name, |measure| measure.name)
 }
 
 pub fn measure_by_name(name: &str) -> Option<&'static Measure> {

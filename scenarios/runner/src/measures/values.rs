@@ -229,16 +229,6 @@ impl Measures {
     pub fn proof(&self, name: &str) -> &[OpId] {
         self.proofs.get(name).map(Vec::as_slice).unwrap_or_default()
     }
-
-    /// All values by name, and again by the old name of renamed measures.
-    pub fn all(&self) -> impl Iterator<Item = (&'static str, Amount)> + '_ {
-        MEASURES.iter().flat_map(|measure| {
-            [Some(measure.name), measure.old_name]
-                .into_iter()
-                .flatten()
-                .map(|name| (name, self.get(measure.name)))
-        })
-    }
 }
 
 /// The bases of a measure in the traffic of programs: the cases of its own question, and the connections, on which all

@@ -48,7 +48,7 @@ struct Arguments {
     #[arg(long, requires = "hunt")]
     ground: Option<String>,
     /// Build with this profile of cargo.
-    #[arg(long, default_value = "quick")]
+    #[arg(long, default_value = "release")]
     profile: String,
     /// Plant only the named bugs. Fewer crates are compiled, but another choice of bugs needs another build.
     #[arg(long, requires = "names")]

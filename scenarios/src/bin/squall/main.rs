@@ -109,7 +109,6 @@ enum Command {
     /// List the workloads that clients can run.
     Workloads,
     /// List the coverage probes: rare events in a server that a scenario can require, and that a hunt counts.
-    #[command(alias = "marks")]
     Probes,
     /// Explain the format of scenario files: every field, fault and order.
     Format {

@@ -48,7 +48,7 @@ pub(super) fn content(path: &str, kernel: &Kernel, thread: &mut Thread) -> Conte
         }
         "/proc/sys/kernel/random/uuid" => {
             let mut bytes = [0; 16];
-            kernel.fill_random(&mut thread.entropy, &mut bytes);
+            thread.entropy.fill(&mut bytes);
             uuid(u128::from_le_bytes(bytes))
         }
         "/proc/sys/kernel/random/boot_id" => {

@@ -64,7 +64,6 @@ pub(super) struct Kernel {
     /// The trapped calls since all threads last waited.
     busy_calls: u64,
     stuck_after: Nanos,
-    pub(super) shares_entropy: bool,
     /// After a reseeding, this chooses among threads in place of the machine's entropy.
     pub(super) scheduling: Option<ChaCha8Rng>,
     output: Output,
@@ -111,7 +110,6 @@ impl Kernel {
             limit: 0,
             busy_calls: 0,
             stuck_after: command.stuck_after,
-            shares_entropy: command.shares_entropy,
             scheduling: None,
             output: Output::default(),
             alarm: None,

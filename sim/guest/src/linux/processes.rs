@@ -51,6 +51,10 @@ pub(super) struct Entropy {
 }
 
 impl Entropy {
+    pub(super) fn fill(&mut self, bytes: &mut [u8]) {
+        self.own.fill_bytes(bytes);
+    }
+
     fn new(seed: u64, number: u64) -> Box<Entropy> {
         Box::new(Entropy {
             own: seeded_rng(seed, "thread", number),
@@ -228,10 +232,6 @@ impl Kernel {
         self.prepare_program(&mut thread.tracee, &mut thread.entropy)
     }
 
-    pub(super) fn fill_random(&self, entropy: &mut Entropy, bytes: &mut [u8]) {
-        if self.shares_entropy { self.host.entropy(bytes) } else { entropy.own.fill_bytes(bytes) }
-    }
-
     fn prepare_program(&self, tracee: &mut Tracee, entropy: &mut Entropy) -> Result<(), Halt> {
         if tracee.tracing.options.notes_inputs {
             tracee
@@ -241,7 +241,7 @@ impl Kernel {
                 .extend(std::fs::read_link(format!("/proc/{}/exe", tracee.tid)));
         }
         let mut random = [0; 16];
-        self.fill_random(entropy, &mut random);
+        entropy.fill(&mut random);
         match tracee.prepare_program(random, &self.surroundings.variables()) {
             Err(Errno::NOEXEC) => Err(Halt::not_modelled("a 32-bit program")),
             result => result.map_err(|error| forbidden("a replacement of the vDSO", &error.into())),

@@ -24,7 +24,7 @@ impl Caller<'_> {
         let mut filled = 0;
         for &(address, len) in segments {
             let mut bytes = vec![0; len.min(RANDOM_BYTES_MAX - filled) as usize];
-            self.kernel.fill_random(&mut self.thread.entropy, &mut bytes);
+            self.thread.entropy.fill(&mut bytes);
             self.thread.tracee.write(address, &bytes)?;
             filled += bytes.len() as u64;
         }
