@@ -638,5 +638,5 @@ fn read_file(path: &str) -> Result<String, ScenarioError> {
         ));
     }
     let bytes = std::fs::read(path).map_err(|error| refuse(error.to_string(), None))?;
-    String::from_utf8(bytes).map_err(|_| refuse("the file is not UTF-8 text".to_owned(), None))
+    squall_base::text::decode_string(&bytes).map_err(|error| refuse(error.to_string(), None))
 }

@@ -145,7 +145,7 @@ impl Scenario {
     /// Returns the user's `aclfile`, with the testbed's user in it.
     pub fn acl_file(&self, node: &NodeSpec) -> Option<Vec<u8>> {
         let users = std::fs::read(self.directive(&node.name, "aclfile")?).ok()?;
-        Some([login_line().into_bytes(), users].concat())
+        Some([login_line().as_bytes(), &squall_base::text::decode(&users)].concat())
     }
 
     /// Returns the last lines of a node's redis.conf.

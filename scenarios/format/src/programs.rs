@@ -198,8 +198,8 @@ impl Additions {
 /// Returns the option that runs a command, after a space.
 pub fn exec_option(zone: Option<&str>, command: &str) -> String {
     match zone {
-        None => format!(" --exec {}", quoted(command)),
-        Some(zone) => format!(" --exec-in {}", quoted(&format!("{zone}={command}"))),
+        None => format!(" --exec {}", shell_word(command)),
+        Some(zone) => format!(" --exec-in {}", shell_word(&format!("{zone}={command}"))),
     }
 }
 
@@ -211,13 +211,8 @@ pub fn last_line(script: &str) -> String {
         .map_or(script.trim().to_owned(), |(_, last)| format!("... {}", last.trim()))
 }
 
-fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "'\\''"))
-}
-
 /// Returns the text in quotes, if a shell would need them.
 pub fn shell_word(text: &str) -> String {
-    let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "-_./#+:".contains(letter));
-    // A shell would drop an empty word, and take a leading `#` for a comment.
-    if is_plain && !text.is_empty() && !text.starts_with('#') { text.to_owned() } else { quoted(text) }
+    // A NUL is left for the start of the program to refuse, so that messages can quote any text.
+    shlex::Quoter::new().allow_nul(true).quote(text).expect("only a NUL could be refused").into_owned()
 }

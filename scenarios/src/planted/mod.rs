@@ -77,7 +77,8 @@ impl PlantedBug {
 
     fn read(path: &Path) -> Result<PlantedBug, String> {
         let refuse = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-        let text = std::fs::read_to_string(path).map_err(|error| refuse(&error))?;
+        let bytes = std::fs::read(path).map_err(|error| refuse(&error))?;
+        let text = squall_base::text::decode_string(&bytes).map_err(|error| refuse(&error))?;
         let bug = toml::from_str(&text).map_err(|error| refuse(&error))?;
         let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         Ok(PlantedBug { name, bug })

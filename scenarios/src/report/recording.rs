@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use serde_json::Value;
+use squall_base::text::decode_string;
 use squall_sim::page::embedded_data;
 pub use squall_version::VERSION;
 
@@ -34,7 +35,7 @@ impl Recording {
     /// The text of the scenario, and the rest.
     pub(crate) fn read(path: &Path) -> Result<(String, Recording), String> {
         if !path.is_dir() {
-            let page = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
+            let page = read_text(path).map_err(|error| error.to_string())?;
             let data = embedded_data(&page)
                 .ok_or("this is no page of `squall run --report`, or it is incomplete")?;
             let text = data["scenario"]
@@ -43,7 +44,7 @@ impl Recording {
             return Ok((text.to_owned(), Recording::of(&data, &data["trace"])));
         }
         let read = |name: &str| {
-            std::fs::read_to_string(path.join(name)).map_err(|error| {
+            read_text(path.join(name)).map_err(|error| {
                 format!("{name}: {error}; name the folder of one seed, as --artefacts saves it")
             })
         };
@@ -80,4 +81,8 @@ impl Recording {
             }
         })
     }
+}
+
+fn read_text(path: impl AsRef<Path>) -> std::io::Result<String> {
+    decode_string(&std::fs::read(path)?)
 }

@@ -66,6 +66,31 @@ fn scenario_files_run_like_built_in_scenarios() {
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "a person writes these files")]
+fn a_scenario_and_its_page_run_in_utf16() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| directory.path().join(name).to_str().expect("a path of letters").to_owned();
+    let save_as_utf16 = |name: &str, content: &str| {
+        let bytes: Vec<u8> = format!("\u{feff}{content}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(path(name), bytes).expect("the file can be written");
+    };
+    save_as_utf16("users.acl", "user app on nopass ~* +@all\r\n");
+    let scenario = format!(
+        "title = 'café'\r\nnode = [{{ name = 'a' }}]\r\nserver.aclfile = '{}'\r\nfaults.duration = '1s'\r\n\
+         operator = [{{ at = '0s', do = 'send', node = 'a', words = ['ACL', 'DRYRUN', 'app', 'PING'] }}]\r\n\
+         expect = [{{ measure = 'unfinished-orders', at_most = 0 }}]\r\n",
+        path("users.acl")
+    );
+    save_as_utf16("mine.toml", &scenario);
+    let run = squall(&["run", &path("mine.toml"), "--report", &path("page.html")]);
+    assert!(run.status.success() && text(&run.stdout).contains("café"), "{run:?}");
+
+    save_as_utf16("page.html", &std::fs::read_to_string(path("page.html")).expect("the page is written"));
+    let replay = squall(&["run", &path("page.html")]);
+    assert!(text(&replay.stdout).contains("this is the same run"), "{replay:?}");
+}
+
+#[test]
 fn invalid_scenarios_exit_with_status_2() {
     let mistyped = squall(&["run", "primary-partitoin"]);
     assert_eq!(mistyped.status.code(), Some(2));
