@@ -12,7 +12,7 @@ use squall_scenario_format::file::Scenario;
 use squall_sim::{Action, Fault, InjectedFault, OpId, Operation, Outcome};
 
 use super::findings::Step;
-use super::lineage::{Execution, Fate, Lineage, Term};
+use super::provenance::{Execution, Fate, Provenance, Term};
 use crate::node_config::parsed_config;
 use crate::observed_run::ObservedRun;
 use crate::traffic::{Access, Command, Connection, Script, Traffic};
@@ -69,7 +69,7 @@ pub(super) struct Call<'a> {
 pub(super) struct Calls<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) record: &'a ObservedRun<'a>,
-    pub(super) lineage: Lineage<'a>,
+    pub(super) provenance: Provenance<'a>,
     /// The calls of all programs, in the order in which they were sent.
     pub(super) all: Vec<Call<'a>>,
     /// The ID of each program's first command. These IDs follow those of the operations of simulated clients.
@@ -158,8 +158,8 @@ pub(super) fn grouped<K: Ord, T>(
 
 impl<'a> Calls<'a> {
     pub(super) fn of(scenario: &'a Scenario, record: &'a ObservedRun<'a>) -> Calls<'a> {
-        let lineage = Lineage::of(scenario, record);
-        let mut calls = Calls { scenario, record, lineage, all: Vec::new(), first_ids: Vec::new() };
+        let provenance = Provenance::of(scenario, record);
+        let mut calls = Calls { scenario, record, provenance, all: Vec::new(), first_ids: Vec::new() };
         let mut next = record.client_operations as u64 + 1;
         for (number, program) in record.programs.iter().enumerate() {
             calls.first_ids.push(next);
@@ -200,7 +200,7 @@ impl<'a> Calls<'a> {
             // A blocking command takes effect when it is served. Earlier writes during its wait are not its
             // own.
             let from = if command.blocks_for.is_some() { to } else { begun };
-            let execution = self.lineage.execution(&link.peer, link.port, from, to);
+            let execution = self.provenance.execution(&link.peer, link.port, from, to);
             self.all.push(Call {
                 command,
                 id: self.id(program, position),
@@ -300,7 +300,7 @@ impl<'a> Calls<'a> {
         let has_run_unanswered = call.is_write()
             && call.reply.is_none()
             && call.arrived.is_some()
-            && self.lineage.shows_write(&call.execution);
+            && self.provenance.shows_write(&call.execution);
         call.has_written || has_run_unanswered
     }
 
@@ -308,7 +308,7 @@ impl<'a> Calls<'a> {
     pub(super) fn calm(&self) -> Mono {
         let faults = self.record.injected_faults.iter().map(|fault| fault.until.unwrap_or(fault.from));
         let orders = self.record.completed_orders.iter().map(|order| order.at);
-        faults.chain(orders).fold(self.lineage.last_turn(), Mono::max)
+        faults.chain(orders).fold(self.provenance.last_turn(), Mono::max)
     }
 
     pub(super) fn traffic(&self, program: usize) -> &'a Traffic {
@@ -401,7 +401,7 @@ impl<'a> Calls<'a> {
     /// The events by which a call's effect was lost, if it was.
     pub(super) fn loss_of(&self, call: &Call<'_>) -> Vec<Step> {
         let Some(term) = call.execution.term.filter(|_| call.is_lost()) else { return Vec::new() };
-        let mut steps = self.lineage.end_of(term, call.execution.at);
+        let mut steps = self.provenance.end_of(term, call.execution.at);
         let ends: Vec<Mono> = steps.iter().map(|step| step.at).collect();
         steps.extend(self.cause(ends.into_iter().min().unwrap_or(call.execution.at), &[term.0]));
         steps.extend(self.faults_at(call.execution.at, term.0));

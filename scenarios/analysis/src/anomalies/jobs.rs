@@ -14,7 +14,7 @@ use squall_sim::{Action, Answer, FinalData, OpId, Outcome};
 use super::calls::{Call, Calls, Key, add_operation, grouped};
 use super::findings::{Anomaly, Findings, counted};
 use super::judged::Question;
-use super::lineage::Fate;
+use super::provenance::Fate;
 use crate::traffic::claims::texts;
 use crate::traffic::queues::Job;
 use crate::traffic::{Access, shown};

@@ -23,7 +23,7 @@
 //!
 //! # The normal course
 //!
-//! 1. The final data is followed back through each promotion and restart (`lineage`).
+//! 1. The final data is followed back through each promotion and restart (`provenance`).
 //! 2. The commands of all programs become calls, each with its term and its fate (`calls`).
 //! 3. Each checker looks for one kind of harm, and adds to the [`Findings`]. Several of them translate calls
 //!    into the operations that the checkers of simulated clients read.
@@ -35,10 +35,10 @@ mod findings;
 mod identity;
 mod jobs;
 mod judged;
-mod lineage;
 mod locks;
 mod lost_updates;
 mod outages;
+mod provenance;
 mod reads;
 mod reenactment;
 mod retries;

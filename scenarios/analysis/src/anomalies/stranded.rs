@@ -12,7 +12,7 @@ use squall_sim::OpId;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
-use super::lineage::Fate;
+use super::provenance::Fate;
 use crate::traffic::claims::{OpenClaim, open_claims, redelivery_time};
 use crate::traffic::{MILLISECONDS, Traffic, shown};
 

@@ -3,7 +3,7 @@
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, counted};
 use super::judged::Question;
-use super::lineage::Fate;
+use super::provenance::Fate;
 
 const CONCLUSION: &str = "The node replied before the writes were safe. WAIT or a replication group \
     protects them in a failover, and `appendonly yes` with \

@@ -63,7 +63,7 @@ struct Ancestry<'a> {
     known_since: Mono,
 }
 
-pub(super) struct Lineage<'a> {
+pub(super) struct Provenance<'a> {
     tracks: BTreeMap<&'a str, Track>,
     /// The writes that are certainly in the final data.
     surely: Ancestry<'a>,
@@ -95,8 +95,8 @@ impl Track {
     }
 }
 
-impl<'a> Lineage<'a> {
-    pub(super) fn of(scenario: &Scenario, record: &'a ObservedRun<'a>) -> Lineage<'a> {
+impl<'a> Provenance<'a> {
+    pub(super) fn of(scenario: &Scenario, record: &'a ObservedRun<'a>) -> Provenance<'a> {
         let mut tracks: BTreeMap<&str, Track> = BTreeMap::new();
         for (node, log) in record.datasets {
             tracks.insert(
@@ -128,25 +128,25 @@ impl<'a> Lineage<'a> {
         }
         let has_migrations =
             scenario.is_managed() || scenario.cluster.is_some() && !scenario.operator.is_empty();
-        let mut lineage =
-            Lineage { tracks, surely: Ancestry::default(), possibly: Ancestry::default(), has_migrations };
+        let mut provenance =
+            Provenance { tracks, surely: Ancestry::default(), possibly: Ancestry::default(), has_migrations };
         let ancestry_of_final_data = |keeps_doubtful: bool| {
             let mut ancestry = Ancestry::default();
             for last in record.final_datasets {
-                lineage.follow(&last.node, keeps_doubtful, &mut ancestry);
+                provenance.follow(&last.node, keeps_doubtful, &mut ancestry);
             }
             ancestry
         };
         let surely = ancestry_of_final_data(false);
         let possibly = ancestry_of_final_data(true);
-        lineage.surely = surely;
-        lineage.possibly = possibly;
+        provenance.surely = surely;
+        provenance.possibly = possibly;
         // No write can be called lost without final data. Nor can it with sites, because another site may
         // have received a write that its own site has lost.
         if record.final_datasets.is_empty() || !scenario.sites.is_empty() {
-            lineage.possibly.known_since = FOR_EVER;
+            provenance.possibly.known_since = FOR_EVER;
         }
-        lineage
+        provenance
     }
 
     /// Follows the dataset of a final primary back. With `keeps_doubtful`, the writes between two samples count as
