@@ -11,7 +11,6 @@ use toml::Spanned;
 
 use crate::backups::{BackupJob, BackupStep};
 use crate::file::{Compatible, NodeSpec, Order, Scenario, Zone};
-use crate::measure_table::MeasureTable;
 use crate::names::Intervals;
 use crate::order::ServerFiles;
 use crate::programs::{ENDPOINT_NAMES, PROGRAM};

@@ -59,7 +59,6 @@ pub struct ProgramSpec {
 #[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, expecting = "a table such as { to = \"web:8000\", file = \"openapi.yaml\" }")]
 #[schemars(rename = "Load")]
-#[non_exhaustive]
 pub struct LoadSpec {
     /// The program that gets the requests, and its port: `web:8000`.
     pub to: String,

@@ -11,7 +11,6 @@ use squall_sim::OpId;
 
 /// How a run compares with that of another server.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Comparison {
     /// The run has recovered, and lost at most the last seconds of writes.
     NotNeeded,
@@ -54,7 +53,6 @@ impl fmt::Display for Comparison {
 
 /// The command with which a run has ended a reported refusal.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Remedy {
     /// The kind of the conflict, as the servers name it.
     pub kind: String,
@@ -103,7 +101,6 @@ pub struct Difference {
 
 /// The comparisons, the remedies and the differences of many seeds.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ComparisonTotals {
     /// By the name of the outcome.
     outcomes: BTreeMap<&'static str, Seeds>,

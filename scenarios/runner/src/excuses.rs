@@ -12,7 +12,6 @@ macro_rules! excuses {
         /// A reason for which a checker lets a violation pass. Each needs a pair of runs in `tests/suite/calibration`: one in
         /// which it is granted, and a similar one that still fails.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-        #[non_exhaustive]
         pub enum Excuse {
             $($excuse,)*
         }
@@ -68,7 +67,6 @@ excuses! {
 
 /// How often each excuse was granted in one run.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Excuses {
     /// An excuse that was never granted has no entry.
     counts: BTreeMap<Excuse, u64>,
@@ -112,7 +110,6 @@ impl Excuses {
 
 /// The excuses of many seeds.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ExcuseTotals {
     totals: BTreeMap<Excuse, Total>,
 }

@@ -8,7 +8,6 @@ use std::ops::AddAssign;
 
 /// What a checker asks about the traffic.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Question {
     /// What has passed over a connection to a server? The answers to all other questions depend on that.
     Connections,

@@ -66,9 +66,8 @@ impl ServerProgram {
 
     /// A configuration file without the settings of the testbed that this program is too old for.
     pub fn fit_config(&self, text: String) -> String {
-        // An earlier release of Squall would refuse `imitate`, and only the server beside this program is known to be none.
-        let is_this_build = ServerProgram::find("squall-server").is_ok_and(|own| own.path == self.path);
-        let is_kept = |line: &&str| is_this_build || !line.starts_with("imitate ");
+        // Only Squall knows `imitate`.
+        let is_kept = |line: &&str| self.is_squall || !line.starts_with("imitate ");
         let text: String = text.split_inclusive('\n').filter(is_kept).collect();
         if !self.is_before_redis_7() {
             return text;

@@ -130,7 +130,6 @@ pub struct RunRecord {
 
 /// What the check of `[[backup]]` has found.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct BackupVerdict {
     pub violations: Vec<String>,
     /// The backups that reported success, and the listed seconds that were restored.
