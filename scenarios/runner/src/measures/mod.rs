@@ -414,13 +414,13 @@ pub const MEASURES: &[Measure] = &[
     )
     .counted("time in which a node was computing does not count")
     .with_proof(|run| run.liveness().iter().flat_map(|found| found.late_replies.clone()).collect())
-    .of(Subject::Liveness)
+    .of(Subject::CLIENTS)
     .harm("replies late or missing")
     .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.replies)),
     measure("unjudged-replies", "operations that had no bound for their reply, as during a fault", |run| {
         run.of_liveness(|found| count(found.unjudged_replies))
     })
-    .of(Subject::Liveness),
+    .of(Subject::CLIENTS),
     measure(
         "hidden-outages",
         "times that clients failed for 5 s at a server that said it was healthy",
@@ -430,24 +430,23 @@ pub const MEASURES: &[Measure] = &[
         let signals = run.liveness().iter().filter_map(|found| found.signals.as_ref());
         signals.flat_map(|signals| signals.hidden_outages.clone()).collect()
     })
-    .of(Subject::Liveness)
+    .of(Subject::CLIENTS)
     .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.health)),
     measure("unjudged-outages", "the same where the network or slowness may have been the cause", |run| {
         run.of_liveness(|found| found.of_signals(|signals| signals.unjudged_outages))
     })
-    .of(Subject::Liveness)
+    .of(Subject::CLIENTS)
     .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.health)),
     measure(
         "false-alarms",
         "times that a server reported trouble for 5 s, although its clients were served",
         |run| run.of_liveness(|found| found.of_signals(|signals| signals.false_alarms)),
     )
-    .of(Subject::Liveness)
+    .of(Subject::CLIENTS)
     .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.health)),
     measure("needless-elections", "replicas that became primaries without a fault or an order", |run| {
         run.of_liveness(|found| count(found.needless_elections))
     })
-    .of(Subject::Liveness)
     .harm("needless elections")
     .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.roles)),
     measure(
@@ -456,14 +455,13 @@ pub const MEASURES: &[Measure] = &[
         |run| run.of_liveness(|found| Amount::Time(found.overload_after_trigger)),
     )
     .in_time()
-    .of(Subject::Liveness)
     .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.overload)),
     measure(
         "metastable-failures",
         "1 if that overload never ended, under a load that the nodes had carried before",
         |run| run.of_liveness(|found| count(found.is_metastable.into())),
     )
-    .of(Subject::Liveness)
+    .of(Subject::CLIENTS)
     .harm("metastable failures")
     .finding()
     .taken_from(|run, _| run.basis_of_liveness(|found| &found.bases.overload)),

@@ -23,8 +23,6 @@ pub enum Subject {
     OpenLoops,
     /// Clients of the proxy whose key shows the order of their writes.
     AppendsAtProxy,
-    /// Nodes whose work takes time, or impatient clients.
-    Liveness,
     /// Clients with one of these workloads.
     Work(fn(WorkloadKind) -> bool),
     /// The same, with a share of reads.
@@ -80,7 +78,6 @@ impl Subject {
             Subject::Programs => false,
             Subject::Sites => !scenario.sites.is_empty(),
             Subject::Cluster => scenario.cluster.is_some(),
-            Subject::Liveness => super::liveness::is_judged(scenario),
             _ => scenario.clients.iter().any(|group| self.is_about(&group.get_ref().work)),
         }
     }
@@ -88,9 +85,7 @@ impl Subject {
     /// Whether clients with this work give a scenario the subject.
     pub(super) fn is_about(self, work: &Workload) -> bool {
         match self {
-            Subject::Anything | Subject::Programs | Subject::Sites | Subject::Cluster | Subject::Liveness => {
-                false
-            }
+            Subject::Anything | Subject::Programs | Subject::Sites | Subject::Cluster => false,
             Subject::Users => work.own_user,
             Subject::Pipelines => work.is_pipelined(),
             Subject::OpenLoops => work.in_flight > 1 || work.open,
@@ -121,7 +116,6 @@ impl Subject {
             Subject::AppendsAtProxy => {
                 "clients of appends or lists with `proxy` and without `in_flight`".to_owned()
             }
-            Subject::Liveness => "`cpu_speed`, or impatient clients".to_owned(),
             Subject::Work(fits) => clients(fits),
             Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),
         }

@@ -20,18 +20,6 @@ use squall_sim::OpId;
 use crate::measures::basis::Basis;
 use crate::run::run_record::RunRecord;
 
-const MEASURE_NAMES: [&str; 9] = [
-    "hidden-outages",
-    "unjudged-outages",
-    "false-alarms",
-    "late-replies",
-    "overtaken-writes",
-    "unjudged-replies",
-    "needless-elections",
-    "metastable-failures",
-    "overload-after-trigger",
-];
-
 /// What the checker has found in a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Liveness {
@@ -65,17 +53,9 @@ pub(crate) struct Bases {
     pub(crate) health: Basis,
 }
 
-/// Whether liveness is judged. It is not in files that use none of the settings for load, whose verdicts thus stay as
-/// they were in earlier releases.
-pub(crate) fn is_judged(scenario: &Scenario) -> bool {
-    scenario.nodes.iter().any(|node| scenario.cpu_speed_of(node.get_ref()).is_some())
-        || scenario.clients.iter().any(|group| group.get_ref().work.is_impatient())
-        || MEASURE_NAMES.iter().any(|name| scenario.expects(name))
-}
-
 impl Liveness {
     pub(crate) fn check(scenario: &Scenario, record: &RunRecord) -> Option<Liveness> {
-        if !is_judged(scenario) || record.never_began() {
+        if record.never_began() {
             return None;
         }
         let mut found = Liveness::default();
