@@ -55,7 +55,8 @@ EVENTUALLY_SECONDS_MAX = 30
 POLL_SECONDS = 0.05
 
 FENCE = re.compile(
-    r"^(?P<comments>(?:<!-- test: [^\n]* -->\n)*)```(?P<language>\w*)\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL
+    r"^(?P<comments>(?:<!-- test: [^\n]* -->\n)*)```(?P<language>\w*)(?:,\w+)*\n(?P<text>.*?)^```$",
+    re.MULTILINE | re.DOTALL,
 )
 UNUSED_PORT = 6378
 # The ports that pages may use. Neighbours stay neighbours, for `{7000..7005}`.

@@ -50,11 +50,13 @@ impl DatagramQueue {
 
 impl SimHost {
     /// Sends a datagram to the machine that has its address.
+    #[doc(hidden)]
     pub fn send_datagram(&self, datagram: Datagram) {
         self.world().send_datagram(self.machine(), datagram);
     }
 
     /// The next datagram for any port. Until a process first asks, its machine refuses them.
+    #[doc(hidden)]
     pub fn poll_datagram(&self, context: &mut Context<'_>) -> Poll<Datagram> {
         let mut state = self.world().state();
         let queue = &mut state.machine(self.machine()).datagrams;

@@ -53,6 +53,7 @@ impl SimHost {
     }
 
     /// The changes of the wall clock so far. The next one wakes `waker`, in place of any earlier waker.
+    #[doc(hidden)]
     pub fn watch_clock(&self, waker: &Waker) -> ClockChanges {
         let mut state = self.world.state();
         let machine = state.machine(self.machine);
@@ -61,6 +62,7 @@ impl SimHost {
     }
 
     /// Like [`Host::connect`], which panics if a machine calls another one hundreds of times in a second.
+    #[doc(hidden)]
     pub fn connect_unlimited(
         &self,
         address: &Address,

@@ -70,6 +70,7 @@ mod handshake;
 mod held_output;
 mod history;
 mod host;
+#[doc(hidden)]
 pub mod junit;
 mod known_nodes;
 mod link;
@@ -77,8 +78,10 @@ mod machine;
 mod multiplexer;
 mod network_control;
 mod network_paths;
+#[doc(hidden)]
 pub mod page;
 mod quantity;
+#[doc(hidden)]
 pub mod random;
 mod session;
 mod stream;
@@ -93,20 +96,10 @@ mod world;
 pub use squall_clock::{Mono, Nanos};
 pub use squall_net as net;
 
-pub use any_client::AnyClient;
-pub use client::{CallError, Client, with_timeout};
-pub use clock::ClockChanges;
 pub use cluster_bus::{BusFault, BusMessage, Vote};
-pub use cluster_client::{ClusterClient, slot_of};
 pub use connection::{ConnectionId, TcpKeepalive};
-pub use datagram::Datagram;
 pub use disk::{DiskFault, DiskOp, SimDisk, SimFile, TornTail};
-pub use fault::{
-    Fault, FaultInjector, FaultPlan, FaultStep, InjectedFault, RandomPlanOptions, RoleResolver, UndoFault,
-    is_role,
-};
-#[doc(hidden)]
-pub use held_output::HeldOutput;
+pub use fault::{Fault, FaultPlan, FaultStep, RandomPlanOptions};
 pub use history::{
     Action, Answer, Dispatch, FailedAttempt, FinalData, History, ListAccess, OpId, Operation, Outcome,
     PipelinePlace,
@@ -114,15 +107,28 @@ pub use history::{
 pub use host::SimHost;
 pub use link::{Bursts, Latency, LinkChange, LinkSettings, LogNormal, Uniform};
 pub use machine::{MachineId, MachineStatus, Process, Program};
-pub use network_paths::NetworkPaths;
 pub use quantity::{Rate, Size, Span};
-pub use stream::{AcceptorTap, SimListener, SimStream};
-pub use testbed::{Testbed, TestbedHost};
+pub use stream::{SimListener, SimStream};
 pub use timeline::{Annotation, Message, StatusChange, Timeline};
 pub use trace::{TraceSink, TraceSummary};
-pub use workload::{
-    BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT, WRONG_RESULT,
-    Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key, database_of, is_denial,
-    pair_key, parse_appended,
-};
 pub use world::{Run, RunFailure, World, WorldOptions, run};
+
+// Only Squall's own testbed needs these, so they may change in any release.
+#[doc(hidden)]
+pub use {
+    any_client::AnyClient,
+    client::{CallError, Client, with_timeout},
+    clock::ClockChanges,
+    cluster_client::{ClusterClient, slot_of},
+    datagram::Datagram,
+    fault::{FaultInjector, InjectedFault, RoleResolver, UndoFault, is_role},
+    held_output::HeldOutput,
+    network_paths::NetworkPaths,
+    stream::AcceptorTap,
+    testbed::{Testbed, TestbedHost},
+    workload::{
+        BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT,
+        WRONG_RESULT, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key,
+        database_of, is_denial, pair_key, parse_appended,
+    },
+};

@@ -47,6 +47,7 @@ pub trait AcceptorTap {
 
 impl World {
     /// Shows `tap` what happens at the accepting end from now on. The run stays the same.
+    #[doc(hidden)]
     pub fn tap_acceptor(&self, id: ConnectionId, tap: Rc<dyn AcceptorTap>) {
         self.state().taps.insert(id.0, tap);
     }
@@ -54,11 +55,13 @@ impl World {
 
 impl SimStream {
     /// Its owner encrypts the data, and tells the tap the plain text itself.
+    #[doc(hidden)]
     pub fn set_encrypted(&mut self) {
         self.is_encrypted = true;
     }
 
     /// Calls `tell` with the tap of this end and the time, if there is a tap.
+    #[doc(hidden)]
     pub fn tell_tap(&self, tell: impl FnOnce(&dyn AcceptorTap, Mono)) {
         let tap = self.world.state().taps.get(&self.id.0).filter(|_| self.side == Side::Acceptor).cloned();
         if let Some(tap) = tap {

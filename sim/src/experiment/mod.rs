@@ -46,6 +46,7 @@ use crate::quantity::Span;
 use crate::trace::TraceSink;
 use crate::world::{Run, RunFailure, World, WorldOptions, run};
 
+#[doc(hidden)]
 pub use reduce::remove_parts;
 
 /// A test that runs with many seeds.

@@ -211,6 +211,7 @@ const PERIOD_MIN: Nanos = Nanos::from_millis(1);
 
 impl Fault {
     /// Fails if the fault names an unknown machine, or if its fields make no sense.
+    #[doc(hidden)]
     pub fn check(&self, world: &impl Testbed) -> Result<(), String> {
         let (left, right) = self.sides();
         for name in left.iter().chain(&right) {

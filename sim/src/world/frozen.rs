@@ -13,6 +13,7 @@ use crate::stream::SimStream;
 impl World {
     /// Pauses all processes, stops their wall clocks and cuts all paths. Scheduled actions are dropped, and existing
     /// connections deliver nothing more. A process that is resumed hears only [`World::connect_locally`].
+    #[doc(hidden)]
     pub fn freeze(&self) {
         let next = self.state().connections.next_id();
         self.state().frozen_before = Some(next);
@@ -26,6 +27,7 @@ impl World {
     }
 
     /// Connects to a port of the machine from that machine.
+    #[doc(hidden)]
     pub async fn connect_locally(&self, id: MachineId, port: u16) -> io::Result<SimStream> {
         SimHost::new(self, id).connect_unlimited(&Address { host: "localhost".to_owned(), port }).await
     }

@@ -14,11 +14,13 @@ pub(crate) struct ServerAccess {
 
 impl World {
     /// Says at which port the server of this machine listens.
+    #[doc(hidden)]
     pub fn set_server_port(&self, machine: &str, port: u16) {
         self.state().access.ports.insert(machine.to_owned(), port);
     }
 
     /// Sets what [`Testbed::login`](crate::Testbed::login) returns.
+    #[doc(hidden)]
     pub fn set_login(&self, user: Option<&str>) {
         self.state().access.login = user.map(str::to_owned);
     }
