@@ -9,7 +9,6 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
-use squall_sim::net::Host;
 use squall_sim::random::seeded_rng;
 
 use super::calls::Call;
