@@ -112,7 +112,7 @@ impl Report {
 
     fn liveness_row(&self) -> Option<(&'static str, String)> {
         let get = |name| self.measures.without_programs(name);
-        let unjudged = get("unjudged-replies").number()?;
+        let unjudged = get("unjudged-replies").number().filter(|_| self.operations > 0)?;
         let replies = match get("late-replies") {
             Amount::NotJudged => "replies not judged".to_owned(),
             late => {

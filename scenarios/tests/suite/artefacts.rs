@@ -21,19 +21,19 @@ fn junit_contains_failures_and_the_command_to_repeat_them() {
     ];
     insta::assert_snapshot!(junit(&runs), @r#"
     <?xml version="1.0" encoding="UTF-8"?>
-    <testsuites name="squall">
-      <testsuite name="one &amp; two" tests="3" failures="1" errors="1" time="0.750">
-        <testcase classname="one &amp; two" name="seed 1" time="0.250"/>
-        <testcase classname="one &amp; two" name="seed 2" time="0.250">
-          <failure message="lag is &lt;3 s">lag is &lt;3 s
-    and  more
+    <testsuites name="squall" tests="3" skipped="0" failures="1" errors="1">
+        <testsuite name="one &amp; two" tests="3" skipped="0" errors="1" failures="1" time="0.750">
+            <testcase name="seed 1" classname="one &amp; two" time="0.250"/>
+            <testcase name="seed 2" classname="one &amp; two" time="0.250">
+                <failure message="lag is &lt;3 s">lag is &lt;3 s
+    and more
     squall run one &amp; two --seed 2</failure>
-        </testcase>
-        <testcase classname="one &amp; two" name="seed 3" time="0.250">
-          <error message="boom">boom
+            </testcase>
+            <testcase name="seed 3" classname="one &amp; two" time="0.250">
+                <error message="boom�">boom�
     squall run one &amp; two --seed 3</error>
-        </testcase>
-      </testsuite>
+            </testcase>
+        </testsuite>
     </testsuites>
     "#);
 }

@@ -87,7 +87,7 @@ fn a_scenario_and_its_page_run_in_utf16() {
 
     save_as_utf16("page.html", &std::fs::read_to_string(path("page.html")).expect("the page is written"));
     let replay = squall(&["run", &path("page.html")]);
-    assert!(text(&replay.stdout).contains("this is the same run"), "{replay:?}");
+    assert!(text(&replay.stderr).contains("this is the same run"), "{replay:?}");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_run_of_many_seeds_writes_the_files_for_ci() {
     assert!(text(&run.stdout).contains("0 of 2 seeds passed"), "{}", text(&run.stdout));
     #[allow(clippy::disallowed_methods, reason = "a CI system reads what squall wrote")]
     let read = |path: String| text(&std::fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}")));
-    assert!(read(junit).contains("tests=\"2\" failures=\"2\""));
+    assert!(read(junit).contains("tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"2\""));
     for seed in [4, 6] {
         let file = |name: &str| read(format!("{kept}/strict-seed-{seed}/{name}"));
         let result: serde_json::Value = serde_json::from_str(&file("result.json")).expect("JSON");
@@ -154,7 +154,11 @@ fn several_scenarios_share_one_queue() {
     #[allow(clippy::disallowed_methods, reason = "a CI system reads what squall wrote")]
     let results = text(&std::fs::read(&junit).expect("squall wrote its results"));
     assert_eq!(results.matches("<testsuite name=").count(), 2, "{results}");
-    assert_eq!(results.matches("tests=\"2\" failures=\"0\"").count(), 2, "{results}");
+    assert_eq!(
+        results.matches("tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"0\"").count(),
+        2,
+        "{results}"
+    );
     let traced = squall(&["run", "chained-replicas", "primary-crash", "--trace", &junit]);
     assert_eq!(traced.status.code(), Some(2));
     assert!(text(&traced.stderr).contains("one scenario"), "{}", text(&traced.stderr));
