@@ -6,12 +6,11 @@ use std::ops::Range;
 
 use squall_net::Address;
 use squall_sim::is_role;
-use squall_sim::{PROXY_PORT, WorkKind};
+use squall_sim::{PROXY_PORT, WorkloadKind};
 use toml::Spanned;
 
 use crate::backups::{BackupJob, BackupStep};
 use crate::file::{Compatible, NodeSpec, Order, Scenario, Zone};
-use crate::measure_table::MeasureTable;
 use crate::names::Intervals;
 use crate::order::ServerFiles;
 use crate::programs::{ENDPOINT_NAMES, PROGRAM};
@@ -55,17 +54,8 @@ impl Scenario {
             scenario.form_group();
         }
         scenario.set_duration();
-        scenario.rename_measures(rules);
         Checker { file, text, scenario: &scenario, rules }.check()?;
         Ok(scenario)
-    }
-
-    /// Replaces old names of measures by their current ones.
-    fn rename_measures(&mut self, measures: &dyn MeasureTable) {
-        for expectation in &mut self.expectations {
-            let expectation = expectation.get_mut();
-            expectation.measure = measures.current_name(&expectation.measure).to_owned();
-        }
     }
 
     /// Returns the names of all machines: nodes, sentinels, clients, programs, operator and observer.
@@ -85,7 +75,7 @@ impl Scenario {
     /// Returns the redis.conf of a node.
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
-        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkKind::KeyspaceEvents) {
+        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::KeyspaceEvents) {
             text.push_str("notify-keyspace-events KA\n");
         }
         text.push_str(&self.management_config(node));

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use serde_json::Value;
+use squall_base::text::decode_string;
 use squall_sim::page::embedded_data;
 pub use squall_version::VERSION;
 
@@ -23,9 +24,6 @@ pub struct Recording {
     server: Option<String>,
     /// Hashes of what its guests have read.
     inputs: Value,
-    /// Whether the run had guests whose threads shared one stream of entropy, as in earlier versions. Recordings of
-    /// those versions are recognized by their lack of the field `anomalies`.
-    pub(crate) has_shared_entropy: bool,
 }
 
 impl Recording {
@@ -37,7 +35,7 @@ impl Recording {
     /// The text of the scenario, and the rest.
     pub(crate) fn read(path: &Path) -> Result<(String, Recording), String> {
         if !path.is_dir() {
-            let page = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
+            let page = read_text(path).map_err(|error| error.to_string())?;
             let data = embedded_data(&page)
                 .ok_or("this is no page of `squall run --report`, or it is incomplete")?;
             let text = data["scenario"]
@@ -46,7 +44,7 @@ impl Recording {
             return Ok((text.to_owned(), Recording::of(&data, &data["trace"])));
         }
         let read = |name: &str| {
-            std::fs::read_to_string(path.join(name)).map_err(|error| {
+            read_text(path.join(name)).map_err(|error| {
                 format!("{name}: {error}; name the folder of one seed, as --artefacts saves it")
             })
         };
@@ -65,7 +63,6 @@ impl Recording {
             trace_hash: text(trace_hash),
             server: text(&data["server"]),
             inputs: data["inputs"].clone(),
-            has_shared_entropy: data["inputs"].is_object() && data.get("anomalies").is_none(),
         }
     }
 
@@ -84,4 +81,8 @@ impl Recording {
             }
         })
     }
+}
+
+fn read_text(path: impl AsRef<Path>) -> std::io::Result<String> {
+    decode_string(&std::fs::read(path)?)
 }

@@ -21,11 +21,7 @@ fn the_help_text_contains_examples() {
     let names = text(&squall(&["list", "--names"]).stdout);
     assert!(names.lines().all(|name| !name.contains(' ')), "{names}");
     assert!(text(&squall(&["measures"]).stdout).contains("lost-window"));
-    assert_eq!(
-        squall(&["probes"]).stdout,
-        squall(&["marks"]).stdout,
-        "the old name of the command still works"
-    );
+    assert!(text(&squall(&["probes"]).stdout).contains("full-sync-served"));
 }
 
 #[test]
@@ -46,7 +42,11 @@ fn json_holds_every_measure() {
     let measures = report["measures"].as_object().expect("measures by name");
     for measure in squall_scenarios::MEASURES {
         assert!(measures.contains_key(measure.name), "{}", measure.name);
-        assert_eq!(measures.get(measure.old_name.unwrap_or(measure.name)), measures.get(measure.name));
+    }
+    assert_eq!(measures.len(), squall_scenarios::MEASURES.len());
+    assert!(measures["peak-lag"].as_f64() > Some(0.0), "{report}");
+    for without_subject in ["moved-slots", "site-lag", "mutual-exclusion-violations", "doubled-writes"] {
+        assert!(measures[without_subject].is_null(), "{without_subject}: {report}");
     }
     let lag = report["lag"]["nodes"]["b"].as_array().expect("the lag of b over time");
     assert!(lag.len() > 100 && lag.iter().any(|point| point[1].as_u64() > Some(1 << 20)), "{}", lag.len());
@@ -63,6 +63,31 @@ fn scenario_files_run_like_built_in_scenarios() {
     let run = squall(&["run", path.to_str().expect("a path of letters")]);
     assert_eq!(run.status.code(), Some(1));
     assert!(text(&run.stdout).contains("at least 900.000 s expected"), "{}", text(&run.stdout));
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "a person writes these files")]
+fn a_scenario_and_its_page_run_in_utf16() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = |name: &str| directory.path().join(name).to_str().expect("a path of letters").to_owned();
+    let save_as_utf16 = |name: &str, content: &str| {
+        let bytes: Vec<u8> = format!("\u{feff}{content}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(path(name), bytes).expect("the file can be written");
+    };
+    save_as_utf16("users.acl", "user app on nopass ~* +@all\r\n");
+    let scenario = format!(
+        "title = 'café'\r\nnode = [{{ name = 'a' }}]\r\nserver.aclfile = '{}'\r\nfaults.duration = '1s'\r\n\
+         operator = [{{ at = '0s', do = 'send', node = 'a', words = ['ACL', 'DRYRUN', 'app', 'PING'] }}]\r\n\
+         expect = [{{ measure = 'unfinished-orders', at_most = 0 }}]\r\n",
+        path("users.acl")
+    );
+    save_as_utf16("mine.toml", &scenario);
+    let run = squall(&["run", &path("mine.toml"), "--report", &path("page.html")]);
+    assert!(run.status.success() && text(&run.stdout).contains("café"), "{run:?}");
+
+    save_as_utf16("page.html", &std::fs::read_to_string(path("page.html")).expect("the page is written"));
+    let replay = squall(&["run", &path("page.html")]);
+    assert!(text(&replay.stderr).contains("this is the same run"), "{replay:?}");
 }
 
 #[test]
@@ -95,7 +120,7 @@ fn a_run_of_many_seeds_writes_the_files_for_ci() {
     assert!(text(&run.stdout).contains("0 of 2 seeds passed"), "{}", text(&run.stdout));
     #[allow(clippy::disallowed_methods, reason = "a CI system reads what squall wrote")]
     let read = |path: String| text(&std::fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}")));
-    assert!(read(junit).contains("tests=\"2\" failures=\"2\""));
+    assert!(read(junit).contains("tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"2\""));
     for seed in [4, 6] {
         let file = |name: &str| read(format!("{kept}/strict-seed-{seed}/{name}"));
         let result: serde_json::Value = serde_json::from_str(&file("result.json")).expect("JSON");
@@ -129,7 +154,11 @@ fn several_scenarios_share_one_queue() {
     #[allow(clippy::disallowed_methods, reason = "a CI system reads what squall wrote")]
     let results = text(&std::fs::read(&junit).expect("squall wrote its results"));
     assert_eq!(results.matches("<testsuite name=").count(), 2, "{results}");
-    assert_eq!(results.matches("tests=\"2\" failures=\"0\"").count(), 2, "{results}");
+    assert_eq!(
+        results.matches("tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"0\"").count(),
+        2,
+        "{results}"
+    );
     let traced = squall(&["run", "chained-replicas", "primary-crash", "--trace", &junit]);
     assert_eq!(traced.status.code(), Some(2));
     assert!(text(&traced.stderr).contains("one scenario"), "{}", text(&traced.stderr));
