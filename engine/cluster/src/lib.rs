@@ -77,7 +77,6 @@ mod management;
 mod member;
 mod members;
 mod nodes_conf;
-mod old_names;
 mod options;
 mod partial_mesh;
 mod probes;

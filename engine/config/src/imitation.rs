@@ -9,7 +9,6 @@ const REDIS_STREAM_BLOCK_BYTES: u64 = 1 << 20;
 
 /// A release that can be imitated. Each one is compared with the real server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Imitated {
     Redis8_10,
     Valkey9_1,
@@ -17,7 +16,6 @@ pub enum Imitated {
 
 /// Why a value is freed. Redis has a parameter for each cause, which moves that work to another thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Freeing {
     Del,
     Overwrite,

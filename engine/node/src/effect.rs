@@ -48,8 +48,6 @@ pub struct Restart {
     pub delay: Nanos,
     /// Whether data and the current configuration are kept.
     pub is_orderly: bool,
-    /// Always false. The field remains because release 0.2.0 has it.
-    pub reshards: bool,
 }
 
 /// An open file, named by the node.

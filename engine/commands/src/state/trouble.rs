@@ -2,7 +2,6 @@
 
 /// Why a server is not healthy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Trouble {
     pub impact: Impact,
     /// A sentence for the operator.
@@ -11,7 +10,6 @@ pub struct Trouble {
 
 /// What a trouble means for clients, from the mildest to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Impact {
     /// The server serves its clients, but a rolling update has to wait for it. READY fails.
     Unsettled = 1,

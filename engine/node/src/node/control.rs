@@ -456,7 +456,7 @@ impl ProcessControl for Subsystems {
     }
 
     fn debug_restart(&mut self, engine: &mut Engine, session: &mut Session, orderly: bool, delay: Nanos) {
-        let restart = Restart { delay, is_orderly: orderly, reshards: false };
+        let restart = Restart { delay, is_orderly: orderly };
         shutdown::begin(engine, self, ShutdownOptions::default(), Some(restart), Some(session.id));
     }
 }

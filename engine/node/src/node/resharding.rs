@@ -41,10 +41,6 @@ impl Node {
         Node { engine, subsystems }
     }
 
-    /// Does nothing. Release 0.2.0 needed it to divide a promoted replica into shards.
-    #[deprecated(note = "a promoted replica keeps its threads, and goes on")]
-    pub fn exit_at_promotion(&mut self) {}
-
     /// Takes the data of a reader that has loaded it, or of a node that has exited.
     pub fn take_part(&mut self) -> Part {
         let Node { engine, subsystems } = self;

@@ -30,7 +30,6 @@ pub(super) struct DbStats {
 /// The kinds of data that a database has ever held, whether a command, a file or another server has brought them.
 /// No flag is cleared, so a caller that looks only now and then also learns of keys that are gone again.
 #[derive(Clone, Copy, Default, Debug)]
-#[non_exhaustive]
 pub struct HeldKinds {
     /// A JSON document, a time series, a probabilistic type, an array or a vector set.
     pub module_types: bool,
