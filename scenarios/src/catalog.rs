@@ -49,7 +49,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "drawn-faults",
     "io-threads",
     "rounds",
-    "shards-after-a-promotion",
+    "threads-after-a-promotion",
     "group-primary-partition",
     "cluster-of-groups",
     "split-brain-transactions",

@@ -13,9 +13,6 @@ use crate::{Config, Parameter, command_line, compression, modules, password_file
 /// The value of a `save` directive without arguments.
 const NOTHING: &[&[u8]] = &[b""];
 
-/// The key in `Config::stored` for [`Config::replicaof_outlives_rewrite`].
-const REPLICAOF_OUTSIDE_FILE: &str = "replicaof outside the file";
-
 /// Maximum nesting of `include`.
 const INCLUDE_DEPTH_MAX: usize = 16;
 /// A file that includes itself several times has many more.
@@ -98,7 +95,7 @@ impl ConfigReader {
     }
 }
 
-/// Short forms for programs that embed the server. It checks their `user` lines when it starts.
+/// Short forms without [`CommandChecks`]. The server checks the `user` lines when it starts.
 impl Config {
     pub fn from_command_line(args: &[String], read: ReadFiles<'_>) -> Result<Config, ConfigError> {
         ConfigReader::default().command_line(args, read)
@@ -110,15 +107,6 @@ impl Config {
 
     pub fn from_text(file: &str, text: &[u8]) -> Result<Config, ConfigError> {
         ConfigReader::default().text(file, text)
-    }
-}
-
-impl Config {
-    /// Whether `replicaof` was given where CONFIG REWRITE cannot change it: on the command line, on standard
-    /// input, or in an included file.
-    #[doc(hidden)]
-    pub fn replicaof_outlives_rewrite(&self) -> bool {
-        self.stored.contains_key(REPLICAOF_OUTSIDE_FILE)
     }
 }
 
@@ -321,7 +309,7 @@ impl Loader {
         // `config_file` is set when the main file has been read to its end.
         let is_outside_file = depth > 0 || !self.config.config_file.is_empty();
         if parameter.name == "replicaof" && is_outside_file {
-            self.config.stored.insert(REPLICAOF_OUTSIDE_FILE, String::new());
+            self.config.replicaof_outlives_rewrite = true;
         }
         // `save ""` removes all save points.
         let is_save = parameter.name == "save";

@@ -25,11 +25,11 @@ pub enum Freeing {
 }
 
 impl Imitated {
-    fn parse(name: &str) -> Option<Imitated> {
-        match name {
-            "redis-8.10" => Some(Imitated::Redis8_10),
-            "valkey-9.1" => Some(Imitated::Valkey9_1),
-            _ => None,
+    /// The release's name, as `imitate` takes it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Imitated::Redis8_10 => "redis-8.10",
+            Imitated::Valkey9_1 => "valkey-9.1",
         }
     }
 
@@ -52,14 +52,9 @@ impl Imitated {
 }
 
 impl Config {
-    /// The release that `imitate` names.
-    pub fn imitated(&self) -> Option<Imitated> {
-        Imitated::parse(self.stored.get("imitate")?)
-    }
-
     /// Whether this server imitates one that sends the stream of a full sync beside the dataset.
     pub fn imitates_sync_channel(&self) -> bool {
-        self.imitated().is_some_and(|imitated| self.is_on(imitated.channel_parameter()))
+        self.imitated.is_some_and(|imitated| self.is_on(imitated.channel_parameter()))
     }
 
     /// How many bytes of the stream the imitated replica would buffer during a full sync. Zero without a separate channel.
@@ -67,7 +62,7 @@ impl Config {
         if !self.imitates_sync_channel() {
             return 0;
         }
-        let is_redis = self.imitated() == Some(Imitated::Redis8_10);
+        let is_redis = self.imitated == Some(Imitated::Redis8_10);
         let own_limit = self.stored.get("replica-full-sync-buffer-limit").and_then(|text| text.parse().ok());
         let own_limit = own_limit.filter(|bytes| is_redis && *bytes > 0);
         // Unlike a primary's limit, this one is not raised to the size of the backlog.
@@ -81,14 +76,14 @@ impl Config {
     /// Whether this server imitates a replica that keeps the dataset of its last full sync in its snapshot file, even
     /// without save points.
     pub fn imitates_sync_file(&self) -> bool {
-        self.imitated().is_some()
+        self.imitated.is_some()
             && self.repl_diskless_load == crate::DisklessLoad::Disabled
             && !self.is_on("rdb-del-sync-files")
     }
 
     /// Whether this server imitates one that serves nobody while it frees a value.
     pub fn imitates_blocking_free(&self, cause: Freeing) -> bool {
-        self.imitated().is_some()
+        self.imitated.is_some()
             && !match cause {
                 Freeing::Del => self.is_on("lazyfree-lazy-user-del"),
                 Freeing::Overwrite => self.lazyfree_lazy_server_del,
@@ -107,16 +102,17 @@ impl Config {
 /// The name of an [`Imitated`] release, or an empty text.
 pub(crate) struct ImitatedName;
 
-impl Kind<String> for ImitatedName {
-    fn parse(&self, words: Words<'_>) -> Result<String, String> {
+impl Kind<Option<Imitated>> for ImitatedName {
+    fn parse(&self, words: Words<'_>) -> Result<Option<Imitated>, String> {
         let name = Text.parse(words)?.to_ascii_lowercase();
-        if !name.is_empty() && Imitated::parse(&name).is_none() {
+        let release = [Imitated::Redis8_10, Imitated::Valkey9_1].into_iter().find(|it| it.name() == name);
+        if release.is_none() && !name.is_empty() {
             return Err("argument must be redis-8.10 or valkey-9.1".to_owned());
         }
-        Ok(name)
+        Ok(release)
     }
 
-    fn show(&self, value: &String) -> String {
-        value.clone()
+    fn show(&self, release: &Option<Imitated>) -> String {
+        release.map_or("", Imitated::name).to_owned()
     }
 }

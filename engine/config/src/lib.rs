@@ -1,11 +1,11 @@
-//! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` and `later.rs`
-//! for those with an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
+//! The configuration: the typed [`Config`], and a table with one row per parameter (`parameters.rs` for those with
+//! an effect, `stored.rs` for the others). CONFIG, redis.conf, the command line and CONFIG REWRITE all use it.
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`, `server_release`: types of values;
 //! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
 //! - `imitation`: what changes while the server imitates Redis or Valkey;
 //! - `tls`: groups of parameters that are applied together;
-//! - `threads`: their number, under its three names; `shards`: several nodes of a cluster in one server;
+//! - `threads`: their number, which may follow the cores; `shards`: several nodes of a cluster in one server;
 //! - `file`: the syntax of redis.conf; `command_line`: options; `encoding`: text encodings of files;
 //! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
 //! - `rewrite`: updates a file and keeps its comments and order.
@@ -20,7 +20,6 @@ mod events;
 pub mod file;
 pub mod imitation;
 pub mod kinds;
-mod later;
 mod memory_limit;
 pub mod modules;
 mod parameters;
@@ -48,9 +47,9 @@ pub use command_line::{HIDDEN, shown_arguments};
 pub use events::{EventClass, EventClasses};
 pub use file::{CommandChecks, ConfigError, ConfigReader};
 pub use kinds::{MemoryShare, Words};
-use later::LATER;
 pub use parameters::Config;
 use parameters::PARAMETERS;
+pub use password_files::PasswordFiles;
 pub use series::{CompactionPolicy, DefaultRule};
 pub use shards::Shard;
 pub use sites::SitePeer;
@@ -123,7 +122,7 @@ impl Parameter {
     /// All parameters: first those with an effect, then the others.
     pub fn all() -> &'static [Parameter] {
         static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
-            let mut all = [PARAMETERS, LATER, STORED].concat();
+            let mut all = [PARAMETERS, STORED].concat();
             // A row of the table sets one field, which cannot hold a percentage or `auto`.
             for parameter in &mut all {
                 match parameter.name {

@@ -1,7 +1,5 @@
 //! The parameters that are fields of `Config`: field, type, default, name, value type and properties. Names and defaults are
 //! those of Redis 8.2, or of Valkey for parameters that only Valkey has. Those without effect are in `stored.rs`.
-//!
-//! Add no row here: a further field would break the struct literals of programs. New parameters go into `later.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +8,12 @@ use squall_store::time_series::DuplicatePolicy;
 use crate::choices::*;
 use crate::compression::SnapshotCompression;
 use crate::events::*;
+use crate::imitation::{Imitated, ImitatedName};
 use crate::kinds::*;
+use crate::password_files::PasswordFiles;
 use crate::series::*;
-use crate::shards::{Shard, ShardCount};
+use crate::server_release::ReleaseName;
+use crate::shards::Shard;
 use crate::sites::*;
 use crate::values::*;
 use crate::{Parameter, Properties, Property};
@@ -27,7 +28,7 @@ macro_rules! parameters {
             $( $(#[doc = $meaning])* pub $field: $type, )*
             /// The absolute path of the configuration file, or empty.
             pub config_file: String,
-            /// Values of the parameters that have no field, if they were set: those without effect, and those added after 0.2.0.
+            /// The values of the parameters without effect, if they were set.
             pub stored: BTreeMap<&'static str, String>,
             /// The parameters that arguments of `loadmodule` lines have set.
             pub set_by_module_arguments: BTreeSet<&'static str>,
@@ -40,6 +41,19 @@ macro_rules! parameters {
             pub ignored_lines: Vec<String>,
             /// Set for each node of a server with several shards.
             pub shard: Option<Shard>,
+            /// Whether `threads` is `auto`. `io_threads` always holds the number that is in force.
+            pub has_automatic_threads: bool,
+            /// How many cores the process may use, as given to [`Config::set_cores`].
+            pub cores: usize,
+            /// The share of the memory limit, if `maxmemory` was given as one. `maxmemory_bytes` always holds bytes.
+            pub maxmemory_percent: Option<u8>,
+            /// The bytes that the process may use, as given to [`Config::set_memory_limit`].
+            pub memory_limit: Option<u64>,
+            /// The files from which passwords were read.
+            pub password_files: PasswordFiles,
+            /// Whether `replicaof` was given where CONFIG REWRITE cannot change it: on the command line, on standard
+            /// input, or in an included file.
+            pub replicaof_outlives_rewrite: bool,
         }
 
         impl Default for Config {
@@ -53,6 +67,12 @@ macro_rules! parameters {
                     renamed_commands: Vec::new(),
                     ignored_lines: Vec::new(),
                     shard: None,
+                    has_automatic_threads: false,
+                    cores: 1,
+                    maxmemory_percent: None,
+                    memory_limit: None,
+                    password_files: PasswordFiles::default(),
+                    replicaof_outlives_rewrite: false,
                 }
             }
         }
@@ -217,12 +237,18 @@ parameters! {
     syslog_facility: SyslogFacility = SyslogFacility::Local0, "syslog-facility", OneOf, Immutable;
     /// Number of threads, including the command thread; `auto` is one for each usable core. The others do the clients' I/O and TLS, and share heavy requests.
     io_threads: u32 = 1, "io-threads" ("threads"), Integer::within(1, 128);
-    /// In a cluster, the number of nodes in this server, each with a thread. Elsewhere, another name for `threads`. Squall only.
-    shards: Option<u16> = Some(1), "shards", ShardCount, Immutable;
+    /// In a cluster, the number of nodes in this server, each with a thread. Squall only.
+    shards: u16 = 1, "shards", Integer::within(1, 128), Immutable;
     /// In a cluster, the first of the ports at which other nodes reach the shards; 0 is the one after `port`. Squall only.
     shards_port: u16 = 0, "shards-port", PORT, Immutable;
     /// Elements from which a read runs off the command thread, if `threads` is above 1. Squall only.
     slow_read_elements_min: u32 = 5_000, "slow-read-min-elements", Integer::from(1);
+    /// Estimated microseconds from which a request may run side by side with others, if `threads` is above 1; 0 takes every request that can. Squall only.
+    heavy_request_us_min: u32 = 10, "heavy-request-min-us", COUNT;
+    /// Percent of a core that one worker thread may use before clients are spread over more workers; 0 always spreads them over all. Squall only.
+    worker_busy_percent: u32 = 30, "worker-busy-percent", Integer::within(0, 100);
+    /// For the testbed: stall and resynchronise where `redis-8.10` or `valkey-9.1` would. Squall only.
+    imitated: Option<Imitated> = None, "imitate", ImitatedName, Immutable;
     /// Turn transparent huge pages off. With `no`, the server asks Linux for them.
     disable_thp: bool = true, "disable-thp", YesNo, Immutable;
     /// Seconds that a primary waits at shutdown for its replicas to catch up.
@@ -324,6 +350,10 @@ parameters! {
     rdbcompression: bool = true, "rdbcompression", SnapshotCompression;
     /// Write a CRC-64 at the end of snapshots, and verify it when loading.
     rdbchecksum: bool = true, "rdbchecksum", YesNo, Immutable;
+    /// The server that has to read this one's files and DUMP payloads, such as `redis-7.2`, `redis-stack-8.10` or `valkey-9.1`. A replica that does not say what it is counts as that server too. Squall only.
+    compatible_with: String = String::new(), "compatible-with", ReleaseName;
+    /// For a reader that is neither named by `compatible-with` nor known otherwise: write three rare lengths as Redis before 8.8 and Valkey before 9.1 need them. Squall only.
+    rdb_listpack_padding: bool = true, "rdb-listpack-padding", YesNo;
     /// Sync a snapshot repeatedly while it is written, not only at its end.
     rdb_save_incremental_fsync: bool = true, "rdb-save-incremental-fsync", YesNo;
     /// For tests: microseconds of delay for each key that is saved; -N means 1/N.
@@ -390,6 +420,8 @@ parameters! {
     group_members: Vec<(String, u16)> = Vec::new(), "group-members", GroupMembers, Immutable;
     /// Election timeout and length of the primary's lease in a group, in milliseconds. Squall only.
     group_timeout_ms: u64 = 400, "group-timeout", Integer::within(50, 60_000), Immutable;
+    /// Milliseconds for which a member of a group counts as alive while one command keeps it busy; 0 lets `group-timeout` alone decide. Squall only.
+    group_busy_timeout_ms: u64 = 10_000, "group-busy-timeout", Integer::within(0, 3_600_000), Immutable;
     /// Name under which Sentinel-aware clients ask a group for its primary. Squall only.
     group_name: String = "mymaster".into(), "group-name", Text, Immutable;
     /// Additional port on which a member of a group presents itself as a Sentinel; 0 for none. Squall only.
@@ -434,6 +466,8 @@ parameters! {
     repl_diskless_sync_max_replicas: u32 = 0, "repl-diskless-sync-max-replicas", COUNT;
     /// Refuse a full sync from a primary with another dataset, such as one that restarted empty. Squall only.
     replica_keep_dataset: bool = true, "replica-keep-dataset", YesNo;
+    /// Keep the role from REPLICAOF and FAILOVER through restarts, until `replicaof` is edited. Squall only.
+    remember_role: bool = true, "remember-role", YesNo, Immutable;
     /// `flush-before-load` drops a replica's data before a full sync. All other values keep it until the end.
     repl_diskless_load: DisklessLoad = DisklessLoad::Disabled, "repl-diskless-load", OneOf;
     /// Refuse writes with fewer replicas than this within `min-replicas-max-lag`; 0 for never.

@@ -1,14 +1,12 @@
 //! Passwords that were read from files. The configuration remembers where each came from, so that whatever the server
 //! writes names the file and not the password. A copy would reveal the password, and would stay valid when the file
 //! changes.
-//!
-//! `Config` can get no further field, so the paths are kept in `Config::stored`, under names that no parameter has.
+
+use std::collections::BTreeMap;
 
 use squall_base::password_hash;
 
 use crate::Config;
-use crate::rewrite::quoted_rule;
-use crate::words::{split_words, words_of};
 
 /// The parameters that can be read from a file, each with the directive that does so.
 pub(crate) const DIRECTIVES: [(&str, &str); 2] =
@@ -17,12 +15,18 @@ pub(crate) const DIRECTIVES: [(&str, &str); 2] =
 /// What the rule of a `user` line begins with that names a file.
 pub(crate) const RULE_PREFIX: &[u8] = b"password-file=";
 
-/// The entry of `Config::stored` with a line for each [`UserPassword`].
-const OF_USERS: &str = "user password-file";
-
 const DEFAULT_USER: &[u8] = b"default";
 
+/// The files from which a configuration has its passwords.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PasswordFiles {
+    /// The path for each directive of [`DIRECTIVES`] that is in force.
+    of_directives: BTreeMap<&'static str, String>,
+    of_users: Vec<UserPassword>,
+}
+
 /// A password of a user, and its file.
+#[derive(Clone, Debug, PartialEq)]
 struct UserPassword {
     user: Vec<u8>,
     /// The ACL rule that adds the password by its hash.
@@ -37,8 +41,7 @@ impl Config {
 
     /// Whether any password was read from a file.
     pub fn has_password_files(&self) -> bool {
-        let has_parameter = DIRECTIVES.iter().any(|(_, directive)| self.stored.contains_key(directive));
-        has_parameter || self.stored.contains_key(OF_USERS)
+        self.password_files != PasswordFiles::default()
     }
 
     /// The ACL rules that add the passwords which a user has from files, by their hashes.
@@ -48,26 +51,25 @@ impl Config {
 
     /// The file that a parameter was read from.
     pub(crate) fn password_file(&self, parameter: &str) -> Option<&str> {
-        self.stored.get(directive_of(parameter)?).map(String::as_str)
+        self.password_files.of_directives.get(directive_of(parameter)?).map(String::as_str)
     }
 
     /// Notes the file that a parameter was read from, or that it has none.
     pub(crate) fn set_password_file(&mut self, parameter: &str, path: Option<&[u8]>) {
         let Some(directive) = directive_of(parameter) else { return };
+        let paths = &mut self.password_files.of_directives;
         match path {
-            Some(path) => self.stored.insert(directive, String::from_utf8_lossy(path).into_owned()),
-            None => self.stored.remove(directive),
+            Some(path) => paths.insert(directive, String::from_utf8_lossy(path).into_owned()),
+            None => paths.remove(directive),
         };
     }
 
     /// Notes the file of a user's password. Returns the rule that adds the password.
     pub(crate) fn add_password_file(&mut self, user: &[u8], password: &[u8], path: &[u8]) -> Vec<u8> {
         let rule = hash_rule(password);
-        let line = [user, &rule, path].map(quoted_rule).join(" ");
-        let lines = self.stored.entry(OF_USERS).or_default();
-        if !lines.lines().any(|known| known == line) {
-            lines.push_str(&line);
-            lines.push('\n');
+        let password = UserPassword { user: user.to_vec(), hash_rule: rule.clone(), path: path.to_vec() };
+        if !self.password_files.of_users.contains(&password) {
+            self.password_files.of_users.push(password);
         }
         rule
     }
@@ -105,8 +107,7 @@ impl Config {
     }
 
     fn passwords_of(&self, user: &[u8]) -> Vec<UserPassword> {
-        let lines = self.stored.get(OF_USERS).map_or("", String::as_str).lines();
-        let mut passwords: Vec<UserPassword> = lines.filter_map(UserPassword::parse).collect();
+        let mut passwords = self.password_files.of_users.clone();
         if let Some(path) = self.password_file("requirepass")
             && !self.requirepass.is_empty()
         {
@@ -115,14 +116,6 @@ impl Config {
         }
         passwords.retain(|password| password.user == user);
         passwords
-    }
-}
-
-impl UserPassword {
-    fn parse(line: &str) -> Option<UserPassword> {
-        let (buffer, ranges) = split_words(line.as_bytes())?;
-        let [user, hash_rule, path] = words_of(&buffer, &ranges)[..] else { return None };
-        Some(UserPassword { user: user.to_vec(), hash_rule: hash_rule.to_vec(), path: path.to_vec() })
     }
 }
 

@@ -74,8 +74,6 @@ fn write_parameter(out: &mut Vec<u8>, parameter: &Parameter, config: &Config) {
         name if config.password_file(name).is_some() => {}
         // Without a primary, the line is removed.
         "replicaof" if value.is_empty() => {}
-        // A line of its own would override a later edit of `shards`.
-        "io-threads" if config.are_threads_set_by_shards() => {}
         // The cluster's manager assigns the group, and group.conf remembers it.
         "group-members" if config.cluster_groups => {}
         "save" if !config.save.is_empty() => {

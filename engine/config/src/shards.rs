@@ -3,10 +3,7 @@
 
 use squall_store::{SLOT_COUNT, Slot};
 
-use crate::kinds::{Integer, Kind, Words};
 use crate::{BUS_PORT_OFFSET, Config};
-
-const SHARDS_MAX: u16 = 128;
 
 /// The place of a node in its server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,36 +27,7 @@ impl Shard {
     }
 }
 
-/// A number, or `auto` as `None`.
-pub(crate) struct ShardCount;
-
-impl Kind<Option<u16>> for ShardCount {
-    fn parse(&self, words: Words<'_>) -> Result<Option<u16>, String> {
-        if matches!(words, [word] if word.eq_ignore_ascii_case(b"auto")) {
-            return Ok(None);
-        }
-        let count = Integer::within(1, SHARDS_MAX.into()).parse(words);
-        count
-            .map(Some)
-            .map_err(|_| format!("argument must be 'auto' or between 1 and {SHARDS_MAX} inclusive"))
-    }
-
-    fn show(&self, count: &Option<u16>) -> String {
-        count.map_or_else(|| "auto".to_owned(), |count| count.to_string())
-    }
-}
-
 impl Config {
-    /// How many nodes the server runs. Outside a cluster there is one, whatever `shards` says.
-    pub fn node_count(&self) -> u16 {
-        if self.has_cluster_bus() { self.shards.unwrap_or(1) } else { 1 }
-    }
-
-    /// The value of `shards` on a machine with so many cores.
-    pub fn shard_count(&self, cores: usize) -> u16 {
-        self.shards.unwrap_or(cores.clamp(1, SHARDS_MAX.into()) as u16)
-    }
-
     /// The configuration of one of this server's nodes.
     pub fn for_shard(&self, index: u16, count: u16) -> Config {
         let shard = Shard { index, count, has_fixed_slots: !self.cluster_enabled };
@@ -107,8 +75,13 @@ impl Config {
 
     /// Why this server cannot have several shards.
     pub(crate) fn shards_conflict(&self) -> Option<String> {
-        let reason = if self.shards == Some(1) || !self.has_cluster_bus() {
+        let reason = if self.shards == 1 {
             return None;
+        } else if !self.has_cluster_bus() {
+            return Some(
+                "'shards' needs 'cluster-enabled yes'. For more cores outside a cluster, set 'threads'"
+                    .into(),
+            );
         } else if self.may_have_threads() {
             "'threads' or 'io-threads': each shard does the I/O of its clients"
         } else if !self.group_members.is_empty() || self.cluster_groups {
@@ -122,11 +95,7 @@ impl Config {
     }
 
     fn cluster_of_shards_conflict(&self) -> Option<String> {
-        let Some(count) = self.shards else {
-            return Some(
-                "needs a number instead of 'auto': each shard is a member, with two ports".to_owned(),
-            );
-        };
+        let count = self.shards;
         let announced = [
             self.cluster_announce_port,
             self.cluster_announce_tls_port,

@@ -8,7 +8,7 @@ use squall_node::Config;
 pub fn apply(config: &mut Config) -> Option<String> {
     let limit = platform::memory_limit_bytes()?;
     config.set_memory_limit(limit);
-    let percent = config.maxmemory_percent()?;
+    let percent = config.maxmemory_percent?;
     let whole = if Some(limit) == platform::total_memory_bytes() {
         "the whole machine's memory, since no control group shows a lower limit"
     } else {

@@ -14,7 +14,7 @@ const LOCK: &str = "shards.lock";
 pub fn lock(config: &Config) -> Result<Option<File>, String> {
     let directory = Path::new(&config.dir);
     let is_marked = [Layout::FILE, Layout::JOURNAL].iter().any(|name| directory.join(name).exists());
-    let has_shards = is_marked || config.node_count() > 1;
+    let has_shards = is_marked || config.shards > 1;
     let opened = File::options().create(has_shards).truncate(false).write(true).open(directory.join(LOCK));
     let Ok(file) = opened else { return Ok(None) };
     let locked = if has_shards { file.try_lock() } else { file.try_lock_shared() };

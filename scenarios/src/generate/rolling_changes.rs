@@ -35,8 +35,6 @@ const CHANGES: &[Change] = &[
     // Otherwise a server would restart in the role that it had before a failover.
     ("remember-role", &["no"], keeps_no_dataset),
     ("search-multi-text-slop", &["10"], anywhere),
-    // In a cluster the shards are nodes, and `shard-swarm` changes their number.
-    ("shards", &["3"], |scenario| scenario.cluster.is_none() && !scenario.has_cluster_sites()),
     ("shared-settings-file", &["settings.dat"], |scenario| {
         // Like the log, the settings have to come back from another server, unless nobody has made any.
         keeps_no_dataset(scenario) || !scenario.clients.iter().any(|group| group.get_ref().work.proxy)
@@ -73,6 +71,7 @@ pub const UNCHANGED: &[(&str, &[&str])] = &[
             "group-members",
             "preload-file",
             "replicaof",
+            "shards",
             "shards-port",
             "site-id",
         ],

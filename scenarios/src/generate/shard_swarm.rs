@@ -1,4 +1,4 @@
-//! Servers with `shards`. Some seeds are those of `swarm`, with all its checks. Others have one server, which restarts
+//! Servers with `threads` or `shards`. Some seeds are those of `swarm`, with all its checks. Others have one server, which restarts
 //! with other numbers of threads and crashes while it starts, or a cluster, which loses whole servers. Some of both
 //! kinds are full caches.
 
@@ -34,7 +34,7 @@ pub fn draw(seed: u64) -> Scenario {
 
 fn with_replicas(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     let mut scenario = loss_age::bounded(swarm::draw(seed));
-    scenario.server.extend(settings([("shards", *pick(rng, &["2", "3", "auto", "7"]))]));
+    scenario.server.extend(settings([("io-threads", *pick(rng, &["2", "3", "auto", "7"]))]));
     scenario
 }
 
@@ -63,10 +63,11 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     let node = || "a".to_owned();
     let names = ["a".to_owned()];
     let lasting = Span::from_millis(LASTING_MS);
-    let shards = |rng: &mut ChaCha8Rng| settings([("shards", *pick(rng, &["1", "2", "3", "auto", "7"]))]);
+    let threads =
+        |rng: &mut ChaCha8Rng| settings([("io-threads", *pick(rng, &["1", "2", "3", "auto", "7"]))]);
     let is_synced = chance(rng, 0.7);
     let mut server = swarm::durability(rng);
-    server.extend(shards(rng));
+    server.extend(threads(rng));
     server.extend(settings([("appendonly", "yes")]));
     if is_synced {
         server.extend(settings([("appendfsync", "always"), ("no-appendfsync-on-rewrite", "no")]));
@@ -80,7 +81,7 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     for round in 0..3 {
         let at = 1_000 + round * 3_500 + below(rng, 1_000);
         let order = match chance(rng, 0.8) {
-            true => Order::Restart { node: node(), config: shards(rng) },
+            true => Order::Restart { node: node(), config: threads(rng) },
             false => Order::SendOnce { node: node(), words: vec!["DEBUG".to_owned(), "RESTART".to_owned()] },
         };
         operator.push(OperatorStep { at: Span::from_millis(at), order });

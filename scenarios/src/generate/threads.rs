@@ -15,7 +15,7 @@ pub(crate) fn add(seed: u64, scenario: &mut Scenario) {
     }
     let rng = &mut seeded_rng(family_of(seed), "threads", 0);
     let server = &mut scenario.server;
-    if !server.contains_key("io-threads") && !server.contains_key("shards") {
+    if !server.contains_key("io-threads") {
         if !chance(rng, 0.25) {
             return;
         }

@@ -23,7 +23,7 @@ pub fn ignored_settings(scenario: &Scenario) -> BTreeSet<String> {
     for node in simulated {
         for name in scenario.server.keys().chain(node.config.keys()).chain(ordered.iter().copied()) {
             let Some(reason) = why_ignored(name) else { continue };
-            if !parsed_config(scenario, node).imitated().is_some_and(|imitated| is_obeyed(name, imitated)) {
+            if !parsed_config(scenario, node).imitated.is_some_and(|imitated| is_obeyed(name, imitated)) {
                 rows.insert(format!("{name}: it has no effect in Squall, where {reason}; {}", remedy(name)));
             }
         }

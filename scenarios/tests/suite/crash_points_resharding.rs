@@ -36,8 +36,12 @@ impl Server {
         Server { world: world.clone(), machine, client, files, port: 6379 }
     }
 
-    fn start(&self, shards: u16, more: &str) {
-        let text = format!("bind *\nprotected-mode no\nsave \"\"\nshards {shards}\n{}\n{more}\n", self.files);
+    /// Starts it with so many shards if it belongs to a cluster, and otherwise with so many threads.
+    fn start(&self, count: u16, more: &str) {
+        let is_member = self.files.contains("cluster-enabled yes") && !more.contains("cluster-enabled no");
+        let counted = if is_member { "shards" } else { "threads" };
+        let text =
+            format!("bind *\nprotected-mode no\nsave \"\"\n{counted} {count}\n{}\n{more}\n", self.files);
         let config = Config::from_text("server", text.as_bytes()).expect("a configuration");
         let launch = |host, config, launcher: Launcher| {
             launcher.start(
@@ -221,7 +225,7 @@ fn sweep(files: &'static str, begin: impl AsyncFn(&Server) + Copy + Send + 'stat
         {
             let is_over =
                 play(operation, &format!("{tail:?} at operation {operation}"), files, async move |server| {
-                    let (world, machine, shards) = (&server.world, server.machine, 1 + (turn % 3) as u16);
+                    let (world, machine, threads) = (&server.world, server.machine, 1 + (turn % 3) as u16);
                     server.fill().await;
                     begin(&server).await;
                     world.set_disk_fault(
@@ -238,13 +242,13 @@ fn sweep(files: &'static str, begin: impl AsyncFn(&Server) + Copy + Send + 'stat
                     } else {
                         world.crash(machine)
                     }
-                    server.start(shards, "");
+                    server.start(threads, "");
                     assert!(server.has("old").await);
                     server.write("new").await;
                     server.ask("SHUTDOWN").await;
-                    server.start(shards, "");
+                    server.start(threads, "");
                     world.lose_power(machine);
-                    server.start(shards, "");
+                    server.start(threads, "");
                     assert!(server.has("new").await);
                     world.crash(machine);
                     server.assert_no_leftovers().await;
@@ -312,8 +316,8 @@ fn a_server_that_saves_nothing_starts_on_a_read_only_disk() {
     play(1, "read-only", "", async |server| {
         server.fill().await;
         server.world.set_disk_fault(server.machine, DiskFault { read_only: true, ..DiskFault::default() });
-        for shards in [3, 2, 1] {
-            server.start(shards, "");
+        for threads in [3, 2, 1] {
+            server.start(threads, "");
             assert!(server.has("old").await);
             server.write("new").await;
             server.world.crash(server.machine);

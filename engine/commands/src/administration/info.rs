@@ -103,7 +103,7 @@ fn info(context: &mut Context<'_>) -> CommandResult {
     let is_site = !source.engine.config.site_id.is_empty();
     let exists = |section: &&Section| match section.name {
         "sites" => is_site,
-        "shards" => source.engine.config.shard.is_some() || source.engine.config.has_shards_as_threads(),
+        "shards" => source.engine.config.shard.is_some(),
         _ => true,
     };
     for section in SECTIONS.iter().filter(exists) {
@@ -320,13 +320,6 @@ fn shards_section(InfoSource { engine, .. }: &InfoSource<'_>, text: &mut String)
         engine.stats.commands_processed,
         engine.stats.rates.commands.per_second()
     );
-    // Where `shards` stands for threads, monitoring may still expect a line for each, and add them up.
-    for index in 1..engine.config.io_threads {
-        let _ = write!(
-            text,
-            "shard{index}:role={role},keys=0,used_memory=0,clients=0,commands=0,ops_per_sec=0\r\n"
-        );
-    }
 }
 
 fn keyspace_section(source: &InfoSource<'_>, text: &mut String) {

@@ -76,7 +76,7 @@ pub(super) fn memory_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("allocator_muzzy", 0);
     fields.add("total_system_memory", process.total_system_memory_bytes);
     fields.add("total_system_memory_human", human(process.total_system_memory_bytes));
-    if let Some(limit) = config.memory_limit() {
+    if let Some(limit) = config.memory_limit {
         fields.add("squall_memory_limit", limit);
     }
     let scripts = source.engine.scripts.stats(&source.engine.process_info);

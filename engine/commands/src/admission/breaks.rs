@@ -23,7 +23,7 @@ impl Engine {
         let busy = self.stopwatch.busy_time();
         // The private engine of a round has no timer that would end a break.
         let is_due = busy > WORK_MIN && busy.as_millis() > work_ms && self.confinement.is_none();
-        if is_due && self.config.imitated().is_none() {
+        if is_due && self.config.imitated.is_none() {
             // The node's own time stands still during a turn.
             self.node_status.break_until = Some(self.data.now.mono + busy + BREAK);
         }

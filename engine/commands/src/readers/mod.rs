@@ -87,7 +87,7 @@ impl Reader {
 
     /// The reader that `compatible-with` names, if any.
     pub fn named_in(config: &Config) -> Option<Reader> {
-        ServerRelease::parse(&config.compatible_with()).ok().map(Reader::of_release)
+        ServerRelease::parse(&config.compatible_with).ok().map(Reader::of_release)
     }
 
     fn of_release(ServerRelease { product, version }: ServerRelease) -> Reader {
@@ -231,7 +231,7 @@ impl fmt::Display for Reader {
 pub fn configured_dialect(config: &Config) -> Dialect {
     match Reader::named_in(config) {
         Some(reader) => reader.dialect(),
-        None => Dialect { pads_listpacks: config.rdb_listpack_padding(), ..Dialect::COMMON },
+        None => Dialect { pads_listpacks: config.rdb_listpack_padding, ..Dialect::COMMON },
     }
 }
 

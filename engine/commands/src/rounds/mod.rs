@@ -77,7 +77,7 @@ pub struct Answered {
 
 impl Rounds {
     pub fn configure(&mut self, config: &Config) {
-        self.heavy_steps = u64::from(config.heavy_request_us_min()) * STEPS_PER_MS as u64 / 1_000;
+        self.heavy_steps = u64::from(config.heavy_request_us_min) * STEPS_PER_MS as u64 / 1_000;
     }
 
     /// Notes how many clients have requests at hand, before those are offered.

@@ -80,11 +80,8 @@ async fn check_merge(disk: &impl Disk, config: &Config, old: &Layout) -> Result<
             return Err(format!("'preload-file' names {path}, which resharding replaces. Name a copy"));
         }
         // With `appendonly no`, the merge loads only snapshots, and would leave out any newer writes in the
-        // append-only files. But a configuration that still has `shards` may have ignored these files for
-        // long under release 0.2.0, and has to start as before. The files are then set aside, not removed.
-        if let Some(path) =
-            found.log.first().filter(|_| !config.appendonly && !config.has_shards_as_threads())
-        {
+        // append-only files.
+        if let Some(path) = found.log.first().filter(|_| !config.appendonly) {
             return Err(format!(
                 "Can't reshard: 'appendonly no' would leave out the data of {path}. Start with 'appendonly yes', or \
                  move the append-only files away"

@@ -79,7 +79,7 @@ pub(crate) fn resize<H: Host>(driver: &Rc<Driver<H>>, node: &mut Node, threads: 
     }
     // With `worker-busy-percent 0`, or on a host that cannot measure CPU time, all workers get clients at
     // once.
-    let follows_load = node.config().worker_busy_percent() > 0 && driver.host.thread_cpu_time().is_some();
+    let follows_load = node.config().worker_busy_percent > 0 && driver.host.thread_cpu_time().is_some();
     workers.use_first(threads - 1, follows_load);
 }
 
@@ -141,7 +141,7 @@ async fn serve<H: Host>(driver: Rc<Driver<H>>, mut inbox: UnboundedReceiver<ToCo
                 ToCommands::Ended { client, refusal } => client_ended(&driver, client, refusal),
                 ToCommands::Released(transfer) => place(&driver, *transfer),
                 ToCommands::Sampled(sample) => {
-                    let busy_percent = driver.inspect(|node| node.config().worker_busy_percent());
+                    let busy_percent = driver.inspect(|node| node.config().worker_busy_percent);
                     driver.workers.follow_load(sample, busy_percent);
                 }
             }

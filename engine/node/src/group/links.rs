@@ -140,7 +140,7 @@ impl MemberLink {
     fn excuse(&mut self, engine: &Engine, now: Mono) {
         let timeout = Nanos::from_millis(engine.config.group_timeout_ms);
         // Without a limit, a member that is busy again and again would never replace a dead connection.
-        let wait_max = timeout + Nanos::from_millis(engine.config.group_busy_timeout_ms());
+        let wait_max = timeout + Nanos::from_millis(engine.config.group_busy_timeout_ms);
         if let Some(limit) = self.peer.as_ref().and_then(|peer| peer.deadline(wait_max)) {
             self.excused_until = limit.min(now + timeout);
         }

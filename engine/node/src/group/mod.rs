@@ -158,7 +158,7 @@ pub(crate) fn options(config: &Config) -> GroupOptions {
     GroupOptions {
         configured: config.group_members.iter().map(address).collect(),
         timeout: squall_clock::Nanos::from_millis(config.group_timeout_ms),
-        busy_timeout: squall_clock::Nanos::from_millis(config.group_busy_timeout_ms()),
+        busy_timeout: squall_clock::Nanos::from_millis(config.group_busy_timeout_ms),
     }
 }
 

@@ -39,7 +39,7 @@ impl Node {
         let config = self.config();
         match audience {
             // Nothing speaks for a busy node of Redis or Valkey.
-            Audience::Cluster if config.has_cluster_bus() && config.imitated().is_none() => {
+            Audience::Cluster if config.has_cluster_bus() && config.imitated.is_none() => {
                 let timeout = Nanos::from_millis(config.cluster_node_timeout_ms);
                 let busy_time_max = Nanos(timeout.0.saturating_mul(BUSY_NODE_TIMEOUTS_MAX));
                 Some(SignOfLife { message: self.heartbeat_message(), timeout, busy_time_max })
@@ -50,7 +50,7 @@ impl Node {
                 Some(SignOfLife {
                     message: envelope.as_ref().map(encode_message),
                     timeout: Nanos::from_millis(config.group_timeout_ms),
-                    busy_time_max: Nanos::from_millis(config.group_busy_timeout_ms()),
+                    busy_time_max: Nanos::from_millis(config.group_busy_timeout_ms),
                 })
             }
             Audience::Cluster | Audience::Group => None,

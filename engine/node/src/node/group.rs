@@ -172,7 +172,7 @@ impl Subsystems {
             stands_last,
             log_wait,
             cannot_lead: !engine.scripts.is_stoppable(engine.data.role),
-            is_overdue: script_ms >= engine.config.group_busy_timeout_ms().max(timeout_ms),
+            is_overdue: script_ms >= engine.config.group_busy_timeout_ms.max(timeout_ms),
         });
         // During a script this member can neither open a term nor follow a new primary, and the rest of the group may
         // be no majority. A short script may finish, since it costs no more than the random delay of an election.

@@ -52,7 +52,7 @@ impl Replication {
     /// long command would otherwise make a full sync begin again.
     pub fn excuse_silence(&mut self, engine: &Engine, now: Mono) {
         if let Some(link) = self.upstream.link_mut() {
-            link.replica.excuse_silence(Nanos::from_millis(engine.config.group_busy_timeout_ms()), now);
+            link.replica.excuse_silence(Nanos::from_millis(engine.config.group_busy_timeout_ms), now);
         }
     }
 

@@ -233,7 +233,7 @@ impl Replication {
             self.primary.reset_replication_id(self.generation_at_start.new_id(engine));
         }
         // The append-only file of Redis and Valkey has no position, so a restart from it costs a full sync.
-        let forgets_position = engine.config.appendonly && engine.config.imitated().is_some();
+        let forgets_position = engine.config.appendonly && engine.config.imitated.is_some();
         if let Some(loaded) = loaded.filter(|_| !forgets_position) {
             self.restore_position(effects, loaded);
         }

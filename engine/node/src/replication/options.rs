@@ -46,7 +46,7 @@ fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
             soft_duration: Nanos::from_secs(limit.soft_seconds_max),
         },
         throttles_writes: config.repl_throttle_writes,
-        exempts_oversized_writes: config.imitated().is_none(),
+        exempts_oversized_writes: config.imitated.is_none(),
         imitates_sync_channel: config.imitates_sync_channel(),
         diskless: config.repl_diskless_sync,
         diskless_delay: Nanos::from_secs(diskless_delay),

@@ -127,7 +127,7 @@ impl Replication {
         let is_from_other_history = self.wait_clients.awaited_offset > self.offset_after_flush(engine);
         if replicas > 0 && (offset.0 > self.wait_clients.awaited_offset || is_from_other_history) {
             self.wait_clients.awaited_offset = offset.0;
-            self.wait_clients.asks_replicas |= engine.config.imitated().is_none();
+            self.wait_clients.asks_replicas |= engine.config.imitated.is_none();
         }
         let reached = self.reached(&waiter);
         if waiter.is_satisfied(reached) || session.deny_blocking {

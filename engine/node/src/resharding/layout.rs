@@ -34,7 +34,7 @@ impl Layout {
 
     /// The layout that a server with this configuration writes.
     pub fn of(config: &Config) -> Layout {
-        let count = config.node_count();
+        let count = config.shards;
         Layout { count, is_in_cluster: count > 1, ..Layout::SINGLE }
     }
 

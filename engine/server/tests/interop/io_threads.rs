@@ -252,14 +252,11 @@ fn long_ranges_are_read_whole_on_other_threads_while_the_list_changes() {
 }
 
 #[test]
-fn the_three_names_set_one_number_of_threads() {
+fn both_names_set_one_number_of_threads() {
     let cores = thread::available_parallelism().unwrap().get();
-    for (name, value, threads) in [
-        ("--threads", "3", 3),
-        ("--shards", "3", 3),
-        ("--threads", "auto", cores),
-        ("--shards", "auto", cores),
-    ] {
+    for (name, value, threads) in
+        [("--threads", "3", 3), ("--io-threads", "3", 3), ("--threads", "auto", cores)]
+    {
         let server = Server::squall(&["--io-threads", "1", name, value]);
         let mut client = server.client();
         assert_eq!(
@@ -267,8 +264,6 @@ fn the_three_names_set_one_number_of_threads() {
             threads,
             "{name} {value}"
         );
-        let shards = client.text(&["INFO", "shards"]).unwrap().matches("role=master").count();
-        assert_eq!(shards, if name == "--shards" { threads } else { 0 });
     }
 }
 

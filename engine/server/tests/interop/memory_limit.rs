@@ -7,8 +7,8 @@ const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 
 #[test]
 fn a_share_becomes_bytes_and_status_warns_if_it_does_not_fit() {
-    for shards in ["1", "2"] {
-        let server = Server::squall(&["--maxmemory", "25%", "--shards", shards, "--io-threads", "1"]);
+    for threads in ["1", "2"] {
+        let server = Server::squall(&["--maxmemory", "25%", "--io-threads", threads]);
         let number = |field| server.info(field).parse::<u64>().expect("a number");
         let limit = number("squall_memory_limit");
         assert!((1..=number("total_system_memory")).contains(&limit));

@@ -123,7 +123,7 @@ fn partial_mesh(name: &str) {
 
 fn shards(name: &str) {
     assert_eq!(previews_at_exit(Server::with_shards(&options(""))), [name]);
-    assert!(previews_at_exit(start("--shards 3")).is_empty());
+    assert!(previews_at_exit(start("--threads 3")).is_empty());
 }
 
 /// The options of a site that uses no preview by its configuration alone.

@@ -69,7 +69,7 @@ fn expected() -> Vec<Value> {
 fn the_directory_of_a_server_with_shards_opens_whole() {
     let expected = expected();
     for (name, files) in FORMS {
-        for threads in ["--shards 3 --cluster-whole-databases 9", "--threads auto", ""] {
+        for threads in ["--threads 3 --cluster-whole-databases 9", "--threads auto", ""] {
             let directory = earlier(name);
             // The second start reads the merged files.
             for _ in 0..2 {
@@ -89,8 +89,9 @@ fn the_directory_of_a_server_with_shards_opens_whole() {
 fn a_start_that_would_hide_data_is_refused() {
     let directory = earlier("log");
     let file = |name: &str| directory.path().join(name);
-    let as_before = "--appendonly yes --shards 3";
+    let with_log = "--appendonly yes";
     assert_refused(&directory, "", "'appendonly no' would leave out");
+    assert_refused(&directory, "--appendonly yes --shards 3", "outside a cluster, set 'threads'");
     assert_refused(&directory, "--cluster-enabled yes", "of a standalone server");
     assert_refused(
         &directory,
@@ -98,42 +99,52 @@ fn a_start_that_would_hide_data_is_refused() {
         "does not name shard-0/",
     );
     for (name, options, reason) in [
-        ("shard-1", as_before, "the folder shard-1"),
-        ("shards.conf", as_before, "shards.conf is missing"),
-        ("shard-1/appendonlydir", as_before, "shard-1/appendonlydir/appendonly.aof.manifest is missing"),
-        ("shard-2/appendonlydir/appendonly.aof.1.incr.aof", as_before, "shard-2 cannot be loaded"),
-        ("shard-2/dump.rdb", "--shards 3", "shard-2/dump.rdb is missing"),
+        ("shard-1", with_log, "the folder shard-1"),
+        ("shards.conf", with_log, "shards.conf is missing"),
+        ("shard-1/appendonlydir", with_log, "shard-1/appendonlydir/appendonly.aof.manifest is missing"),
+        ("shard-2/appendonlydir/appendonly.aof.1.incr.aof", with_log, "shard-2 cannot be loaded"),
     ] {
         fs::rename(file(name), file("away")).unwrap();
         assert_refused(&directory, options, reason);
         fs::rename(file("away"), file(name)).unwrap();
     }
-    fs::copy(file("shard-2/dump.rdb"), file("shard-0/dump.rdb")).unwrap();
-    assert_refused(&directory, "--shards 3", "shard-0 has the keys of another shard");
     fs::copy(file("shard-2/dump.rdb"), file("dump.rdb")).unwrap();
-    assert_refused(&directory, as_before, "both dump.rdb and the data of 3 shards");
+    assert_refused(&directory, with_log, "both dump.rdb and the data of 3 shards");
     let check = run(SQUALL, &["--check", "--port", "0", "--dir", path_text(directory.path())], b"");
     assert!(String::from_utf8_lossy(&check.stdout).contains("both dump.rdb"));
 
     fs::rename(file("dump.rdb"), file("copy.rdb")).unwrap();
-    let server = start(&directory, &format!("{as_before} --preload-file rdb:{}", file("copy.rdb").display()));
+    let server = start(&directory, &format!("{with_log} --preload-file rdb:{}", file("copy.rdb").display()));
     assert_eq!(call(&mut server.client(), "EXISTS a; EXISTS b"), [Value::Integer(1), Value::Integer(0)]);
+}
+
+#[test]
+fn a_start_with_a_missing_or_misplaced_snapshot_is_refused() {
+    let directory = earlier("snapshot");
+    let file = |name: &str| directory.path().join(name);
+    fs::rename(file("shard-2/dump.rdb"), file("away")).unwrap();
+    assert_refused(&directory, "", "shard-2/dump.rdb is missing");
+    fs::rename(file("away"), file("shard-2/dump.rdb")).unwrap();
+    fs::copy(file("shard-2/dump.rdb"), file("shard-0/dump.rdb")).unwrap();
+    assert_refused(&directory, "", "shard-0 has the keys of another shard");
 }
 
 #[test]
 fn an_operator_can_accept_that_a_shard_has_no_file() {
     let directory = earlier("snapshot");
     fs::remove_file(directory.path().join("shard-0/dump.rdb")).unwrap();
-    assert_refused(&directory, "--shards 3", "create the empty file shard-0/incomplete");
+    assert_refused(&directory, "", "create the empty file shard-0/incomplete");
     fs::write(directory.path().join("shard-0/incomplete"), "").unwrap();
-    let server = start(&directory, "--shards 3");
+    let server = start(&directory, "");
     assert_eq!(call(&mut server.client(), "EXISTS a c; EXISTS b"), [Value::Integer(2), Value::Integer(0)]);
 }
 
 #[test]
 fn logs_that_are_not_loaded_are_set_aside_and_can_still_be_opened() {
     let original = earlier("log");
-    drop(start(&original, "--shards 3"));
+    let other = earlier("snapshot");
+    let preloaded = other.path().join("shard-0/dump.rdb");
+    drop(start(&original, &format!("--appendonly yes --preload-file rdb:{}", preloaded.display())));
     let mut folders = fs::read_dir(original.path()).unwrap().flatten();
     let aside = folders.find(|it| it.file_name().to_string_lossy().starts_with("before-resharding")).unwrap();
     let copy = directory();

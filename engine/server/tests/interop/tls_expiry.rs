@@ -73,8 +73,8 @@ fn a_server_starts_with_an_expired_certificate_and_says_so() {
     let pki = Pki::new();
     pki.root("root", P256);
     pki.issue("server", "root", P256, LEAF, "-days -1");
-    for shards in ["1", "2"] {
-        let server = start(&pki, "server", &["--shards", shards, "--io-threads", "1"]);
+    for threads in ["1", "2"] {
+        let server = start(&pki, "server", &["--io-threads", threads]);
         assert_eq!(days_left(&server, "server"), -1.0);
         assert!(server.log_text().contains("The server certificate has expired"));
         let (code, page) = status(&server);

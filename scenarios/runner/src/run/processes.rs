@@ -46,7 +46,7 @@ impl ReachedProbes {
     }
 }
 
-/// What `shards auto` finds on a simulated machine.
+/// What `threads auto` finds on a simulated machine.
 const CORES: usize = 4;
 
 struct ServerProcess {

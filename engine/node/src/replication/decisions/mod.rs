@@ -81,7 +81,7 @@ impl Decisions {
             stage: Stage::Off,
             file: RecordFile::new(config, record.clone()),
             record,
-            remembers_role: config.remember_role() && !awaits_role_at_each_start(config),
+            remembers_role: config.remember_role && !awaits_role_at_each_start(config),
             has_found_record: false,
             leads: false,
             configured: vec![config.replicaof.clone()],
@@ -219,7 +219,7 @@ impl Decisions {
     /// Notes that CONFIG REWRITE has put `written` into the configuration file. The next start must not take
     /// that value for an edit, since a later decision may have outdated it.
     pub fn config_rewritten(&mut self, config: &Config, written: ReplicaOf) {
-        self.configured.truncate(usize::from(config.replicaof_outlives_rewrite()));
+        self.configured.truncate(usize::from(config.replicaof_outlives_rewrite));
         self.configured.push(written);
         self.configured.dedup();
         self.set_role(&config.replicaof);

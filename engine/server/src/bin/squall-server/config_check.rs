@@ -111,7 +111,7 @@ fn shown(path: &Path) -> String {
 async fn of_ports(host: &RealHost, config: &Config) -> Vec<String> {
     let mut faults = Vec::new();
     let mut runs_already = None;
-    let requests = match config.node_count() {
+    let requests = match config.shards {
         1 => listen_requests(config),
         count => (0..count).flat_map(|index| listen_requests(&config.for_shard(index, count))).collect(),
     };

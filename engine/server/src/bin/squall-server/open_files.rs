@@ -56,5 +56,5 @@ pub fn clients_max(config: &Config) -> u64 {
 fn reserved(config: &Config) -> u64 {
     let workers = u64::from(config.io_threads).saturating_sub(1);
     let nodes = if config.has_cluster_bus() { NODES } else { 0 };
-    u64::from(config.node_count()) * (OWN_FILES + nodes * FILES_PER_NODE) + workers * FILES_PER_WORKER
+    u64::from(config.shards) * (OWN_FILES + nodes * FILES_PER_NODE) + workers * FILES_PER_WORKER
 }

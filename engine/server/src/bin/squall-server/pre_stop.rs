@@ -180,7 +180,7 @@ async fn ask_for_size(set: &str) -> Outcome<Answer> {
 
 /// Each shard is a member, and all drain at once, so that none takes the slots of another.
 async fn drain(host: &RealHost, config: &Config) -> Outcome<()> {
-    let count = config.node_count();
+    let count = config.shards;
     if count == 1 {
         return drain_member(host, config).await;
     }
