@@ -5,8 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use squall_base::text::decode;
+
 use crate::directives::{Unsupported, unsupported};
-use crate::encoding::decoded;
 use crate::words::{split_words, user_words, words_of};
 use crate::{Config, Parameter, command_line, compression, modules, password_files, rewrite};
 
@@ -228,7 +229,7 @@ impl Loader {
         depth: usize,
     ) -> Result<(), ConfigError> {
         let mut is_below_heading = false;
-        for (index, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
+        for (index, line) in decode(text).split(|&byte| byte == b'\n').enumerate() {
             let line = line.trim_ascii();
             is_below_heading |= line == rewrite::HEADING.as_bytes();
             // In a file whose lines end with carriage returns alone, a comment would hide all that follows, even a password.
@@ -340,7 +341,7 @@ impl Loader {
         let path = String::from_utf8_lossy(path);
         let files = read(&path)?;
         let [(_, content)] = &files[..] else { return Err(format!("'{path}' has to name one file")) };
-        let text = decoded(content);
+        let text = decode(content);
         let password = text.strip_suffix(b"\r\n").or_else(|| text.strip_suffix(b"\n")).unwrap_or(&text[..]);
         // An empty password would let everybody in.
         if password.is_empty() {
@@ -491,21 +492,8 @@ fn closest_parameter(name: &[u8]) -> Option<&'static str> {
     if name.len() > 64 {
         return None;
     }
+    let name = String::from_utf8_lossy(name);
     let names = Parameter::all().iter().map(|parameter| parameter.name);
-    let closest = names.map(|known| (edit_distance(name, known.as_bytes()), known)).min()?;
+    let closest = names.map(|known| (strsim::levenshtein(&name, known), known)).min()?;
     (closest.0 <= EDITS_MAX.min(name.len() / 2)).then_some(closest.1)
-}
-
-/// The Levenshtein distance.
-fn edit_distance(left: &[u8], right: &[u8]) -> usize {
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, a) in left.iter().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], i + 1);
-        for (j, b) in right.iter().enumerate() {
-            let replaced = diagonal + usize::from(a != b);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
 }

@@ -6,7 +6,7 @@
 //! - `imitation`: what changes while the server imitates Redis or Valkey;
 //! - `tls`: groups of parameters that are applied together;
 //! - `threads`: their number, which may follow the cores; `shards`: several nodes of a cluster in one server;
-//! - `file`: the syntax of redis.conf; `command_line`: options; `encoding`: text encodings of files;
+//! - `file`: the syntax of redis.conf; `command_line`: options;
 //! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
 //! - `rewrite`: updates a file and keeps its comments and order.
 #![forbid(unsafe_code)]
@@ -15,7 +15,6 @@ pub mod choices;
 mod command_line;
 mod compression;
 pub mod directives;
-pub mod encoding;
 mod events;
 pub mod file;
 pub mod imitation;

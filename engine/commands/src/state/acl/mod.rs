@@ -16,13 +16,13 @@ use std::collections::BTreeMap;
 
 use squall_base::allocation::{allocation_bytes, btree_bytes};
 use squall_base::password_hash;
+use squall_base::text::decode;
 use squall_resp::{Args, OwnedArgs};
 
 use self::log::AclLog;
 use self::user::User;
 use crate::config::Config;
 use crate::config::choices::PubSubDefault;
-use crate::config::encoding::decoded;
 use crate::state::subscriptions::Subscriptions;
 use crate::table::{Call, CommandTable};
 use crate::{ClientId, Clients, Session};
@@ -182,7 +182,7 @@ impl Acl {
     pub fn read_file(&mut self, path: &str, text: &[u8], config: &Config) -> Result<(), String> {
         let all_channels = all_channels(config);
         let mut read = Acl::without_users(self.table);
-        for (number, line) in decoded(text).split(|&byte| byte == b'\n').enumerate() {
+        for (number, line) in decode(text).split(|&byte| byte == b'\n').enumerate() {
             let line = line.trim_ascii();
             let wrong = |reason: &str| format!("{path}:{}: {reason}.", number + 1);
             if line.is_empty() || line.starts_with(b"#") {
