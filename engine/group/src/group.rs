@@ -310,7 +310,7 @@ impl Group {
             Message::Outdated { term } => self.handle_outdated(term),
             Message::Heartbeat { term, round, committed, timeout_ms, reports } => {
                 self.handle_heartbeat(from, term, round, committed, Nanos::from_millis(timeout_ms));
-                self.reports = reports;
+                self.reports = Some(reports);
             }
             // Without these messages, a primary whose script does not end loses its lease and steps down.
             Message::HeartbeatReply { .. } | Message::Busy { leads: false, .. }

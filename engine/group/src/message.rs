@@ -64,8 +64,8 @@ pub enum Message {
         committed: u64,
         /// The sender's `group-timeout`, on which its lease rests.
         timeout_ms: u64,
-        /// What the primary knows of the members that answer it. Some releases do not say it.
-        reports: Option<Vec<MemberReport>>,
+        /// What the primary knows of the members that answer it.
+        reports: Vec<MemberReport>,
     },
     /// The sender has answered this heartbeat with a promise.
     HeartbeatReply { term: Term, round: u64 },
@@ -222,10 +222,8 @@ impl Message {
                     };
                     format!("{}:{}:{state}", report.id.0, report.offset)
                 };
-                let reports = reports.as_ref().map(|reports| reports.iter().map(report).collect::<Vec<_>>());
-                let mut words = words("BEAT", &[&term.0, round, committed, timeout_ms]);
-                words.extend(reports.map(|reports| reports.join(",")));
-                words
+                let reports = reports.iter().map(report).collect::<Vec<_>>().join(",");
+                words("BEAT", &[&term.0, round, committed, timeout_ms, &reports])
             }
             Message::HeartbeatReply { term, round } => words("HEARD", &[&term.0, round]),
             Message::Holds { term, offset } => words("HOLDS", &[&term.0, offset]),
@@ -285,10 +283,7 @@ impl Message {
                 round: words.value()?,
                 committed: words.value()?,
                 timeout_ms: words.value()?,
-                reports: match words.text() {
-                    None => None,
-                    Some(text) => Some(reports(text)?),
-                },
+                reports: reports(words.text()?)?,
             },
             "HEARD" => Message::HeartbeatReply { term: words.term()?, round: words.value()? },
             "HOLDS" => Message::Holds { term: words.term()?, offset: words.value()? },

@@ -169,7 +169,7 @@ impl Group {
         let round = primary.round;
         let committed = self.committed;
         self.watch_progress();
-        let reports = Some(self.watch_members());
+        let reports = self.watch_members();
         let message = Message::Heartbeat { term, round, committed, timeout_ms: timeout.as_millis(), reports };
         for member in self.others() {
             self.send(member, message.clone());

@@ -5,9 +5,6 @@
 //! run for `failover-timeout` and a minute, its dataset is the group's. A replica that still has the former one keeps it,
 //! and an operator decides.
 //!
-//! A sentinel's REPLICAOF makes a replica take any dataset, unless both servers keep a lineage. So a replica that may have
-//! the last copy of another one gets none.
-//!
 //! The group's dataset id is in sentinel.conf, so that this works after a power cut that restarts the sentinels, too. Of
 //! servers that name no dataset, a sentinel has to see the restart itself.
 
@@ -146,28 +143,6 @@ impl Group {
 
     pub fn has_interim_dataset(&self, server: &Server) -> bool {
         server.info.dataset.as_ref().is_some_and(|own| self.interim_datasets.contains(own))
-    }
-
-    /// Whether the replica must not be told to follow `primary`, because it would lose keys that no other server may have.
-    pub fn spares_replica(&mut self, core: &mut Core, replica: &Address, primary: &Address) -> bool {
-        let server = &self.servers[replica];
-        let judges_itself = server.info.has_lineage() && self.servers[primary].info.has_lineage();
-        let is_spared = server.info.keeps_dataset
-            && !judges_itself
-            && server.has_other_data_than(&self.servers[primary])
-            && !self.has_interim_dataset(server)
-            && !self.settings.is_redis_compatible;
-        if is_spared && !server.is_spared {
-            let message = format!(
-                "{} has keys of another dataset than the primary of {1}, and keeps them. 'SENTINEL FAILOVER {1}' may promote \
-                 it, and REPLICAOF replaces its data.",
-                replica.words(),
-                self.name
-            );
-            core.log(LogLevel::Warning, message);
-        }
-        self.servers.get_mut(replica).expect("it was found above").is_spared = is_spared;
-        is_spared
     }
 
     /// The primary's dataset becomes the group's when no replica can have another one, or when it is too late.

@@ -167,11 +167,7 @@ impl Group {
         let is_within_timeout = core.now.mono.since(since) <= timeout;
         self.servers.get_mut(address).expect("it was found above").misdirected_since = Some(since);
         let primary = self.primary.clone();
-        if !is_within_timeout
-            && self.primary_is_sane(core)
-            && !self.servers[address].is_down()
-            && !self.spares_replica(core, address, &primary)
-        {
+        if !is_within_timeout && self.primary_is_sane(core) && !self.servers[address].is_down() {
             self.order_role(core, address, Some(&primary));
             self.event_of_server(core, LogLevel::Notice, "+fix-slave-config", address, "");
             self.servers.get_mut(address).expect("it was found above").misdirected_since = None;

@@ -59,8 +59,6 @@ pub(crate) struct Server {
     pub reconfiguration: Option<Reconfiguration>,
     /// Since when the replica follows another server than the primary.
     pub misdirected_since: Option<Mono>,
-    /// The log has told that this process keeps another dataset than the primary's.
-    pub is_spared: bool,
     /// Only the group's primary has named it, as the server that it follows.
     pub is_hearsay: bool,
     /// Since when the server has answered that it loads its data.
@@ -106,7 +104,6 @@ impl Server {
             was_linked: false,
             reconfiguration: None,
             misdirected_since: None,
-            is_spared: false,
             is_hearsay: false,
             loading_since: None,
         }

@@ -20,14 +20,6 @@ use crate::{SLOT_COUNT, Slot, slot_of};
 /// One past the last position, for keys in a database and for members in a collection.
 pub const POSITION_END: u64 = 1 << POSITION_BITS;
 pub(crate) const POSITION_BITS: u32 = 46;
-/// Cursors of Squall 0.1.0 had this many bits. A cursor of [`POSITION_END`] or more is taken for one of them.
-const OLD_CURSOR_BITS: u32 = 63;
-
-/// The position of a cursor. An old, longer cursor is rounded down: some elements may be returned again, but
-/// none is left out.
-pub(crate) fn position_of_cursor(cursor: u64) -> u64 {
-    if cursor < POSITION_END { cursor } else { cursor >> (OLD_CURSOR_BITS - POSITION_BITS) }
-}
 
 /// How a database divides its keys into partitions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -64,9 +64,8 @@ fn quorum(context: &mut Context<'_>) -> CommandResult {
         return Err(CommandError::line("NOQUORUM No primary is known"));
     }
     let majority = members.len() / 2 + 1;
-    // A primary of an earlier release does not say who answers it.
     let is_usable =
-        |member: &&GroupMember| !matches!(member.state, MemberState::Silent | MemberState::Stalled);
+        |member: &&GroupMember| matches!(member.state, MemberState::Online | MemberState::Syncing);
     let usable = members.iter().filter(is_usable).count();
     if usable < majority {
         return Err(CommandError::line(format!(

@@ -52,10 +52,9 @@ pub const RECEIVERS: &[u8] = b"@receivers";
 /// A request for the patterns with subscribers.
 pub const PATTERNS: &[u8] = b"@patterns";
 
-/// A whole push, which says that the last request has blocked, as BLPOP does at an empty list. Proxies of releases
-/// up to 0.3.0 ignore it.
+/// A whole push, which says that the last request has blocked, as BLPOP does at an empty list.
 pub const BLOCKED_PUSH: &[u8] = b">1\r\n$7\r\nblocked\r\n";
-/// The reply to PROXY LINK of a server that sends [`BLOCKED_PUSH`]. Releases up to 0.3.0 reply with a plain OK.
+/// The reply to PROXY LINK. A proxy of release 0.5.0 waits for [`BLOCKED_PUSH`] only after exactly this text.
 pub const LINK_ACCEPTED: &str = "OK reports-blocking";
 
 /// The first word of a refusal: an earlier request was refused.

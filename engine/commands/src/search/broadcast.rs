@@ -20,8 +20,6 @@ use crate::{CommandError, CommandResult, Context, Engine, Role};
 
 const LOCAL: &[u8] = b"FT._LOCAL";
 const OFFER: &[u8] = b"OFFER";
-/// The answer to a command that FT._LOCAL does not take, and that of earlier releases to OFFER.
-const NO_CHANGE: &str = "ERR This command changes no index";
 /// How often a new primary is offered the indexes, once a second, while it cannot take them.
 const OFFERS_MAX: usize = 60;
 
@@ -120,7 +118,7 @@ pub(super) fn only_here(context: &mut Context<'_>) -> CommandResult {
     let has_keys =
         |row: &crate::table::Row| row.command.find_keys(command).is_none_or(|keys| !keys.is_empty());
     let row = row.filter(|row| row.command.flags.has(Flag::Write) && !has_keys(row));
-    let row = row.ok_or(CommandError::line(NO_CHANGE))?;
+    let row = row.ok_or(CommandError::line("ERR This command changes no index"))?;
     engine.check_permission(session, &Call::new(row, command))?;
     // A node that has left its cluster would keep the change, and miss later ones.
     if engine.routing.as_ref().is_some_and(|it| it.other_primaries.is_empty() && !it.has_own_slots) {
@@ -164,15 +162,9 @@ impl Engine {
 
 pub(crate) fn offer(task: &Task<'_>, node: &NodeAddress) {
     let is_lost = |command: &Vec<Vec<u8>>| {
-        let error_after = |prefix: &[&[u8]]| {
-            task.call(node, prefix.iter().copied().chain(command.iter().map(Vec::as_slice)));
-            if let Some(Value::Error(error)) = task.answers().pop() { Some(error) } else { None }
-        };
-        let error = match error_after(&[LOCAL, OFFER]) {
-            Some(error) if error == NO_CHANGE => error_after(&[LOCAL]),
-            error => error,
-        };
-        error.is_some_and(|error| error.starts_with("CLUSTERDOWN") || error.starts_with("LOADING"))
+        task.call(node, [LOCAL, OFFER].into_iter().chain(command.iter().map(Vec::as_slice)));
+        let Some(Value::Error(error)) = task.answers().pop() else { return false };
+        error.starts_with("CLUSTERDOWN") || error.starts_with("LOADING")
     };
     for _ in 0..OFFERS_MAX {
         if !task.with_engine(|engine| engine.data.indexes.commands()).iter().any(is_lost) {

@@ -82,7 +82,6 @@ impl Profile {
 impl ShardedQuery for Profile {
     /// The half that belongs to the other kind of query is empty.
     type ShardResult = (ShardProfile, (Best, ShardRows));
-    /// Older nodes call it `PROFILE`, and their results have no measures.
     const NAME: &'static [u8] = b"MEASURED-PROFILE";
 
     fn read(index: &Index, arguments: &[&[u8]], config: &Config) -> Result<Profile, SearchError> {

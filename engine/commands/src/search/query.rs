@@ -268,6 +268,8 @@ pub(super) struct Request {
     pub(super) index: IndexId,
     pub(super) default_dialect: u8,
     pub(super) coverage: Coverage,
+    /// The node that the client has asked decides about partial results.
+    pub(super) accepts_partial: bool,
 }
 
 /// The results of all shards, in the order of their slots.
@@ -280,10 +282,12 @@ pub(super) fn gather<Q: ShardedQuery>(
     config: &Config,
 ) -> Result<Vec<Q::ShardResult>, CommandError> {
     let call = |node: &NodeAddress, coverage| {
-        let request =
-            Request { index: index.clone(), default_dialect: config.search_default_dialect, coverage };
-        // Nodes of earlier releases ignore what follows the request.
-        let request = (request, accepts_partial(config));
+        let request = Request {
+            index: index.clone(),
+            default_dialect: config.search_default_dialect,
+            coverage,
+            accepts_partial: accepts_partial(config),
+        };
         task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(args.iter()));
     };
     shards.gather(task, call, |coverage| own_result(task, query, index, Some(coverage), config))

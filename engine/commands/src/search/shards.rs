@@ -31,7 +31,7 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
     if context.arg(3) == versions::NAME {
         return versions::answer(context);
     }
-    let request = postcard::take_from_bytes(context.arg(2)).ok().filter(|_| context.arg(1) == FORMAT);
+    let request = postcard::from_bytes(context.arg(2)).ok().filter(|_| context.arg(1) == FORMAT);
     let answer = match context.arg(3) {
         Aggregation::NAME => answer_with::<Aggregation>,
         Hybrid::NAME => answer_with::<Hybrid>,
@@ -45,10 +45,7 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
     answer(context, request.ok_or_else(unreadable)?)
 }
 
-fn answer_with<Q: ShardedQuery>(
-    context: &mut Context<'_>,
-    (request, rest): (Request, &[u8]),
-) -> CommandResult {
+fn answer_with<Q: ShardedQuery>(context: &mut Context<'_>, request: Request) -> CommandResult {
     let name = &request.index.name;
     // A node that has left its shard has no indexes, and the node that asks has yet to hear of it.
     let has_slots = context.engine.routing.as_ref().is_none_or(|routing| routing.has_own_slots);
@@ -69,12 +66,9 @@ fn answer_with<Q: ShardedQuery>(
     if config.search_default_dialect != request.default_dialect {
         Arc::make_mut(&mut config).search_default_dialect = request.default_dialect;
     }
-    // The node that was asked decides about partial results.
-    if let Ok(accepts) = postcard::from_bytes::<bool>(rest)
-        && accepts != accepts_partial(&config)
-    {
+    if request.accepts_partial != accepts_partial(&config) {
         Arc::make_mut(&mut config).search_on_timeout =
-            if accepts { SearchOnTimeout::Return } else { SearchOnTimeout::Fail };
+            if request.accepts_partial { SearchOnTimeout::Return } else { SearchOnTimeout::Fail };
     }
     let query = Q::read(&index, &context.args.skip(4).iter().collect::<Vec<_>>(), &config)?;
     drop(index);

@@ -184,7 +184,7 @@ fn compare_with(task: &Task<'_>, node: &NodeAddress) {
     let (digest, changes) =
         task.with_engine(|engine| (digest_of(&versions(engine)), engine.definition_versions.changes));
     task.call(node, [b"FT._SHARD", FORMAT, digest.as_bytes(), NAME].into_iter());
-    // Redis and earlier releases answer with an error, and have no versions.
+    // Redis answers with an error, and has no versions.
     let [Value::Bulk(answer)] = &task.answers()[..] else { return };
     let Ok(entries) = postcard::from_bytes::<Vec<(Name, Version, Definition)>>(answer) else { return };
     task.with_engine(move |engine| {

@@ -5,7 +5,7 @@
 //! SHARED FETCH <digest>     ->   nil if this server has the same digest, else its settings
 //! SHARED MERGE <settings>   ->   OK, when they have their effect and are in the file, or after a second
 //! ```
-//! Any error counts as a server that is away, so Redis and older releases are skipped.
+//! Any error counts as a server that is away, so Redis and Valkey are skipped.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;

@@ -60,7 +60,7 @@ fn messages_are_read_as_they_were_written() {
         },
         Message::PreVoteReply { term: Term(4), yes: true, own: Term(3), end, past: Past(Vec::new()) },
         Message::Vote { term: Term(4) },
-        Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports: None },
+        Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports: Vec::new() },
         Message::Holds { term: Term(4), offset: 77 },
     ];
     for message in messages {

@@ -299,7 +299,7 @@ fn a_member_that_has_lost_data_refuses_a_handover() {
     world.crash(heir, false, SECOND);
     world.start(heir);
     let term = leader.term();
-    let heartbeat = Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: None };
+    let heartbeat = Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: Vec::new() };
     for message in [heartbeat, Message::TakeOver(squall_group::Released { term, round: 1 })] {
         let envelope =
             Envelope { group: leader.group(), from: leader.me(), address: None, is_short: false, message };

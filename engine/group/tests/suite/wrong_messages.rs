@@ -238,7 +238,7 @@ fn a_group_goes_on_when_somebody_names_far_terms() {
                 end: LogEnd { term, offset: u64::MAX },
                 reason: VoteReason::Silence,
             },
-            _ => Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: None },
+            _ => Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: Vec::new() },
         };
         let envelope =
             Envelope { group, from: MemberId(2), address: address.clone(), is_short: false, message };

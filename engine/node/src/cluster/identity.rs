@@ -91,7 +91,7 @@ impl ClusterPart {
 
     /// Whether this node has no cluster and no data, and so has to refuse PSYNC. A replica that asks it for a
     /// sync takes it for the node that had its address before. `check_identity` does not catch all of those,
-    /// because Redis and older releases do not name the node that they expect.
+    /// because Redis and Valkey do not name the node that they expect.
     pub fn has_nothing_to_replicate(&self, engine: &Engine) -> bool {
         self.protocol().is_some_and(|cluster| cluster.table().is_alone())
             && engine.data.keyspace.is_empty()

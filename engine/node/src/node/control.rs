@@ -135,7 +135,7 @@ impl ReplicationControl for Subsystems {
             return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
         }
         // The replica takes this empty node for the one that had its address before, and a sync would erase
-        // its data. Redis and older releases do not name the node that they expect.
+        // its data. Redis and Valkey do not name the node that they expect.
         if args.len() > 1 && self.cluster_state.has_nothing_to_replicate(engine) {
             return Err(CommandError::line(
                 "NOMASTERLINK This node has not joined a cluster, and has no data",

@@ -40,7 +40,6 @@ use squall_resp::{Value, decode, encode_command};
 pub(crate) use self::retries::Retries;
 use crate::effect::{Effect, Effects, LinkId};
 use squall_commands::proxy::LINK_VERSION;
-use squall_commands::proxy::forwarded::LINK_ACCEPTED;
 
 /// The longest reply on a link that expects only acknowledgements and statuses.
 const SHORT_REPLY_BYTES_MAX: usize = 1 << 20;
@@ -75,8 +74,6 @@ pub(crate) struct PeerLink {
     login_replies: u8,
     /// The value of `login_replies` at which the reply to `REPLCONF expect-node` comes; zero without one.
     identity_reply: u8,
-    /// For a forwarding link: the login has shown a server of a release that does not say when a request blocks.
-    pub hides_blocking: bool,
     /// The requests that wait for the end of the login.
     held: BytesMut,
     /// When each request was made whose reply is expected, oldest first.
@@ -181,7 +178,6 @@ impl PeerLink {
             connecting_since,
             login_replies,
             identity_reply,
-            hides_blocking: false,
             held: BytesMut::new(),
             unanswered: VecDeque::new(),
         }
@@ -198,7 +194,6 @@ impl PeerLink {
             connecting_since: None,
             login_replies: 0,
             identity_reply: 0,
-            hides_blocking: false,
             held: BytesMut::new(),
             unanswered: VecDeque::new(),
         }
@@ -319,8 +314,6 @@ impl PeerLink {
                 return Err(PeerError::Login(error.clone()));
             }
             self.login_replies -= 1;
-            self.hides_blocking = self.login_replies == 0
-                && !matches!(&reply.value, Value::Simple(text) if text == LINK_ACCEPTED);
             if matches!(reply.value, Value::Error(_)) {
                 return Ok(Some(reply));
             }

@@ -63,9 +63,8 @@ impl Proxy {
             return false;
         }
         // Before the server's word that BLPOP has blocked, cancelling it could lose an element that it has taken.
-        let has_blocked = |link: &ShardLink| {
-            link.has_blocked || link.peer.hides_blocking || link.silence(engine.data.now.mono) >= SILENCE_MAX
-        };
+        let has_blocked =
+            |link: &ShardLink| link.has_blocked || link.silence(engine.data.now.mono) >= SILENCE_MAX;
         let links = client.own_links.values().filter_map(|id| self.links.get(*id));
         links.filter(|link| link.may_block()).any(has_blocked)
     }

@@ -37,10 +37,7 @@ impl Proxy {
                 Ok(_) if link.peer.holds_requests() => return,
                 Ok(_) => {
                     link.send_held(effects, |client| !self.clients.contains_key(&client));
-                    // If the holder's input has ended, it must not wait for a word that this server never sends.
-                    let uninformed = link.holder.filter(|_| link.peer.hides_blocking);
                     self.links.note_login(id);
-                    self.deliver_to(engine, effects, uninformed.into_iter().collect());
                 }
                 // Links count as clients until they have logged in, so a burst of them fills the server for a
                 // moment. The requests are therefore tried again, instead of failing.

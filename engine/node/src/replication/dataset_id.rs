@@ -8,7 +8,7 @@
 //! through promotions and restarts. P's empty dataset therefore has another id, and R refuses it unless an
 //! operator says otherwise.
 //!
-//! Between plain servers of this release the `lineage` decides, whose first id is the dataset id. The [`Guard`]
+//! Between plain servers of Squall the `lineage` decides, whose first id is the dataset id. The [`Guard`]
 //! here serves clusters, groups, and primaries that state no lineage.
 //!
 //! The id is an auxiliary field of RDB files. Redis does not write it. From such a primary a replica refuses
@@ -116,10 +116,6 @@ impl Guard {
         let theirs = dataset_id_of(read);
         match (held.dataset_id, theirs) {
             (Some(own), Some(theirs)) if theirs.includes(own) => Verdict::Accepted,
-            // An earlier release invents an id when it is promoted with data from Redis.
-            _ if !held.is_in_group && !held.is_in_cluster && held.history == Some(position.id) => {
-                Verdict::Accepted
-            }
             // The primary has lost nothing, so this replica's files must come from a former shard.
             (_, Some(DatasetId { origin: Origin::FirstStart, .. }))
                 if held.consent == Consent::OfFirstStart =>

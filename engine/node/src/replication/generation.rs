@@ -1,9 +1,8 @@
 //! The generation of a history, outside clusters and groups: how many promotions it has seen, and whether its
-//! primary has restarted from a snapshot that may lack writes. It is a short form of the lineage, for backups and
-//! for servers that have none: with it, a replica recognises a primary of an earlier release that is an *ancestor*
-//! of its own history.
+//! primary has restarted from a snapshot that may lack writes. It is a short form of the lineage, by which backups
+//! rank the histories that they hold.
 //!
-//! The replication id travels with the data everywhere, also through Redis and earlier releases. So the
+//! The replication id travels with the data everywhere, also through Redis. So the
 //! generation is written into the end of each new id. The 26 digits before it stay random.
 //!
 //! ```text
@@ -14,11 +13,9 @@
 //! restore on, its Unix time takes the place of the last 8 random digits, and the last digit is higher by 2.
 
 use squall_commands::Engine;
-use squall_replication::{Position, ReplId};
+use squall_replication::ReplId;
 use squall_store::rdb::Aux;
 
-use super::dataset_id::is_guarded;
-use super::lineage::Cause;
 use super::{Replication, fresh_id};
 use crate::participation::is_plain;
 use crate::persistence::Mark;
@@ -69,11 +66,6 @@ impl Generation {
         let time = u32::try_from(unix_seconds).unwrap_or(u32::MAX);
         let restored_at = time.max(self.restored_at.saturating_add(1));
         Generation { restored_at, follows_snapshot: false, ..self }
-    }
-
-    /// Whether this history has seen a restore or a promotion that `other` has missed.
-    pub fn outranks(self, other: Generation) -> bool {
-        self.rank() > other.rank()
     }
 
     pub fn rank(self) -> (u32, u32) {
@@ -136,35 +128,6 @@ impl Replication {
         if aux.replication.is_none() && self.generation() != Generation::default() {
             Mark::History.put(aux, self.primary.history().id.as_str());
         }
-    }
-
-    /// Disconnects from a primary without a lineage, and returns true, if its history is an ancestor whose data
-    /// must not replace this server's. To be called when the primary, at `theirs`, does not continue this replica's
-    /// history and may lack some of its writes. These are the rules of `may_follow`, as far as two ids tell them.
-    pub(super) fn refuse_ancestor(&mut self, engine: &Engine, theirs: Position) -> bool {
-        let own_id = self.primary.history().id;
-        let is_watched = self.is_watched(engine);
-        let Some(link) = self.upstream.link_mut() else { return false };
-        let (Some(own), Some(other)) = (Generation::of(own_id), Generation::of(theirs.id)) else {
-            return false;
-        };
-        let has_abandoned_data = self.decisions.abandoned_data.is_some();
-        if !is_plain(engine)
-            || !is_guarded(engine, link.consent())
-            || theirs.id == own_id
-            || has_abandoned_data
-        {
-            return false;
-        }
-        let cause = if own.outranks(other) && !link.has_been_in_sync {
-            Cause::MissedDecision
-        } else if other.follows_snapshot && !other.outranks(own) && is_watched {
-            Cause::LostWrites
-        } else {
-            return false;
-        };
-        link.refuse(Some(theirs.id), &cause.explain(engine), engine.data.now.mono);
-        true
     }
 }
 

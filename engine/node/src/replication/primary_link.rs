@@ -53,8 +53,6 @@ pub(super) struct PrimaryLink {
     pub(super) primary_chain: Vec<String>,
     /// The address under which the primary knows this server.
     pub(super) own_address: Option<Address>,
-    /// The primary has named its history on this connection, and it may replace this server's.
-    pub(super) has_judged_history: bool,
     /// On this connection: this server has writes beyond its last position in common with the primary.
     pub(super) has_own_writes: bool,
     /// The executor of the stream. It is taken out while it runs, because commands call back into the node.
@@ -186,7 +184,6 @@ impl PrimaryLink {
             accepted_lineage: None,
             primary_chain: Vec::new(),
             own_address: None,
-            has_judged_history: false,
             has_own_writes: false,
             applier: Some(applier),
             acknowledgement_wanted: false,
@@ -386,7 +383,6 @@ impl PrimaryLink {
         self.local.clear();
         self.acknowledgement_wanted = false;
         self.securing_wanted = None;
-        self.has_judged_history = false;
         self.has_own_writes = false;
         self.accepted_lineage = None;
         self.incoming_changes = None;

@@ -228,29 +228,15 @@ impl Replication {
                 }
                 LinkEvent::Diverged(ids) => {
                     let changed = self.changed_since_common_position(engine, &ids);
-                    // A replica that has changed nothing since the histories parted loses nothing, even to an
-                    // ancestor. If its changes are unknown, it has to assume that there are some.
+                    // A replica whose changes since the histories parted are unknown has to assume that there are some.
                     let has_own_writes = changed.as_ref().is_none_or(|(_, keys)| !keys.is_empty());
-                    let current = ids.first().copied().filter(|_| has_own_writes);
-                    if current.is_some_and(|theirs| self.refuse_ancestor(engine, theirs)) {
-                        continue;
-                    }
                     if let Some(link) = self.upstream.link_mut() {
-                        link.has_judged_history = true;
                         link.has_own_writes = has_own_writes;
                         link.request_difference(changed.filter(|_| engine.config.repl_rewind));
                     }
                 }
                 LinkEvent::DatasetBegins(position) => {
                     let held = self.primary.position();
-                    // A primary that knows this replica's position and sends its whole dataset is ahead of
-                    // the replica. But one that has counted no offset until now cannot report a divergence,
-                    // so the replica checks here whether it is an ancestor.
-                    let may_be_ahead =
-                        !link.has_judged_history && held.is_none_or(|held| held.offset > position.offset);
-                    if may_be_ahead && self.refuse_ancestor(engine, position) {
-                        continue;
-                    }
                     if let Some(link) = self.upstream.link_mut() {
                         let guard = Guard::new(engine, self.dataset_id, held, link.consent());
                         link.receive_dataset(engine, position, guard);

@@ -404,13 +404,10 @@ impl Group {
         if !self.servers[replica].commands.is_open() {
             return;
         }
-        let stage = if self.spares_replica(core, replica, promoted) { Stage::Done } else { Stage::Sent };
         let server = self.servers.get_mut(replica).expect("it was found above");
-        server.reconfiguration = Some(Reconfiguration { stage, since: core.now.mono });
-        if stage == Stage::Sent {
-            self.order_role(core, replica, Some(promoted));
-            self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
-        }
+        server.reconfiguration = Some(Reconfiguration { stage: Stage::Sent, since: core.now.mono });
+        self.order_role(core, replica, Some(promoted));
+        self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
     }
 
     /// Whether this sentinel is trying an automatic failover that will find no replica. It repeats such attempts for as long

@@ -133,10 +133,9 @@ fn a_replica_that_had_lost_the_stream_is_not_promoted() {
     assert!(world.log.iter().any(|line| line.contains("is not promoted")), "{}", world.log.join("\n"));
 }
 
-/// The primary and one replica return empty, and the primary fails again. The only copy returns after the sentinels have
-/// stopped waiting for it.
+/// The primary and one replica return empty, and the primary fails again. The only copy stays away.
 #[test]
-fn a_replica_with_the_last_copy_is_not_told_to_follow_an_empty_one() {
+fn an_empty_replica_is_promoted_only_after_the_last_copy_has_had_its_time() {
     let (mut world, [primary, empty, late]) = (World::new(3, 2), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
     [primary, empty, late].into_iter().for_each(|host| hold(&mut world, host, "a"));
     world.run_for(15);
@@ -150,10 +149,6 @@ fn a_replica_with_the_last_copy_is_not_told_to_follow_an_empty_one() {
     world.run_for(60);
     assert_eq!(world.primaries(), [primary; 3], "the last copy may still return");
     world.run_while(60, |world| world.primaries() != [empty; 3]);
-    world.restart_server(late);
-    world.run_for(120);
-    assert!(world.servers[late].orders.is_empty(), "{}", world.log.join("\n"));
-    assert!(world.log.iter().any(|line| line.contains("has keys of another dataset")));
 }
 
 #[test]

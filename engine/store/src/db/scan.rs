@@ -10,7 +10,7 @@ use super::Db;
 use crate::Slot;
 use crate::dict::{Dict, NEVER, Segment};
 use crate::entry::Entry;
-use crate::hash_position::{POSITION_END, Partitioning, position_of_cursor};
+use crate::hash_position::{POSITION_END, Partitioning};
 use crate::work::{self, Work};
 
 /// Where a scan continues. Zero starts a scan, and is returned when it is complete. Always below 2^46.
@@ -32,7 +32,7 @@ impl Db {
     /// Calls `visit` for about `count` entries from `cursor` on, and returns the cursor to continue with. Any
     /// number is a valid cursor.
     pub fn scan(&self, cursor: Cursor, count: usize, visit: impl FnMut(&Entry)) -> Cursor {
-        let position = self.scan_between(position_of_cursor(cursor.0), POSITION_END, count, visit);
+        let position = self.scan_between(cursor.0.min(POSITION_END), POSITION_END, count, visit);
         Cursor(if position < POSITION_END { position } else { 0 })
     }
 

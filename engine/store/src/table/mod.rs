@@ -30,7 +30,7 @@ use rand_core::Rng;
 
 use crate::allocation::{Buffer, arc_bytes, reserve_to_class, shrink_if_sparse};
 use crate::defrag::Defrag;
-use crate::hash_position::{POSITION_BITS, POSITION_END, position_of_cursor};
+use crate::hash_position::{POSITION_BITS, POSITION_END};
 use crate::sampling::below;
 use chunk::Chunk;
 
@@ -181,7 +181,7 @@ impl Table {
     /// more. A record that exists during the whole scan is visited once. Cursors are below 2^46, and any
     /// number is a valid cursor.
     pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(Record<'_>)) -> u64 {
-        let (mut position, mut wanted) = (position_of_cursor(cursor), count.max(1));
+        let (mut position, mut wanted) = (cursor, count.max(1));
         while position < POSITION_END && wanted > 0 {
             let number = self.number((position << (u64::BITS - POSITION_BITS)).reverse_bits());
             // A cursor may point into a chunk.

@@ -208,24 +208,6 @@ proptest! {
     }
 }
 
-/// Cursors of Squall 0.1.0 had 63 bits. A scan that started there can continue here without missing a key.
-#[test]
-fn an_old_cursor_continues_its_scan() {
-    for by_slot in [false, true] {
-        let mut db = database(by_slot, 1);
-        (0..1000).for_each(|n| drop(db.set_string(format!("k{n}").as_bytes(), b"v", None)));
-        let found = |cursor| {
-            let mut found = Vec::new();
-            assert_eq!(db.scan(cursor, usize::MAX, |entry| found.push(entry.key().to_vec())), Cursor::START);
-            found
-        };
-        let cursor = db.scan(Cursor::START, 400, |_| {});
-        for lower_bits in [0, 0x1_2345] {
-            assert_eq!(found(Cursor(cursor.0 << 17 | lower_bits)), found(cursor));
-        }
-    }
-}
-
 #[test]
 fn any_cursor_is_valid() {
     let mut db = database(false, 1);
@@ -234,7 +216,7 @@ fn any_cursor_is_valid() {
     }
     for cursor in [1, u64::MAX, 1 << 63, (1 << 63) - 1, 0x1234_5678_9abc_def0] {
         let next = db.scan(Cursor(cursor), 10, |_| {});
-        assert!(next.0 == 0 || next.0 > cursor.min(cursor >> 17));
+        assert!(next.0 == 0 || next.0 > cursor);
     }
     assert_eq!(database(false, 1).scan(Cursor(5), 10, |_| panic!("empty")), Cursor::START);
 }

@@ -68,22 +68,13 @@ impl Replication {
             repeated_order: link
                 .repeated_order
                 .map(|(order, at)| (order, engine.data.now.mono.since(at).as_millis())),
-            is_watched: self.is_watched(engine) && !has_abandoned_writes,
+            is_watched: self.decisions.is_watched() && !has_abandoned_writes,
             has_followed: link.has_been_in_sync || has_abandoned_writes,
             has_led: link.was_primary && !link.has_been_in_sync,
             settled_write: self.tracker.settled_write,
             awaited_write: self.tracker.awaited_write,
             ..self.question(engine, link.primary())
         })
-    }
-
-    /// Whether sentinels would promote this replica if it refused a primary that has lost writes.
-    pub(in crate::replication) fn is_watched(&self, engine: &Engine) -> bool {
-        // The sentinels of 0.4 would, but look like those of Redis, which would not. So while an unknown
-        // sentinel is connected, it gets the time that a failover may take.
-        let may_be_promoted =
-            engine.subscriptions.is_watched_by_sentinel() && !engine.node_status.is_outdated;
-        self.decisions.is_watched() || may_be_promoted
     }
 
     /// Prepares the question for the handshake of a new connection to the primary.
@@ -176,7 +167,7 @@ impl Replication {
 }
 
 /// Why a replica refuses its primary.
-pub(in crate::replication) enum Cause {
+enum Cause {
     OtherDataset { own: ReplId, theirs: ReplId },
     MissedDecision,
     LostWrites,
@@ -194,7 +185,7 @@ impl Cause {
     }
 
     /// The line for the replica's log.
-    pub fn explain(&self, engine: &Engine) -> String {
+    fn explain(&self, engine: &Engine) -> String {
         let cause = match self {
             Cause::OtherDataset { own, theirs } => format!(
                 "its dataset is another one than mine (it is {theirs}, mine is {own}), as after a restart without data"

@@ -24,7 +24,6 @@ mod tracking;
 
 pub(super) use self::conflicts::{Conflicts, is_watched_by_squall};
 pub(super) use self::doubt::Doubt;
-pub(super) use self::exchange::Cause;
 pub(super) use self::list::Lineage;
 pub(super) use self::report::Report;
 pub(super) use self::rules::Order;
