@@ -241,7 +241,7 @@ impl SiteRange {
     /// Replaces the range's dataset by the copy, and returns the old state for freeing. The caller has to
     /// [discard](IncomingCopy::discard) the rest of the copy.
     ///
-    /// `keeps_own` is the way of the first protocol: the batches that the copy lacks are applied to it here,
+    /// `keeps_own` occurs only in logs of the first protocol: the batches that the copy lacks are applied to it here,
     /// in one go, and by each replica for itself. With later protocols they have come as changes already.
     pub(crate) fn install_copy(
         &mut self,

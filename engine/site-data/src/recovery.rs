@@ -275,13 +275,6 @@ impl SiteData<'_> {
         self.seal_batch();
         let range = self.site.range_mut(slots).ok_or(NO_DATASET)?;
         let rebase = recovery.rebase();
-        if *recovery != Recovery::Discard
-            && slots.is_all()
-            && range.ledger().is_some_and(|it| !it.is_upgraded())
-        {
-            // A replica with the first release of sites knows only this record, and recovers by itself.
-            return Ok(Some(Record::FullSyncEnd { keeps_own: true, rebase: rebase.cloned() }));
-        }
         // The copy is taken out for the slice, which also needs the rest of the site.
         let mut copy = std::mem::take(&mut range.copy);
         let received = copy.received(self.data, find)?;

@@ -36,6 +36,9 @@ pub enum Protocol {
 
 impl Protocol {
     pub const NEWEST: Protocol = Protocol::Seventh;
+    /// A site that knows only an earlier version is refused. The rules of those versions remain for stored datasets,
+    /// which follow them until they are upgraded.
+    pub const OLDEST_ADMITTED: Protocol = Protocol::Seventh;
 
     /// Reads a version. One from a later release counts as the newest that this release knows, which is the
     /// most that the two can use together.
@@ -118,8 +121,7 @@ pub struct Status {
     pub synced_bytes: u64,
     /// The sender cannot merge a batch that the receiver has sent, because that batch is late.
     pub is_stuck: bool,
-    /// The newest protocol that the sender's release knows. A status of the first protocol ends before this
-    /// field.
+    /// The newest protocol that the sender's release knows.
     pub protocol: Protocol,
     /// The part of `stable` that every site has reported, and that the sender has thus not forced.
     pub agreed: VersionVector,
@@ -128,7 +130,6 @@ pub struct Status {
     /// The sender is about to fork, or waits for its turn to do so.
     pub will_fork: bool,
     /// An id of the sender's process, and the number of keys at which that process may have lost a write.
-    /// This field and the following ones are sent from the third protocol on.
     pub losses: (u64, u64),
     /// Batches that are sure to be in the dataset which the sender is taking by a full sync. The sender will
     /// need the later ones from the logs, so the other sites keep those.
@@ -255,17 +256,12 @@ impl Status {
         out.signed(self.lead_ms);
         out.number(self.synced_bytes);
         out.flag(self.is_stuck);
-        // Later protocols only append fields, which an older release leaves unread.
-        if self.protocol >= Protocol::Second {
-            self.agreed.write(out);
-            out.list(&self.whole_databases, |out, db| out.number(*db as u64));
-            out.flag(self.will_fork);
-        }
-        if self.protocol >= Protocol::Third {
-            [self.protocol as u64, self.losses.0, self.losses.1].into_iter().for_each(|it| out.number(it));
-            out.list(&self.snapshot, |out, snapshot| snapshot.write(out));
-            out.flag(self.may_be_outdated);
-        }
+        self.agreed.write(out);
+        out.list(&self.whole_databases, |out, db| out.number(*db as u64));
+        out.flag(self.will_fork);
+        [self.protocol as u64, self.losses.0, self.losses.1].into_iter().for_each(|it| out.number(it));
+        out.list(&self.snapshot, |out, snapshot| snapshot.write(out));
+        out.flag(self.may_be_outdated);
     }
 
     fn read(from: &mut Reader<'_>) -> Option<Status> {
@@ -287,9 +283,9 @@ impl Status {
             is_stuck: from.flag()?,
             ..Status::default()
         };
-        // The sender knows only the first protocol, which never forces a batch stable.
+        // The statuses of the first two protocols end early. They are read so that their sender is told why it is refused.
         if from.0.is_empty() {
-            return Some(Status { agreed: status.stable.clone(), ..status });
+            return Some(status);
         }
         let status = Status {
             protocol: Protocol::Second,

@@ -87,8 +87,7 @@ impl Record {
                 dropped.write(&mut out);
                 b"settle"
             }
-            // The rows follow a `Stable` record that names no batch. An earlier release reads only that, so this
-            // record needs no new version of the protocol.
+            // In the stored format, the rows follow a `Stable` record that names no batch.
             Record::Removals(rows) => {
                 VersionVector::default().write(&mut out);
                 VersionVector::default().write(&mut out);

@@ -27,7 +27,7 @@ impl FullSync {
         let range = range(engine, slots).expect("the range is served");
         let seen = range.ledger().map(|ledger| ledger.seen.clone()).unwrap_or_default();
         aux.attachments.site = range.to_fields_with_backlog();
-        // The other site may still run an earlier release, whatever this one is configured to write for other servers.
+        // The other site may still run the previous release, whatever this one is configured to write for other servers.
         let dialect = Dialect::COMMON;
         let options =
             SnapshotOptions { compress: true, checksum: true, dialect, ..snapshot::options(engine) };

@@ -7,7 +7,7 @@ use squall_clock::{Nanos, Now};
 
 use super::{Action, Connection, Exchange, Peer};
 use crate::ledger::Ledger;
-use crate::message::{Message, Status};
+use crate::message::{Message, Protocol, Status};
 use crate::version_vector::VersionVector;
 
 /// A writer that has been silent for this long gives way to any other writer of its site.
@@ -84,6 +84,11 @@ impl Exchange {
     ) -> Option<String> {
         let own = &self.options.site;
         let site = &status.site;
+        if status.protocol < Protocol::OLDEST_ADMITTED {
+            return Some(format!(
+                "{site} runs a release before 0.4.0, which {own} cannot work with: upgrade {site}"
+            ));
+        }
         if site == own {
             return Some(format!(
                 "two servers that are no replicas have the site-id {own}: each site needs its own"

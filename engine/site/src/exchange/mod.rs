@@ -399,8 +399,9 @@ impl Exchange {
             return Some(record);
         }
         let ledger = self.shared(ledger)?;
-        // A site that has not been heard yet may run the oldest release.
-        let known = |peer: &Peer| peer.status.as_ref().map_or(Protocol::First, |status| status.protocol);
+        // A site that has not been heard yet may run the oldest release that is admitted.
+        let known =
+            |peer: &Peer| peer.status.as_ref().map_or(Protocol::OLDEST_ADMITTED, |status| status.protocol);
         let mut protocol = self.peers.values().map(known).fold(Protocol::NEWEST, Protocol::min);
         // Another site may have merged namesakes before its upgrade to the sixth protocol, and then has not
         // kept the versions that an expiry of only one of them needs. So this site first takes the batches

@@ -119,7 +119,7 @@ impl fmt::Display for PeerState {
             PeerState::Outdated => f.write_str("has less than it once reported, as after a restored backup"),
             PeerState::Parted => f.write_str(
                 "has parted from this site: each has writes that the other cannot merge any more. The two reconcile \
-                 their keys, unless a site runs an older release",
+                 their keys",
             ),
         }
     }

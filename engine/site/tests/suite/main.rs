@@ -1,5 +1,6 @@
 //! Merging and the exchange, with one key in place of a keyspace.
 
+mod admission;
 mod document;
 mod exploration;
 mod formats;
