@@ -83,7 +83,7 @@ fn a_heartbeat_says_more_at_its_end() {
         report(2, MemberState::Stalled),
         report(3, MemberState::WithoutVote),
     ];
-    for reports in [Some(vec![]), Some(members)] {
+    for reports in [vec![], members] {
         let message =
             Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports };
         let envelope = Envelope { group: None, from: MemberId(1), address: None, is_short: false, message };

@@ -1,16 +1,16 @@
-//! The generation of a history, outside clusters and groups: how many promotions it has seen, and whether its
-//! primary has restarted from a snapshot that may lack writes. It is a short form of the lineage, by which backups
-//! rank the histories that they hold.
+//! The generation of a history, outside clusters and groups: how many promotions it has seen, and its latest restore.
+//! It is a short form of the lineage, by which backups rank the histories that they hold.
 //!
 //! The replication id travels with the data everywhere, also through Redis. So the
 //! generation is written into the end of each new id. The 26 digits before it stay random.
 //!
 //! ```text
-//!   <26 random digits> <7 digits: MARKER> <6 digits: promotions> <1 digit: 1 if restarted from a snapshot>
+//!   <26 random digits> <7 digits: MARKER> <6 digits: promotions> <1 digit: 0>
 //! ```
 //!
 //! A restore goes back to fewer promotions, and yet its history has to outrank all earlier ones. So from a
-//! restore on, its Unix time takes the place of the last 8 random digits, and the last digit is higher by 2.
+//! restore on, its Unix time takes the place of the last 8 random digits, and the last digit is 2. Stored ids may
+//! also end in 1 or 3, which count as 0 and 2.
 
 use squall_commands::Engine;
 use squall_replication::ReplId;
@@ -31,9 +31,6 @@ pub(super) struct Generation {
     /// The Unix second of the latest restore in this history, or zero. Each restore raises it.
     pub restored_at: u32,
     promotions: u32,
-    /// The primary began this history from a snapshot. Any writes after that snapshot are lost at the primary,
-    /// but its replicas may have them.
-    follows_snapshot: bool,
 }
 
 impl Generation {
@@ -48,24 +45,19 @@ impl Generation {
             }
             _ => 0,
         };
-        Some(Generation { restored_at, promotions, follows_snapshot: matches!(flag, "1" | "3") })
+        Some(Generation { restored_at, promotions })
     }
 
     /// The generation of a primary that starts with this file.
     pub fn of_file(aux: &Aux) -> Generation {
-        let earlier = history_of_file(aux).and_then(Generation::of).unwrap_or_default();
-        earlier.after_restart(Mark::OpenLog.of(aux).is_none())
-    }
-
-    pub fn after_restart(self, may_lack_writes: bool) -> Generation {
-        Generation { follows_snapshot: may_lack_writes, ..self }
+        history_of_file(aux).and_then(Generation::of).unwrap_or_default()
     }
 
     /// The generation that begins when data of this one is restored at that time.
     pub fn restored(self, unix_seconds: u64) -> Generation {
         let time = u32::try_from(unix_seconds).unwrap_or(u32::MAX);
         let restored_at = time.max(self.restored_at.saturating_add(1));
-        Generation { restored_at, follows_snapshot: false, ..self }
+        Generation { restored_at, ..self }
     }
 
     pub fn rank(self) -> (u32, u32) {
@@ -78,7 +70,7 @@ impl Generation {
     }
 
     pub fn promoted(self) -> Generation {
-        Generation { promotions: (self.promotions + 1).min(PROMOTIONS_MAX), follows_snapshot: false, ..self }
+        Generation { promotions: (self.promotions + 1).min(PROMOTIONS_MAX), ..self }
     }
 
     /// A new replication id of this generation.
@@ -90,7 +82,7 @@ impl Generation {
     fn stamp(self, random: ReplId) -> ReplId {
         let restore = self.restore_stamp().unwrap_or_default();
         let digits = &random.as_str()[..RANDOM_DIGITS - restore.len()];
-        let flag = u8::from(self.follows_snapshot) + 2 * u8::from(self.restored_at > 0);
+        let flag = 2 * u8::from(self.restored_at > 0);
         let text = format!("{digits}{restore}{MARKER}{:06x}{flag}", self.promotions);
         ReplId::parse(text.as_bytes()).expect("these are forty digits")
     }
@@ -112,13 +104,6 @@ pub fn rank_of_history(id: &str) -> Option<(u64, u32)> {
 impl Replication {
     /// The generation of this server's history, for an id that continues it.
     pub(super) fn generation(&self) -> Generation {
-        Generation { follows_snapshot: false, ..self.generation_to_serve() }
-    }
-
-    /// The generation for the id with which this server begins to count its offset, when its first replica
-    /// attaches. It keeps the flag of a start from a snapshot, by which that replica learns that this server may
-    /// have lost writes in its restart.
-    pub(super) fn generation_to_serve(&self) -> Generation {
         Generation::of(self.primary.history().id).unwrap_or_default()
     }
 
@@ -140,15 +125,11 @@ mod tests {
         let random = ReplId::from_random([0xab; 20]);
         assert_eq!(Generation::of(random), None);
         let twice = Generation::default().promoted().promoted();
-        for generation in [
-            Generation::default(),
-            twice,
-            twice.after_restart(true),
-            twice.restored(7),
-            twice.restored(7).after_restart(true),
-        ] {
+        for generation in [Generation::default(), twice, twice.restored(7)] {
             assert_eq!(Generation::of(generation.stamp(random)), Some(generation));
         }
+        let stored = format!("{}1", &twice.stamp(random).as_str()[..39]);
+        assert_eq!(rank_of_history(&stored), Some((0, 2)));
         let last = Generation { promotions: PROMOTIONS_MAX, ..Generation::default() };
         assert_eq!(last.promoted(), last, "the count does not wrap around to an ancestor's");
     }

@@ -63,7 +63,7 @@ impl Replication {
             ));
         }
         let request = self.receive_replica(engine, effects, session, request);
-        let own = self.generation_to_serve().new_id(engine);
+        let own = self.generation().new_id(engine);
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
         self.extend_lineage(engine);
         if answer.is_err() {

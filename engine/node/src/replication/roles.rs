@@ -151,7 +151,7 @@ impl Replication {
             }
             // This is no promotion. A replica with later writes must be able to tell that this data is older.
             Some(RoleChange::Reclaim) => {
-                let own = self.generation().after_restart(true).new_id(engine);
+                let own = self.generation().new_id(engine);
                 self.promote_as(engine, effects, own);
             }
             Some(RoleChange::FollowNode(primary)) => {

@@ -65,7 +65,7 @@ impl Decisions {
             Some((_, RestoreUse::Led)) => {
                 // An earlier release has not recorded when it led, so the digits of the id have to do.
                 self.leads_with_restore = self.record.restore_epoch.is_some();
-                of_file.restored(restore.began).after_restart(!engine.config.appendonly)
+                of_file.restored(restore.began)
             }
             Some((_, RestoreUse::Followed)) => of_file,
         }
