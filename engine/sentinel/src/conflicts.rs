@@ -4,7 +4,7 @@
 use squall_base::{Address, LogLevel};
 
 use crate::core::Core;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::server::{Role, Server};
 use crate::server_info::part_of;
 
@@ -18,7 +18,7 @@ struct Promotion<'a> {
     command: String,
 }
 
-impl Group {
+impl ReplicaSet {
     /// The conflicts in the form of a server's INFO, each from the server that has to get the command.
     pub fn conflicts(&self, core: &Core) -> impl Iterator<Item = String> {
         let servers = self.servers.values().filter(|server| server.commands.is_open());
@@ -48,7 +48,7 @@ impl Group {
             is_sent_to_server: false,
             command: format!("SENTINEL FAILOVER {}", self.name),
         });
-        // No failover chooses the group's primary itself, which may have restarted as the replica of a failed server.
+        // No failover chooses the replica set's primary itself, which may have restarted as the replica of a failed server.
         let is_waiting = |server: &&Server| {
             server.reported == Role::Replica
                 && !server.info.is_linked

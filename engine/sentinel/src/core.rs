@@ -1,4 +1,4 @@
-//! What all groups of a sentinel share: its id and epoch, the time, output, and what has to be on disk first.
+//! What all replica sets of a sentinel share: its id and epoch, the time, output, and what has to be on disk first.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -56,7 +56,7 @@ pub(crate) struct Core {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum LinkOwner {
-    Server { group: String, address: Address, is_feed: bool },
+    Server { replica_set: String, address: Address, is_feed: bool },
     Peer(String),
 }
 

@@ -5,16 +5,16 @@ use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::group::Group;
 use crate::link::Request;
 use crate::peer::Peers;
 use crate::reconfiguration::role_timeout;
+use crate::replica_set::ReplicaSet;
 use crate::server::Role;
 
 /// An answer about the primary counts for this many ask periods.
 const ANSWER_VALID_PERIODS: u64 = 5;
 
-impl Group {
+impl ReplicaSet {
     /// Updates which servers and sentinels are subjectively down.
     pub fn detect_failures(&mut self, core: &mut Core, peers: &Peers) {
         let addresses: Vec<Address> = self.servers.keys().cloned().collect();

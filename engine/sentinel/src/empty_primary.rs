@@ -2,17 +2,17 @@
 //! as down, and one of them is promoted.
 //!
 //! The writes that it acknowledges until then are lost. So the failover happens soon or not at all: once the primary has
-//! run for `failover-timeout` and a minute, its dataset is the group's. A replica that still has the former one keeps it,
+//! run for `failover-timeout` and a minute, its dataset is the replica set's. A replica that still has the former one keeps it,
 //! and an operator decides.
 //!
-//! The group's dataset id is in sentinel.conf, so that this works after a power cut that restarts the sentinels, too. Of
+//! The replica set's dataset id is in sentinel.conf, so that this works after a power cut that restarts the sentinels, too. Of
 //! servers that name no dataset, a sentinel has to see the restart itself.
 
 use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::server::{Role, Server};
 
 /// The time for replicas to start, beside `failover-timeout`.
@@ -20,7 +20,7 @@ const GRACE: Nanos = Nanos::from_secs(60);
 const INTERIM_DATASETS_MAX: usize = 8;
 
 impl Server {
-    /// Whether it acts as a primary, and has just lost the group's dataset with its disk. The group's first primary has
+    /// Whether it acts as a primary, and has just lost the replica set's dataset with its disk. The replica set's first primary has
     /// started empty too, long ago.
     pub fn has_returned_empty(&self, dataset: &Option<String>) -> bool {
         let is_new = self.info.has_started_empty && self.info.uptime_seconds <= GRACE.as_secs();
@@ -35,8 +35,8 @@ impl Server {
     }
 }
 
-impl Group {
-    /// Whether the primary has just started with another dataset than the group's.
+impl ReplicaSet {
+    /// Whether the primary has just started with another dataset than the replica set's.
     pub fn primary_may_be_empty(&self) -> bool {
         let primary = self.primary();
         let has_changed = match (&self.dataset, &primary.info.dataset) {
@@ -52,7 +52,7 @@ impl Group {
         is_recent && !self.settings.is_redis_compatible
     }
 
-    /// Whether the primary names another dataset than the group's, and may still be replaced for it.
+    /// Whether the primary names another dataset than the replica set's, and may still be replaced for it.
     pub fn primary_has_other_dataset(&self) -> bool {
         self.dataset.is_some() && self.primary().info.dataset.is_some() && self.primary_may_be_empty()
     }
@@ -92,7 +92,7 @@ impl Group {
     }
 
     /// Whether a failover may promote the replica without an operator. One that has only the data of an empty primary
-    /// waits until a replica with the group's dataset has had its time to return.
+    /// waits until a replica with the replica set's dataset has had its time to return.
     pub fn has_promotable_dataset(&self, core: &Core, replica: &Server) -> bool {
         if self.dataset.is_none() || replica.info.dataset.is_none() || replica.info.dataset == self.dataset {
             return true;
@@ -111,7 +111,7 @@ impl Group {
         primary.info.dataset.is_some() && !replica.has_other_data_than(primary) && !may_return
     }
 
-    /// A server has reported. Remembers its dataset if it acts as a primary without the group's.
+    /// A server has reported. Remembers its dataset if it acts as a primary without the replica set's.
     pub fn note_interim_dataset(&mut self, address: &Address) {
         let server = &self.servers[address];
         let is_empty_primary = *address == self.primary && self.primary_has_other_dataset();
@@ -121,7 +121,7 @@ impl Group {
         self.interim_datasets.retain(|interim| Some(interim) != self.dataset.as_ref());
     }
 
-    /// Tells a primary without shared settings whether it has lost the group's dataset. While its replicas are down, it
+    /// Tells a primary without shared settings whether it has lost the replica set's dataset. While its replicas are down, it
     /// would otherwise take itself for a new server, report that it is ready, and deny the shared users.
     ///
     /// The name of the connection carries the warning. So the sentinel's user needs no further right, and the warning
@@ -145,7 +145,7 @@ impl Group {
         server.info.dataset.as_ref().is_some_and(|own| self.interim_datasets.contains(own))
     }
 
-    /// The primary's dataset becomes the group's when no replica can have another one, or when it is too late.
+    /// The primary's dataset becomes the replica set's when no replica can have another one, or when it is too late.
     pub fn learn_dataset(&mut self, core: &mut Core) {
         let primary = self.primary();
         let Some(reported) = primary.info.dataset.clone() else { return };

@@ -27,8 +27,9 @@ impl Core {
 
 /// Gives up what a wrong message has left in the file of an earlier release.
 pub(crate) fn forget_impossible_epochs(config: &mut SentinelConfig) {
-    let groups = config.groups.iter_mut();
-    let epochs = groups.flat_map(|group| [&mut group.config_epoch, &mut group.vote_epoch]);
+    let replica_sets = config.replica_sets.iter_mut();
+    let epochs =
+        replica_sets.flat_map(|replica_set| [&mut replica_set.config_epoch, &mut replica_set.vote_epoch]);
     for epoch in epochs.chain([&mut config.epoch]).filter(|epoch| **epoch > EPOCH_MAX) {
         *epoch = 0;
     }

@@ -3,11 +3,11 @@
 use squall_base::{Address, LogLevel};
 
 use crate::core::Core;
-use crate::group::Group;
 use crate::peer::Peers;
+use crate::replica_set::ReplicaSet;
 
 impl Core {
-    /// An event about no group. Subscribers get it on the channel of its name.
+    /// An event about no replica set. Subscribers get it on the channel of its name.
     pub fn event(&mut self, level: LogLevel, name: &str, text: &str) {
         let line = if text.is_empty() { name.to_owned() } else { format!("{name} {text}") };
         self.log(level, line);
@@ -17,8 +17,8 @@ impl Core {
     }
 }
 
-impl Group {
-    /// An event of this group.
+impl ReplicaSet {
+    /// An event of this replica set.
     pub fn event(&self, core: &mut Core, level: LogLevel, name: &str, text: &str) {
         core.event(level, name, text);
         if level == LogLevel::Warning && !self.settings.notification_script.is_empty() {

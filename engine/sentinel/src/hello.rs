@@ -1,18 +1,18 @@
-//! Hello messages, which sentinels publish on every server of a group. By them sentinels find each other, and learn of
+//! Hello messages, which sentinels publish on every server of a replica set. By them sentinels find each other, and learn of
 //! newer configurations.
 //!
 //! ```text
-//! <host>,<port>,<id>,<current epoch>,<group>,<primary's host>,<primary's port>,<config epoch>
-//!  \_________ the sender _________/   \______________ the group _______________________/
+//! <host>,<port>,<id>,<current epoch>,<replica set>,<primary's host>,<primary's port>,<config epoch>
+//!  \_________ the sender _________/   \______________ the replica set _______________________/
 //! ```
 
 use squall_base::{Address, LogLevel};
 use squall_clock::Mono;
 
 use crate::core::Core;
-use crate::group::{Group, Groups};
 use crate::link::{Link, Request};
 use crate::peer::{Opinion, Peers};
+use crate::replica_set::{ReplicaSet, ReplicaSets};
 use crate::server::Role;
 
 pub(crate) const CHANNEL: &str = "__sentinel__:hello";
@@ -23,7 +23,7 @@ pub(crate) struct Hello {
     sender: Address,
     id: String,
     epoch: u64,
-    group: String,
+    replica_set: String,
     primary: Address,
     config_epoch: u64,
 }
@@ -31,21 +31,21 @@ pub(crate) struct Hello {
 impl Hello {
     pub fn parse(text: &str) -> Option<Hello> {
         let words: Vec<&str> = text.split(',').collect();
-        let [host, port, id, epoch, group, primary_host, primary_port, config_epoch] = words[..] else {
+        let [host, port, id, epoch, replica_set, primary_host, primary_port, config_epoch] = words[..] else {
             return None;
         };
         Some(Hello {
             sender: Address::from_words(host, port)?,
             id: (!id.is_empty()).then(|| id.to_owned())?,
             epoch: epoch.parse().ok()?,
-            group: group.to_owned(),
+            replica_set: replica_set.to_owned(),
             primary: Address::from_words(primary_host, primary_port)?,
             config_epoch: config_epoch.parse().ok()?,
         })
     }
 }
 
-impl Group {
+impl ReplicaSet {
     /// Publishes a hello message on every connected server, and gives it to the other sentinels, if it is time.
     pub fn say_hello(&mut self, core: &mut Core, peers: &mut Peers) {
         // What is not on disk yet is not announced.
@@ -76,78 +76,81 @@ impl Group {
 }
 
 /// The message for one link. Without `announce-ip`, the sender's address is the one that the link uses.
-fn message(core: &Core, link: &Link, group: &str, primary: &Address, config_epoch: u64) -> String {
+fn message(core: &Core, link: &Link, replica_set: &str, primary: &Address, config_epoch: u64) -> String {
     let (host, port) = (core.announced_host(link), core.announced_port());
     let (id, epoch, Address { host: primary_host, port: primary_port }) = (&core.my_id, core.epoch, primary);
-    format!("{host},{port},{id},{epoch},{group},{primary_host},{primary_port},{config_epoch}")
+    format!("{host},{port},{id},{epoch},{replica_set},{primary_host},{primary_port},{config_epoch}")
 }
 
 /// A message has arrived, from a server's channel or from another sentinel.
-pub(crate) fn receive(core: &mut Core, groups: &mut Groups, peers: &mut Peers, hello: Hello) {
-    let Some(group) = groups.get_mut(&hello.group).filter(|_| hello.id != core.my_id) else { return };
+pub(crate) fn receive(core: &mut Core, replica_sets: &mut ReplicaSets, peers: &mut Peers, hello: Hello) {
+    let Some(replica_set) = replica_sets.get_mut(&hello.replica_set).filter(|_| hello.id != core.my_id)
+    else {
+        return;
+    };
     if !core.believes_epoch(hello.epoch.max(hello.config_epoch), &hello.id) {
         return;
     }
-    let is_new = !group.opinions.contains_key(&hello.id);
+    let is_new = !replica_set.opinions.contains_key(&hello.id);
     let has_moved = peers.learn(core, &hello.id, &hello.sender);
     if is_new {
         // A sentinel that has lost its file comes back with another id at the same address.
         let old = peers.iter().filter(|(id, peer)| **id != hello.id && peer.address == hello.sender);
         let old: Vec<String> = old.map(|(id, _)| id.clone()).collect();
         for id in old {
-            if group.opinions.remove(&id).is_some() {
-                group.event_of_peer(core, LogLevel::Notice, "-dup-sentinel", &id, peers);
+            if replica_set.opinions.remove(&id).is_some() {
+                replica_set.event_of_peer(core, LogLevel::Notice, "-dup-sentinel", &id, peers);
             }
         }
-        group.opinions.insert(hello.id.clone(), Opinion::new(core.now));
-        group.event_of_peer(core, LogLevel::Notice, "+sentinel", &hello.id, peers);
+        replica_set.opinions.insert(hello.id.clone(), Opinion::new(core.now));
+        replica_set.event_of_peer(core, LogLevel::Notice, "+sentinel", &hello.id, peers);
     } else if has_moved {
-        group.event_of_peer(core, LogLevel::Notice, "+sentinel-address-switch", &hello.id, peers);
+        replica_set.event_of_peer(core, LogLevel::Notice, "+sentinel-address-switch", &hello.id, peers);
     }
     if is_new || has_moved {
         core.changed();
     }
-    let opinion = group.opinions.get_mut(&hello.id).expect("it was added above");
+    let opinion = replica_set.opinions.get_mut(&hello.id).expect("it was added above");
     opinion.hello_at = core.now.mono;
     core.learn_epoch(hello.epoch);
-    adopt_configuration(core, group, peers, &hello);
+    adopt_configuration(core, replica_set, peers, &hello);
 }
 
 /// Follows the sender if its configuration is newer.
-fn adopt_configuration(core: &mut Core, group: &mut Group, peers: &Peers, hello: &Hello) {
-    let is_same = group.current_primary().is_at(&hello.primary);
-    let is_newer = hello.config_epoch > group.config_epoch
-        || hello.config_epoch == group.config_epoch && !is_same && gives_way(core, group, hello);
+fn adopt_configuration(core: &mut Core, replica_set: &mut ReplicaSet, peers: &Peers, hello: &Hello) {
+    let is_same = replica_set.current_primary().is_at(&hello.primary);
+    let is_newer = hello.config_epoch > replica_set.config_epoch
+        || hello.config_epoch == replica_set.config_epoch && !is_same && gives_way(core, replica_set, hello);
     if !is_newer {
         return;
     }
-    group.config_epoch = hello.config_epoch;
+    replica_set.config_epoch = hello.config_epoch;
     core.changed();
     if is_same {
         return;
     }
-    group.event_of_peer(core, LogLevel::Warning, "+config-update-from", &hello.id, peers);
-    let known = group.server_at(&hello.primary).map(|server| server.address.clone());
+    replica_set.event_of_peer(core, LogLevel::Warning, "+config-update-from", &hello.id, peers);
+    let known = replica_set.server_at(&hello.primary).map(|server| server.address.clone());
     let primary = known.unwrap_or_else(|| hello.primary.clone());
-    group.run_reconfig_script(core, "observer", "start", &primary);
-    group.switch_primary(core, &primary);
+    replica_set.run_reconfig_script(core, "observer", "start", &primary);
+    replica_set.switch_primary(core, &primary);
 }
 
 /// Two configurations of one epoch: operators have forced failovers in two places, or files are of different age. The
 /// servers' roles decide. If both primaries are at work, the sentinel with the greater id gives its own a later epoch,
 /// which the others follow. Returns whether this one follows the sender.
-fn gives_way(core: &mut Core, group: &mut Group, hello: &Hello) -> bool {
-    let other = group.server_at(&hello.primary).filter(|server| !server.is_down());
+fn gives_way(core: &mut Core, replica_set: &mut ReplicaSet, hello: &Hello) -> bool {
+    let other = replica_set.server_at(&hello.primary).filter(|server| !server.is_down());
     let is_other_primary = other.is_some_and(|server| server.reported == Role::Primary);
-    let own = group.primary();
+    let own = replica_set.primary();
     let is_own_primary = own.reported == Role::Primary && !own.is_down();
-    if group.failover.is_some() || core.tilt_since.is_some() {
+    if replica_set.failover.is_some() || core.tilt_since.is_some() {
         return false;
     }
     if is_own_primary && core.my_id > hello.id {
         let epoch = core.epoch.saturating_add(1);
         core.learn_epoch(epoch);
-        group.config_epoch = epoch;
+        replica_set.config_epoch = epoch;
         core.changed();
     }
     is_other_primary && !is_own_primary

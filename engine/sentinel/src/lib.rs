@@ -1,10 +1,10 @@
-//! Sentinel as one deterministic state machine ([`Sentinel`]): it watches groups of one primary and its replicas,
+//! Sentinel as one deterministic state machine ([`Sentinel`]): it watches replica sets of one primary and its replicas,
 //! agrees with other sentinels that a primary is down, and makes a replica the primary. Its input is the time, the
 //! bytes of its connections and the results of what it has asked for; its output is [`Effect`]s.
 //!
-//! - `sentinel`: the state machine and its calls; `core`: what all groups share; `effect`: its output;
+//! - `sentinel`: the state machine and its calls; `core`: what all replica sets share; `effect`: its output;
 //! - `config`: the file sentinel.conf, read at start and rewritten whenever something durable changes;
-//! - `group`, `server`, `peer`: a monitored group; one of its servers; another sentinel;
+//! - `replica_set`, `server`, `peer`: a monitored replica set; one of its servers; another sentinel;
 //! - `link`: connections to servers and sentinels, and the requests on them; `server_info`: replies to INFO;
 //! - `hello`: the messages by which sentinels find each other and spread configurations;
 //! - `detection`: when a server is down, subjectively and objectively; `votes`: who leads a failover;
@@ -36,7 +36,6 @@ mod empty_primary;
 mod epoch;
 mod events;
 mod failover;
-mod group;
 mod hello;
 mod link;
 mod options;
@@ -44,6 +43,7 @@ mod outdated_primary;
 mod peer;
 mod reconfiguration;
 mod reconnection;
+mod replica_set;
 mod restored_primary;
 mod scripts;
 mod sentinel;

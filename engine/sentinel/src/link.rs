@@ -45,7 +45,7 @@ pub(crate) enum Request {
     Login,
     /// FAILOVER, sent to a primary. An error ends the failover.
     PlannedFailover,
-    /// `SENTINEL is-master-down-by-addr`, about the primary of this group.
+    /// `SENTINEL is-master-down-by-addr`, about the primary of this replica set.
     IsDown(String),
     /// The reply changes nothing.
     Other,

@@ -1,11 +1,11 @@
-//! A server that has the group's dataset in an older state than others do: a primary that has restarted from a snapshot,
+//! A server that has the replica set's dataset in an older state than others do: a primary that has restarted from a snapshot,
 //! or a former primary that the command lines of the others still name. Its replicas refuse to follow it, and say so in
 //! INFO. The sentinels then see to it that one of those leads.
 
 use squall_base::{Address, LogLevel};
 
 use crate::core::Core;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::server::{Role, Server};
 
 impl Server {
@@ -20,7 +20,7 @@ impl Server {
     }
 }
 
-impl Group {
+impl ReplicaSet {
     /// Whether the primary has just restarted, and a replica that can replace it has writes that it has lost.
     pub fn primary_is_outdated(&self, core: &Core) -> bool {
         let primary = self.primary();
@@ -68,7 +68,7 @@ impl Group {
             && self.servers.values().any(|other| other.refuses_as_outdated(server))
     }
 
-    /// Learns the server that the group's primary follows, so that a failover can choose it. Otherwise:
+    /// Learns the server that the replica set's primary follows, so that a failover can choose it. Otherwise:
     ///
     /// 1. B replaces A. Later all containers restart, and each sentinel.conf is made afresh and names A.
     /// 2. A follows B, as it has recorded. The sentinels know no other server, and nobody takes writes.
@@ -103,7 +103,7 @@ impl Group {
         true
     }
 
-    /// Whether the server leads, and the group's primary is its replica and in sync. It has all of the data then.
+    /// Whether the server leads, and the replica set's primary is its replica and in sync. It has all of the data then.
     pub fn leads_the_primary(&self, server: &Server) -> bool {
         let primary = self.primary();
         // Addresses may differ, but the history does not.
@@ -112,7 +112,7 @@ impl Group {
             && primary.info.replication_id == server.info.replication_id
     }
 
-    /// The group's primary calls itself a replica. If it has merely restarted with the `replicaof` of the time before its
+    /// The replica set's primary calls itself a replica. If it has merely restarted with the `replicaof` of the time before its
     /// promotion, it still has the latest writes, and leads again. So it does if no other can lead, and the servers
     /// follow each other in a circle or its predecessor is down. `is_overdue`: no newer configuration is on its way.
     pub fn primary_is_replica(&mut self, core: &mut Core, is_overdue: bool) {

@@ -1,4 +1,4 @@
-//! Other sentinels. One link serves all groups that both watch.
+//! Other sentinels. One link serves all replica sets that both watch.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(crate) struct Peer {
     pub health: Health,
 }
 
-/// What another sentinel has said about one group.
+/// What another sentinel has said about one replica set.
 #[derive(Clone, Debug)]
 pub(crate) struct Opinion {
     pub hello_at: Mono,
@@ -80,7 +80,7 @@ impl Peers {
         }
     }
 
-    /// Closes the links to sentinels that share no group with this one any more.
+    /// Closes the links to sentinels that share no replica set with this one any more.
     pub fn retain(&mut self, core: &mut Core, is_known: impl Fn(&str) -> bool) {
         self.0.retain(|id, peer| {
             let stays = is_known(id);

@@ -1,19 +1,19 @@
 //! What follows from a server's reply to INFO: replicas that were not known, steps of a failover, and orders to servers
-//! whose role is not the one that the group's configuration gives them.
+//! whose role is not the one that the replica set's configuration gives them.
 
 use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
 use crate::failover::Failover;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::server::{Reconfiguration, Role, Server, Stage};
 use crate::server_info::ServerInfo;
 
 /// How many publish periods a server may have a wrong role: a newer configuration may be on its way.
 const ROLE_TIMEOUT_PERIODS: u64 = 4;
 
-impl Group {
+impl ReplicaSet {
     /// A reply to INFO.
     pub fn info_arrived(&mut self, core: &mut Core, address: &Address, text: String) {
         let info = ServerInfo::parse(&text);
@@ -21,7 +21,7 @@ impl Group {
         let is_primary = *address == self.primary;
         let Some(role) = info.role else { return };
         let confirmed = self.confirms(&info);
-        // The group's dataset has taken no writes since the first of several restarts.
+        // The replica set's dataset has taken no writes since the first of several restarts.
         let was_empty = is_primary && self.primary_has_other_dataset();
         let Some(server) = self.servers.get_mut(address) else { return };
         let has_restarted = !server.info.run_id.is_empty() && server.info.run_id != info.run_id;
@@ -98,7 +98,7 @@ impl Group {
         }
     }
 
-    /// Whether a reply shows that a server has this group's data.
+    /// Whether a reply shows that a server has this replica set's data.
     fn confirms(&self, info: &ServerInfo) -> bool {
         let history = &self.primary().info.replication_id;
         !history.is_empty() && info.replication_id == *history
@@ -121,7 +121,7 @@ impl Group {
         }
     }
 
-    /// Whether the server has not been promoted since the group's primary was, so that there is no newer
+    /// Whether the server has not been promoted since the replica set's primary was, so that there is no newer
     /// configuration to wait for. Otherwise:
     ///
     /// 1. The disk of A hangs, or A restarts slowly, or A's own promotion is abandoned. B is promoted.
@@ -140,7 +140,7 @@ impl Group {
         (has_same_history || has_earlier_epoch || has_only_restarted) && !self.settings.is_redis_compatible
     }
 
-    /// Whether the replica's own primary is the group's.
+    /// Whether the replica's own primary is the replica set's.
     fn follows_primary(&self, replica: &Server) -> bool {
         let follows = replica.info.primary.as_ref();
         let primary = self.primary();
@@ -191,7 +191,7 @@ impl Group {
         self.event_of_server(core, LogLevel::Notice, name, address, "");
     }
 
-    /// Whether the primary is up, has the group's data and says that it is one, so that others can be told to follow it.
+    /// Whether the primary is up, has the replica set's data and says that it is one, so that others can be told to follow it.
     pub fn primary_is_sane(&self, core: &Core) -> bool {
         let primary: &Server = self.primary();
         let age_max = Nanos(2 * core.timings.info_period().0);

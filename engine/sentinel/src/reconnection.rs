@@ -6,17 +6,18 @@
 use squall_clock::Nanos;
 
 use crate::core::{Core, LinkOwner};
-use crate::group::{Group, Groups};
 use crate::peer::Peers;
+use crate::replica_set::{ReplicaSet, ReplicaSets};
 use crate::server::Server;
 
 /// Replaces the links that seem dead, and opens those that are closed.
-pub(crate) fn connect_links(core: &mut Core, groups: &mut Groups, peers: &mut Peers) {
-    for group in groups.values_mut() {
-        group.connect_links(core);
+pub(crate) fn connect_links(core: &mut Core, replica_sets: &mut ReplicaSets, peers: &mut Peers) {
+    for replica_set in replica_sets.values_mut() {
+        replica_set.connect_links(core);
     }
     let period = reconnect_period(core);
-    let age_min = groups.values().map(|group| group.link_age_min(core)).min().unwrap_or(period);
+    let age_min =
+        replica_sets.values().map(|replica_set| replica_set.link_age_min(core)).min().unwrap_or(period);
     for (id, peer) in peers.iter_mut() {
         let silence = peer.health.silence(peer.link.is_open(), core.now.mono);
         if silence > period && peer.link.is_older_than(age_min, core.now.mono) {
@@ -30,7 +31,7 @@ fn reconnect_period(core: &Core) -> Nanos {
     Nanos::from_millis(core.timings.reconnect_period_min_ms)
 }
 
-impl Group {
+impl ReplicaSet {
     fn connect_links(&mut self, core: &mut Core) {
         let timeout = Nanos(self.down_after().0 / 2);
         let usual_age = self.link_age_min(core);
@@ -39,8 +40,11 @@ impl Group {
             let age_min = if server.is_down() { age_while_down } else { usual_age };
             server.close_silent_link(core, timeout, age_min);
             server.close_silent_feed(core, usual_age);
-            let owner =
-                |is_feed| LinkOwner::Server { group: self.name.clone(), address: address.clone(), is_feed };
+            let owner = |is_feed| LinkOwner::Server {
+                replica_set: self.name.clone(),
+                address: address.clone(),
+                is_feed,
+            };
             server.commands.connect_if_due(core, address, owner(false));
             server.feed.connect_if_due(core, address, owner(true));
         }
@@ -77,7 +81,8 @@ impl Group {
             return false;
         }
         let address = self.primary.clone();
-        let owner = LinkOwner::Server { group: self.name.clone(), address: address.clone(), is_feed: false };
+        let owner =
+            LinkOwner::Server { replica_set: self.name.clone(), address: address.clone(), is_feed: false };
         // A forwarder accepts the connection for a server that is gone, so only an answer may end the silence.
         let health = &mut self.primary_mut().health;
         health.unanswered_since.get_or_insert(health.available_at);

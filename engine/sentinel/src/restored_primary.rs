@@ -12,10 +12,10 @@
 use squall_base::LogLevel;
 
 use crate::core::Core;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::server::Server;
 
-impl Group {
+impl ReplicaSet {
     /// Takes the stamp over from the primary's report.
     pub fn learn_restore(&mut self, core: &mut Core) {
         let primary = &self.primary().info;

@@ -11,23 +11,23 @@ use crate::config::{SentinelConfig, rewritten};
 use crate::core::{Core, LinkOwner};
 use crate::effect::{ConnectionId, Effect, ScriptEnd, ScriptId};
 use crate::epoch;
-use crate::group::{Group, Groups};
 use crate::hello::{self, CHANNEL, Hello};
 use crate::link::{Credentials, Request};
 use crate::options::Options;
 use crate::peer::Peers;
 use crate::reconnection::connect_links;
+use crate::replica_set::{ReplicaSet, ReplicaSets};
 use crate::server::Role;
 use crate::users::Users;
 
-/// How often the groups are looked at. The random part keeps sentinels from acting at the same moment.
+/// How often the replica sets are looked at. The random part keeps sentinels from acting at the same moment.
 const TICK: Nanos = Nanos::from_millis(80);
 const TICK_RANDOM_MS: u64 = 40;
 
 /// A sentinel. The crate's documentation says how it is called.
 pub struct Sentinel {
     pub(crate) core: Core,
-    pub(crate) groups: Groups,
+    pub(crate) replica_sets: ReplicaSets,
     pub(crate) peers: Peers,
     /// The configuration file as it was written last.
     file: Bytes,
@@ -45,20 +45,23 @@ impl Sentinel {
         let mut rng = ChaCha8Rng::from_seed(options.seed);
         let is_named = config.my_id.is_some();
         let my_id = config.my_id.unwrap_or_else(|| random_id(&mut rng));
-        // A group may have seen later epochs than an old file says.
-        let epochs = config.groups.iter().map(|group| group.config_epoch.max(group.vote_epoch));
+        // A replica set may have seen later epochs than an old file says.
+        let epochs = config
+            .replica_sets
+            .iter()
+            .map(|replica_set| replica_set.config_epoch.max(replica_set.vote_epoch));
         let epoch = epochs.max().unwrap_or_default().max(config.epoch);
         let mut core = Core::new(options, users, config.globals, my_id, epoch, rng, now);
-        let (mut groups, mut peers) = (Groups::new(), Peers::default());
+        let (mut replica_sets, mut peers) = (ReplicaSets::new(), Peers::default());
         core.log(LogLevel::Notice, format!("Sentinel ID is {}", core.my_id));
-        for group in config.groups {
-            for (id, address) in &group.sentinels {
+        for replica_set in config.replica_sets {
+            for (id, address) in &replica_set.sentinels {
                 peers.learn(&mut core, id, address);
             }
-            let group = Group::new(group, now);
-            let more = format!(" quorum {}", group.settings.quorum);
-            group.event_of_primary(&mut core, LogLevel::Warning, "+monitor", &more);
-            groups.insert(group.name.clone(), group);
+            let replica_set = ReplicaSet::new(replica_set, now);
+            let more = format!(" quorum {}", replica_set.settings.quorum);
+            replica_set.event_of_primary(&mut core, LogLevel::Warning, "+monitor", &more);
+            replica_sets.insert(replica_set.name.clone(), replica_set);
         }
         if !is_named {
             core.changed();
@@ -66,7 +69,7 @@ impl Sentinel {
         let file = config.text.into();
         let mut sentinel = Sentinel {
             core,
-            groups,
+            replica_sets,
             peers,
             file,
             last_tick: now.mono,
@@ -91,27 +94,28 @@ impl Sentinel {
         self.core.now = now;
         let (peer, local) = (host_of(peer), host_of(local));
         match self.core.links.get(&connection).cloned() {
-            Some(LinkOwner::Server { group, address, is_feed }) => {
-                let Some(group) = self.groups.get_mut(&group) else { return };
-                if group.forget_alias(&mut self.core, &address, peer) {
+            Some(LinkOwner::Server { replica_set, address, is_feed }) => {
+                let Some(replica_set) = self.replica_sets.get_mut(&replica_set) else { return };
+                if replica_set.forget_alias(&mut self.core, &address, peer) {
                     return;
                 }
-                let Some(server) = group.servers.get_mut(&address) else { return };
-                let credentials = &group.settings.credentials;
+                let Some(server) = replica_set.servers.get_mut(&address) else { return };
+                let credentials = &replica_set.settings.credentials;
                 server.resolved = (address.host != peer && !peer.is_empty()).then(|| peer.to_owned());
                 if is_feed {
                     // The name tells a replica that it will be promoted if its primary loses writes.
-                    let purpose = if group.settings.is_redis_compatible { "pubsub" } else { "pubsub-squall" };
+                    let purpose =
+                        if replica_set.settings.is_redis_compatible { "pubsub" } else { "pubsub-squall" };
                     server.feed.opened(&mut self.core, local, credentials, purpose);
-                    let subscribe = group.settings.command("SUBSCRIBE");
+                    let subscribe = replica_set.settings.command("SUBSCRIBE");
                     server.feed.send(&mut self.core, &[subscribe, CHANNEL], Request::Other);
                 } else {
                     server.commands.opened(&mut self.core, local, credentials, "cmd");
                     server.info_asked_at = None;
                     server.health.pinged_at = None;
                     // The failover begins in the next tick, unless the primary has answered by then.
-                    if group.has_redialled_primary {
-                        group.send_requests(&mut self.core);
+                    if replica_set.has_redialled_primary {
+                        replica_set.send_requests(&mut self.core);
                     }
                 }
             }
@@ -159,15 +163,18 @@ impl Sentinel {
         self.core.now = now;
         self.core.forget_output(connection);
         match self.core.links.remove(&connection) {
-            Some(LinkOwner::Server { group, address, is_feed }) => {
-                let group = self.groups.get_mut(&group);
-                let is_redialled =
-                    |group: &&mut Group| group.has_redialled_primary && group.primary == address;
+            Some(LinkOwner::Server { replica_set, address, is_feed }) => {
+                let replica_set = self.replica_sets.get_mut(&replica_set);
+                let is_redialled = |replica_set: &&mut ReplicaSet| {
+                    replica_set.has_redialled_primary && replica_set.primary == address
+                };
                 // The primary has refused the new connection, so the failover need not wait for the next tick.
-                if !is_feed && group.as_ref().is_some_and(is_redialled) {
+                if !is_feed && replica_set.as_ref().is_some_and(is_redialled) {
                     self.next_tick = now.mono;
                 }
-                if let Some(server) = group.and_then(|group| group.servers.get_mut(&address)) {
+                if let Some(server) =
+                    replica_set.and_then(|replica_set| replica_set.servers.get_mut(&address))
+                {
                     if is_feed { server.feed.closed() } else { server.commands.closed() }
                 }
             }
@@ -223,29 +230,29 @@ impl Sentinel {
         self.core.clients.sessions.get(&connection).is_some_and(|session| session.user.is_none())
     }
 
-    /// The address that clients are told for a group.
-    pub fn primary_of(&self, group: &str) -> Option<(String, u16)> {
-        let group = self.groups.get(group)?;
-        let address = group.shown(&self.core, &group.current_primary().address);
+    /// The address that clients are told for a replica set.
+    pub fn primary_of(&self, replica_set: &str) -> Option<(String, u16)> {
+        let replica_set = self.replica_sets.get(replica_set)?;
+        let address = replica_set.shown(&self.core, &replica_set.current_primary().address);
         Some((address.host, address.port))
     }
 
     fn tick(&mut self) {
         self.watch_the_clock();
         self.forget_unused_peers();
-        connect_links(&mut self.core, &mut self.groups, &mut self.peers);
-        for group in self.groups.values_mut() {
-            group.send_requests(&mut self.core);
-            group.say_hello(&mut self.core, &mut self.peers);
+        connect_links(&mut self.core, &mut self.replica_sets, &mut self.peers);
+        for replica_set in self.replica_sets.values_mut() {
+            replica_set.send_requests(&mut self.core);
+            replica_set.say_hello(&mut self.core, &mut self.peers);
         }
         self.ping_peers();
         if self.core.tilt_since.is_none() {
-            for group in self.groups.values_mut() {
-                group.detect_failures(&mut self.core, &self.peers);
-                group.agree_on_failure(&mut self.core);
-                group.start_failover_if_needed(&mut self.core);
-                group.ask_peers(&mut self.core, &mut self.peers);
-                group.advance_failover(&mut self.core);
+            for replica_set in self.replica_sets.values_mut() {
+                replica_set.detect_failures(&mut self.core, &self.peers);
+                replica_set.agree_on_failure(&mut self.core);
+                replica_set.start_failover_if_needed(&mut self.core);
+                replica_set.ask_peers(&mut self.core, &mut self.peers);
+                replica_set.advance_failover(&mut self.core);
             }
         }
         self.core.advance_scripts();
@@ -272,19 +279,20 @@ impl Sentinel {
     /// A pause that is short against `down-after-milliseconds` makes no server look down. If it caused TILT, sentinels
     /// on overloaded machines would never fail over.
     fn tilt_trigger(&self) -> Nanos {
-        let harmless = self.groups.values().map(|group| match group.settings.is_redis_compatible {
-            true => Nanos::ZERO,
-            false => Nanos(group.down_after().0 / 3),
-        });
+        let harmless =
+            self.replica_sets.values().map(|replica_set| match replica_set.settings.is_redis_compatible {
+                true => Nanos::ZERO,
+                false => Nanos(replica_set.down_after().0 / 3),
+            });
         Nanos::from_millis(self.core.timings.tilt_trigger_ms).max(harmless.min().unwrap_or_default())
     }
 
-    /// Whether the wall clock has jumped since the last tick, and a group wants what redis-sentinel does then.
+    /// Whether the wall clock has jumped since the last tick, and a replica set wants what redis-sentinel does then.
     fn minds_jump_of_wall_clock(&mut self) -> bool {
         let now_us = self.core.now.unix_us;
         let passed_us = now_us.checked_sub(std::mem::replace(&mut self.last_tick_unix_us, now_us));
         passed_us.is_none_or(|passed| passed / 1_000 > self.core.timings.tilt_trigger_ms)
-            && self.groups.values().any(|group| group.settings.is_redis_compatible)
+            && self.replica_sets.values().any(|replica_set| replica_set.settings.is_redis_compatible)
     }
 
     fn ping_peers(&mut self) {
@@ -300,24 +308,27 @@ impl Sentinel {
     fn reply_arrived(&mut self, owner: &LinkOwner, value: Value) {
         let now = self.core.now.mono;
         match owner {
-            LinkOwner::Server { group, address, is_feed: true } => {
-                let server = self.groups.get_mut(group).and_then(|group| group.servers.get_mut(address));
+            LinkOwner::Server { replica_set, address, is_feed: true } => {
+                let server = self
+                    .replica_sets
+                    .get_mut(replica_set)
+                    .and_then(|replica_set| replica_set.servers.get_mut(address));
                 let Some(server) = server else { return };
                 server.feed.heard_at = now;
                 if let Some(hello) = message_of(&value).and_then(|text| Hello::parse(&text)) {
-                    hello::receive(&mut self.core, &mut self.groups, &mut self.peers, hello);
+                    hello::receive(&mut self.core, &mut self.replica_sets, &mut self.peers, hello);
                 }
             }
-            LinkOwner::Server { group, address, is_feed: false } => {
-                if let Some(group) = self.groups.get_mut(group) {
-                    group.server_answered(&mut self.core, address, value);
+            LinkOwner::Server { replica_set, address, is_feed: false } => {
+                if let Some(replica_set) = self.replica_sets.get_mut(replica_set) {
+                    replica_set.server_answered(&mut self.core, address, value);
                 }
             }
             LinkOwner::Peer(id) => {
                 let Some(peer) = self.peers.get_mut(id) else { return };
                 match peer.link.answered() {
                     Some(Request::Ping) => peer.health.answered(is_alive(&value), now),
-                    Some(Request::IsDown(group)) => self.opinion_arrived(id, &group, &value),
+                    Some(Request::IsDown(replica_set)) => self.opinion_arrived(id, &replica_set, &value),
                     Some(Request::Login) => self.core.login_answered(id, &value),
                     _ => {}
                 }
@@ -326,10 +337,12 @@ impl Sentinel {
     }
 
     /// Another sentinel has answered `is-master-down-by-addr`.
-    fn opinion_arrived(&mut self, id: &str, group: &str, value: &Value) {
+    fn opinion_arrived(&mut self, id: &str, replica_set: &str, value: &Value) {
         let Value::Array(parts) = value else { return };
         let [Value::Integer(is_down), leader, Value::Integer(epoch)] = &parts[..] else { return };
-        let Some(opinion) = self.groups.get_mut(group).and_then(|group| group.opinions.get_mut(id)) else {
+        let Some(opinion) =
+            self.replica_sets.get_mut(replica_set).and_then(|replica_set| replica_set.opinions.get_mut(id))
+        else {
             return;
         };
         opinion.primary_down = Some((self.core.now.mono, *is_down != 0));
@@ -345,8 +358,11 @@ impl Sentinel {
 
     fn close_link(&mut self, owner: &LinkOwner) {
         let link = match owner {
-            LinkOwner::Server { group, address, is_feed } => {
-                let server = self.groups.get_mut(group).and_then(|group| group.servers.get_mut(address));
+            LinkOwner::Server { replica_set, address, is_feed } => {
+                let server = self
+                    .replica_sets
+                    .get_mut(replica_set)
+                    .and_then(|replica_set| replica_set.servers.get_mut(address));
                 server.map(|server| if *is_feed { &mut server.feed } else { &mut server.commands })
             }
             LinkOwner::Peer(id) => self.peers.get_mut(id).map(|peer| &mut peer.link),
@@ -359,7 +375,7 @@ impl Sentinel {
     /// Writes the configuration file if something in it has changed.
     fn end_turn(&mut self) {
         if self.core.begins_write() {
-            self.file = rewritten(&self.file, &self.core, &self.groups, &self.peers);
+            self.file = rewritten(&self.file, &self.core, &self.replica_sets, &self.peers);
             self.core.push(Effect::WriteConfig { text: self.file.clone() });
         }
     }
@@ -381,7 +397,7 @@ impl Core {
     }
 }
 
-impl Group {
+impl ReplicaSet {
     /// Sends PING and INFO to the servers, where it is time.
     fn send_requests(&mut self, core: &mut Core) {
         let now = core.now.mono;

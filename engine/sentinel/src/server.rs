@@ -1,4 +1,4 @@
-//! A server of a monitored group: its address, its links, and what it has reported.
+//! A server of a monitored replica set: its address, its links, and what it has reported.
 
 use squall_base::Address;
 use squall_clock::{Mono, Now};
@@ -37,7 +37,7 @@ pub(crate) struct Server {
     pub info: ServerInfo,
     pub info_asked_at: Option<Mono>,
     pub info_at: Option<Mono>,
-    /// Whether this process, by its run id, is known to belong to the group.
+    /// Whether this process, by its run id, is known to belong to the replica set.
     pub is_confirmed: bool,
     /// The last complete reply to INFO.
     pub info_text: String,
@@ -59,7 +59,7 @@ pub(crate) struct Server {
     pub reconfiguration: Option<Reconfiguration>,
     /// Since when the replica follows another server than the primary.
     pub misdirected_since: Option<Mono>,
-    /// Only the group's primary has named it, as the server that it follows.
+    /// Only the replica set's primary has named it, as the server that it follows.
     pub is_hearsay: bool,
     /// Since when the server has answered that it loads its data.
     pub loading_since: Option<Mono>,

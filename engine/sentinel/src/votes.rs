@@ -1,4 +1,4 @@
-//! Votes: which sentinel leads the failover of a group. A sentinel has one vote in each epoch. The vote is on disk
+//! Votes: which sentinel leads the failover of a replica set. A sentinel has one vote in each epoch. The vote is on disk
 //! before it is sent.
 //!
 //! A sentinel that has voted does not vote for another one soon afterwards, in a later epoch either. Otherwise two
@@ -10,7 +10,7 @@ use squall_base::LogLevel;
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 
 impl Core {
     /// A message has named a later epoch.
@@ -23,7 +23,7 @@ impl Core {
     }
 }
 
-impl Group {
+impl ReplicaSet {
     /// Votes for `candidate` if this sentinel has not voted in this epoch. The result is its vote.
     pub fn vote(&mut self, core: &mut Core, candidate: &str, epoch: u64) -> (Option<String>, u64) {
         if !core.believes_epoch(epoch, candidate) {

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::{Call, Outcome, REDIS_VERSION};
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::sentinel::Sentinel;
 
 impl Sentinel {
@@ -61,32 +61,34 @@ impl Sentinel {
         let mut text = format!(
             "# Sentinel\r\nsentinel_masters:{}\r\nsentinel_tilt:{}\r\nsentinel_tilt_since_seconds:{since}\r\n\
              sentinel_running_scripts:{}\r\nsentinel_scripts_queue_length:{}\r\nsentinel_simulate_failure_flags:0\r\n",
-            self.groups.len(),
+            self.replica_sets.len(),
             u8::from(core.tilt_since.is_some()),
             core.scripts.running(),
             core.scripts.len(),
         );
-        for (index, group) in self.groups.values().enumerate() {
-            let address = group.shown(core, &group.current_primary().address);
-            let (replicas, sentinels) = (group.replicas().count(), group.opinions.len() + 1);
+        for (index, replica_set) in self.replica_sets.values().enumerate() {
+            let address = replica_set.shown(core, &replica_set.current_primary().address);
+            let (replicas, sentinels) = (replica_set.replicas().count(), replica_set.opinions.len() + 1);
             let _ = write!(
                 text,
                 "master{index}:name={},status={},address={}:{},slaves={replicas},sentinels={sentinels}\r\n",
-                group.name,
-                status(group),
+                replica_set.name,
+                status(replica_set),
                 address.host,
                 address.port,
             );
         }
-        for (index, conflict) in self.groups.values().flat_map(|group| group.conflicts(core)).enumerate() {
+        for (index, conflict) in
+            self.replica_sets.values().flat_map(|replica_set| replica_set.conflicts(core)).enumerate()
+        {
             let _ = write!(text, "conflict{index}:{conflict}\r\n");
         }
         text
     }
 }
 
-fn status(group: &Group) -> &'static str {
-    match (group.is_objectively_down(), group.primary().is_down()) {
+fn status(replica_set: &ReplicaSet) -> &'static str {
+    match (replica_set.is_objectively_down(), replica_set.primary().is_down()) {
         (true, _) => "odown",
         (_, true) => "sdown",
         _ => "ok",

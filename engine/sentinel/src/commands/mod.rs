@@ -142,8 +142,8 @@ impl Sentinel {
             "role" => {
                 call.reply.array(2);
                 call.reply.bulk_str("sentinel");
-                call.reply.array(self.groups.len());
-                self.groups.keys().for_each(|name| call.reply.bulk_str(name));
+                call.reply.array(self.replica_sets.len());
+                self.replica_sets.keys().for_each(|name| call.reply.bulk_str(name));
                 Ok(())
             }
             "publish" => self.publish_command(call),
@@ -210,7 +210,7 @@ impl Sentinel {
             return Err("ERR Only HELLO messages are accepted by Sentinel instances.".to_owned());
         }
         if let Some(hello) = Hello::parse(call.words[2]) {
-            hello::receive(&mut self.core, &mut self.groups, &mut self.peers, hello);
+            hello::receive(&mut self.core, &mut self.replica_sets, &mut self.peers, hello);
         }
         call.reply.integer(1);
         Ok(())

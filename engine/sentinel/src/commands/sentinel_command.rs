@@ -4,14 +4,14 @@ use squall_base::{Address, LogLevel, glob_match};
 
 use super::status::{primary_fields, replica_fields, sentinel_fields, write_fields};
 use super::{Call, Outcome};
-use crate::config::{GroupConfig, SetError, Settings, is_group_name};
+use crate::config::{ReplicaSetConfig, SetError, Settings, is_replica_set_name};
 use crate::core::Crash;
 use crate::failover::FailoverKind;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::scripts::ScriptState;
 use crate::sentinel::Sentinel;
 
-const NO_GROUP: &str = "ERR No such master with that name";
+const NO_REPLICA_SET: &str = "ERR No such master with that name";
 
 impl Sentinel {
     pub(super) fn sentinel_command(&mut self, subcommand: &str, mut call: Call<'_>) -> Outcome {
@@ -19,29 +19,31 @@ impl Sentinel {
         let core = &self.core;
         match subcommand {
             "masters" | "primaries" => {
-                call.reply.array(self.groups.len());
-                self.groups
-                    .values()
-                    .for_each(|group| write_fields(&mut call.reply, &primary_fields(core, group)));
+                call.reply.array(self.replica_sets.len());
+                self.replica_sets.values().for_each(|replica_set| {
+                    write_fields(&mut call.reply, &primary_fields(core, replica_set))
+                });
             }
             "master" | "primary" => {
-                write_fields(&mut call.reply, &primary_fields(core, self.group(words[0])?));
+                write_fields(&mut call.reply, &primary_fields(core, self.replica_set(words[0])?));
             }
             "replicas" | "slaves" => {
-                let group = self.group(words[0])?;
-                call.reply.array(group.replicas().count());
-                for replica in group.replicas() {
-                    write_fields(&mut call.reply, &replica_fields(core, group, replica));
+                let replica_set = self.replica_set(words[0])?;
+                call.reply.array(replica_set.replicas().count());
+                for replica in replica_set.replicas() {
+                    write_fields(&mut call.reply, &replica_fields(core, replica_set, replica));
                 }
             }
             "sentinels" => {
-                let group = self.group(words[0])?;
-                let known =
-                    group.opinions.iter().filter_map(|(id, view)| Some((id, self.peers.get(id)?, view)));
+                let replica_set = self.replica_set(words[0])?;
+                let known = replica_set
+                    .opinions
+                    .iter()
+                    .filter_map(|(id, view)| Some((id, self.peers.get(id)?, view)));
                 let known: Vec<_> = known.collect();
                 call.reply.array(known.len());
                 for (id, peer, opinion) in known {
-                    write_fields(&mut call.reply, &sentinel_fields(core, group, id, peer, opinion));
+                    write_fields(&mut call.reply, &sentinel_fields(core, replica_set, id, peer, opinion));
                 }
             }
             "get-master-addr-by-name" | "get-primary-addr-by-name" => match self.primary_of(words[0]) {
@@ -74,19 +76,20 @@ impl Sentinel {
         Ok(())
     }
 
-    fn group(&self, name: &str) -> Result<&Group, String> {
-        self.groups.get(name).ok_or_else(|| NO_GROUP.to_owned())
+    fn replica_set(&self, name: &str) -> Result<&ReplicaSet, String> {
+        self.replica_sets.get(name).ok_or_else(|| NO_REPLICA_SET.to_owned())
     }
 
-    fn group_mut(&mut self, name: &str) -> Result<&mut Group, String> {
-        self.groups.get_mut(name).ok_or_else(|| NO_GROUP.to_owned())
+    fn replica_set_mut(&mut self, name: &str) -> Result<&mut ReplicaSet, String> {
+        self.replica_sets.get_mut(name).ok_or_else(|| NO_REPLICA_SET.to_owned())
     }
 
     fn check_quorum(&self, mut call: Call<'_>) -> Outcome {
-        let group = self.group(call.words[2])?;
-        let usable = 1 + group.opinions.values().filter(|opinion| opinion.down_since.is_none()).count();
-        let voters = group.opinions.len() + 1;
-        let (has_quorum, has_majority) = (usable >= group.settings.quorum as usize, usable > voters / 2);
+        let replica_set = self.replica_set(call.words[2])?;
+        let usable = 1 + replica_set.opinions.values().filter(|opinion| opinion.down_since.is_none()).count();
+        let voters = replica_set.opinions.len() + 1;
+        let (has_quorum, has_majority) =
+            (usable >= replica_set.settings.quorum as usize, usable > voters / 2);
         if has_quorum && has_majority {
             let text =
                 format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached");
@@ -114,12 +117,13 @@ impl Sentinel {
         let epoch: u64 = epoch.parse().map_err(|_| not_a_number())?;
         let address = Address::new(host, port);
         let core = &mut self.core;
-        let group = self.groups.values_mut().find(|group| group.primary().is_at(&address));
+        let replica_set =
+            self.replica_sets.values_mut().find(|replica_set| replica_set.primary().is_at(&address));
         let (mut is_down, mut vote) = (false, (None, 0));
-        if let Some(group) = group {
-            is_down = core.tilt_since.is_none() && group.primary().is_down();
+        if let Some(replica_set) = replica_set {
+            is_down = core.tilt_since.is_none() && replica_set.primary().is_down();
             if candidate != "*" {
-                vote = group.vote(core, candidate, epoch);
+                vote = replica_set.vote(core, candidate, epoch);
             }
         }
         call.reply.array(3);
@@ -135,21 +139,22 @@ impl Sentinel {
             Some(word) if word.eq_ignore_ascii_case("coordinated") => FailoverKind::Coordinated,
             Some(_) => return Err("ERR syntax error".to_owned()),
         };
-        let group = self.groups.get_mut(call.words[2]).ok_or(NO_GROUP)?;
-        if group.failover.is_some() && !group.is_failover_futile(&self.core) {
+        let replica_set = self.replica_sets.get_mut(call.words[2]).ok_or(NO_REPLICA_SET)?;
+        if replica_set.failover.is_some() && !replica_set.is_failover_futile(&self.core) {
             return Err("INPROG Failover already in progress".to_owned());
         }
-        if !group.has_good_replica(&self.core) {
+        if !replica_set.has_good_replica(&self.core) {
             return Err("NOGOODSLAVE No suitable replica to promote".to_owned());
         }
         if kind == FailoverKind::Coordinated
-            && (group.primary().is_down() || !group.primary().commands.is_open())
+            && (replica_set.primary().is_down() || !replica_set.primary().commands.is_open())
         {
             return Err("ERR The primary is not reachable, so it cannot take part in a coordinated failover"
                 .to_owned());
         }
-        self.core.log(LogLevel::Warning, format!("Executing user requested FAILOVER of '{}'", group.name));
-        group.start_failover(&mut self.core, kind);
+        self.core
+            .log(LogLevel::Warning, format!("Executing user requested FAILOVER of '{}'", replica_set.name));
+        replica_set.start_failover(&mut self.core, kind);
         call.reply.ok();
         Ok(())
     }
@@ -163,24 +168,29 @@ impl Sentinel {
         if !self.core.globals.resolve_hostnames && host.parse::<std::net::IpAddr>().is_err() {
             return Err("ERR Invalid IP address or hostname specified".to_owned());
         }
-        if !is_group_name(name) {
+        if !is_replica_set_name(name) {
             return Err("ERR Invalid master name".to_owned());
         }
-        if self.groups.contains_key(name) {
+        if self.replica_sets.contains_key(name) {
             return Err("ERR Duplicate master name.".to_owned());
         }
-        let group = Group::new(GroupConfig::new(name, primary, quorum), self.core.now);
-        group.event_of_primary(&mut self.core, LogLevel::Warning, "+monitor", &format!(" quorum {quorum}"));
-        self.groups.insert(name.to_owned(), group);
+        let replica_set = ReplicaSet::new(ReplicaSetConfig::new(name, primary, quorum), self.core.now);
+        replica_set.event_of_primary(
+            &mut self.core,
+            LogLevel::Warning,
+            "+monitor",
+            &format!(" quorum {quorum}"),
+        );
+        self.replica_sets.insert(name.to_owned(), replica_set);
         self.core.changed();
         call.reply.ok();
         Ok(())
     }
 
     fn remove(&mut self, mut call: Call<'_>) -> Outcome {
-        let mut group = self.groups.remove(call.words[2]).ok_or(NO_GROUP)?;
-        group.event_of_primary(&mut self.core, LogLevel::Warning, "-monitor", "");
-        group.close_links(&mut self.core);
+        let mut replica_set = self.replica_sets.remove(call.words[2]).ok_or(NO_REPLICA_SET)?;
+        replica_set.event_of_primary(&mut self.core, LogLevel::Warning, "-monitor", "");
+        replica_set.close_links(&mut self.core);
         self.forget_unused_peers();
         self.core.changed();
         call.reply.ok();
@@ -190,9 +200,13 @@ impl Sentinel {
     fn reset(&mut self, mut call: Call<'_>) -> Outcome {
         let pattern = call.words[2].as_bytes();
         let mut count = 0;
-        for group in self.groups.values_mut().filter(|group| glob_match(pattern, group.name.as_bytes())) {
-            group.reset(&mut self.core);
-            group.event_of_primary(&mut self.core, LogLevel::Warning, "+reset-master", "");
+        for replica_set in self
+            .replica_sets
+            .values_mut()
+            .filter(|replica_set| glob_match(pattern, replica_set.name.as_bytes()))
+        {
+            replica_set.reset(&mut self.core);
+            replica_set.event_of_primary(&mut self.core, LogLevel::Warning, "+reset-master", "");
             count += 1;
         }
         self.forget_unused_peers();
@@ -200,17 +214,18 @@ impl Sentinel {
         Ok(())
     }
 
-    /// Closes the links to sentinels that share no group with this one any more.
+    /// Closes the links to sentinels that share no replica set with this one any more.
     pub(crate) fn forget_unused_peers(&mut self) {
-        let groups = &self.groups;
-        let is_known = |id: &str| groups.values().any(|group| group.opinions.contains_key(id));
+        let replica_sets = &self.replica_sets;
+        let is_known =
+            |id: &str| replica_sets.values().any(|replica_set| replica_set.opinions.contains_key(id));
         self.peers.retain(&mut self.core, is_known);
     }
 
     fn set(&mut self, mut call: Call<'_>) -> Outcome {
         let denies_scripts = self.core.globals.deny_scripts_reconfig;
         let name = call.words[2];
-        let mut settings = self.group_mut(name)?.settings.clone();
+        let mut settings = self.replica_set_mut(name)?.settings.clone();
         let mut changes = Vec::new();
         let mut rest = &call.words[3..];
         while let Some((option, values)) = rest.split_first() {
@@ -232,14 +247,14 @@ impl Sentinel {
             changes.push(format!(" {name} {shown}"));
             rest = &values[count..];
         }
-        let group = self.groups.get_mut(name).expect("it was found above");
-        let has_other_credentials = group.settings.credentials != settings.credentials;
-        group.settings = settings;
+        let replica_set = self.replica_sets.get_mut(name).expect("it was found above");
+        let has_other_credentials = replica_set.settings.credentials != settings.credentials;
+        replica_set.settings = settings;
         for change in changes {
-            group.event_of_primary(&mut self.core, LogLevel::Warning, "+set", &change);
+            replica_set.event_of_primary(&mut self.core, LogLevel::Warning, "+set", &change);
         }
         if has_other_credentials {
-            group.close_links(&mut self.core);
+            replica_set.close_links(&mut self.core);
         }
         self.core.changed();
         call.reply.ok();
@@ -357,12 +372,13 @@ impl Sentinel {
     /// The last INFO of each server, with its age in milliseconds.
     fn info_cache(&self, mut call: Call<'_>) {
         let now = self.core.now.mono;
-        let groups: Vec<&Group> = call.words[2..].iter().filter_map(|name| self.groups.get(*name)).collect();
-        call.reply.map(groups.len());
-        for group in groups {
-            call.reply.bulk_str(&group.name);
-            call.reply.array(group.servers.len());
-            for server in std::iter::once(group.primary()).chain(group.replicas()) {
+        let replica_sets: Vec<&ReplicaSet> =
+            call.words[2..].iter().filter_map(|name| self.replica_sets.get(*name)).collect();
+        call.reply.map(replica_sets.len());
+        for replica_set in replica_sets {
+            call.reply.bulk_str(&replica_set.name);
+            call.reply.array(replica_set.servers.len());
+            for server in std::iter::once(replica_set.primary()).chain(replica_set.replicas()) {
                 call.reply.array(2);
                 call.reply.integer(server.info_at.map_or(-1, |at| now.since(at).as_millis() as i64));
                 match server.info_text.as_str() {

@@ -5,9 +5,9 @@ use squall_resp::Reply;
 
 use crate::core::Core;
 use crate::failover::Step;
-use crate::group::Group;
 use crate::link::{Health, Link};
 use crate::peer::{Opinion, Peer};
+use crate::replica_set::ReplicaSet;
 use crate::server::{Role, Server, Stage};
 
 type Fields = Vec<(&'static str, String)>;
@@ -20,32 +20,32 @@ pub(super) fn write_fields(reply: &mut Reply<'_>, fields: &Fields) {
     }
 }
 
-pub(super) fn primary_fields(core: &Core, group: &Group) -> Fields {
-    let server = group.primary();
-    let address = group.shown(core, &group.current_primary().address);
-    let mut fields: Fields = vec![("name", group.name.clone()), ("ip", address.host)];
+pub(super) fn primary_fields(core: &Core, replica_set: &ReplicaSet) -> Fields {
+    let server = replica_set.primary();
+    let address = replica_set.shown(core, &replica_set.current_primary().address);
+    let mut fields: Fields = vec![("name", replica_set.name.clone()), ("ip", address.host)];
     fields.push(("port", address.port.to_string()));
     fields.push(("runid", server.info.run_id.clone()));
     let mut flags = vec!["master"];
     add_health_flags(&mut flags, server.down_since, &server.commands);
-    if group.is_objectively_down() {
+    if replica_set.is_objectively_down() {
         flags.push("o_down");
     }
-    if let Some(failover) = &group.failover {
+    if let Some(failover) = &replica_set.failover {
         flags.push("failover_in_progress");
         fields.push(("failover-state", step_name(&failover.step).to_owned()));
     }
     fields.push(("flags", flags.join(",")));
     add_link(&mut fields, core, &server.commands, &server.health, server.down_since);
-    if let Some(since) = group.objectively_down_since {
+    if let Some(since) = replica_set.objectively_down_since {
         fields.push(("o-down-time", core.now.mono.since(since).as_millis().to_string()));
     }
-    add_report(&mut fields, core, group, server);
-    let settings = &group.settings;
+    add_report(&mut fields, core, replica_set, server);
+    let settings = &replica_set.settings;
     fields.extend([
-        ("config-epoch", group.config_epoch.to_string()),
-        ("num-slaves", group.replicas().count().to_string()),
-        ("num-other-sentinels", group.opinions.len().to_string()),
+        ("config-epoch", replica_set.config_epoch.to_string()),
+        ("num-slaves", replica_set.replicas().count().to_string()),
+        ("num-other-sentinels", replica_set.opinions.len().to_string()),
         ("quorum", settings.quorum.to_string()),
         ("failover-timeout", settings.failover_timeout_ms.to_string()),
         ("parallel-syncs", settings.parallel_syncs.to_string()),
@@ -61,8 +61,8 @@ pub(super) fn primary_fields(core: &Core, group: &Group) -> Fields {
     fields
 }
 
-pub(super) fn replica_fields(core: &Core, group: &Group, server: &Server) -> Fields {
-    let address = group.shown(core, &server.address);
+pub(super) fn replica_fields(core: &Core, replica_set: &ReplicaSet, server: &Server) -> Fields {
+    let address = replica_set.shown(core, &server.address);
     let mut fields: Fields =
         vec![("name", format!("{}:{}", address.host, address.port)), ("ip", address.host.clone())];
     fields.push(("port", address.port.to_string()));
@@ -77,7 +77,7 @@ pub(super) fn replica_fields(core: &Core, group: &Group, server: &Server) -> Fie
     }
     fields.push(("flags", flags.join(",")));
     add_link(&mut fields, core, &server.commands, &server.health, server.down_since);
-    add_report(&mut fields, core, group, server);
+    add_report(&mut fields, core, replica_set, server);
     let info = &server.info;
     let (host, port) = match &info.primary {
         Some(primary) => (primary.host.clone(), primary.port),
@@ -98,7 +98,7 @@ pub(super) fn replica_fields(core: &Core, group: &Group, server: &Server) -> Fie
 
 pub(super) fn sentinel_fields(
     core: &Core,
-    group: &Group,
+    replica_set: &ReplicaSet,
     id: &str,
     peer: &Peer,
     opinion: &Opinion,
@@ -115,7 +115,7 @@ pub(super) fn sentinel_fields(
     add_link(&mut fields, core, &peer.link, &peer.health, opinion.down_since);
     let (leader, epoch) = opinion.vote.clone().unwrap_or_else(|| ("?".to_owned(), 0));
     fields.extend([
-        ("down-after-milliseconds", group.settings.down_after_ms.to_string()),
+        ("down-after-milliseconds", replica_set.settings.down_after_ms.to_string()),
         ("last-hello-message", core.now.mono.since(opinion.hello_at).as_millis().to_string()),
         ("voted-leader", leader),
         ("voted-leader-epoch", epoch.to_string()),
@@ -147,14 +147,14 @@ fn add_link(fields: &mut Fields, core: &Core, link: &Link, health: &Health, down
     }
 }
 
-fn add_report(fields: &mut Fields, core: &Core, group: &Group, server: &Server) {
+fn add_report(fields: &mut Fields, core: &Core, replica_set: &ReplicaSet, server: &Server) {
     let ago = |at: Mono| core.now.mono.since(at).as_millis().to_string();
     let role = match server.reported {
         Role::Primary => "master",
         Role::Replica => "slave",
     };
     fields.extend([
-        ("down-after-milliseconds", group.settings.down_after_ms.to_string()),
+        ("down-after-milliseconds", replica_set.settings.down_after_ms.to_string()),
         ("info-refresh", server.info_at.map_or_else(|| "0".to_owned(), ago)),
         ("role-reported", role.to_owned()),
         ("role-reported-time", ago(server.reported_at)),

@@ -3,17 +3,17 @@
 //!
 //! ```text
 //! port 26379                                            general parameters, as in redis.conf: not read here
-//! sentinel monitor <group> <host> <port> <quorum>       comes before the other lines of its group
-//! sentinel down-after-milliseconds <group> <ms>         settings of a group (`settings`)
+//! sentinel monitor <replica set> <host> <port> <quorum>       comes before the other lines of its replica set
+//! sentinel down-after-milliseconds <replica set> <ms>         settings of a replica set (`settings`)
 //! sentinel myid <40 hex digits>                         from here on written by the sentinel itself
 //! sentinel current-epoch <epoch>
-//! sentinel config-epoch <group> <epoch>                 of the failover that made this server the primary
-//! sentinel leader-epoch <group> <epoch>                 of the last vote
-//! sentinel known-replica <group> <host> <port>          `known-slave` until 5.0
-//! sentinel known-sentinel <group> <host> <port> <id>
-//! # known-dataset <group> <id>                          a comment, since Redis refuses unknown directives
-//! # known-restore <group> <stamp>
-//! # replaced-primary <group> <host:port>
+//! sentinel config-epoch <replica set> <epoch>                 of the failover that made this server the primary
+//! sentinel leader-epoch <replica set> <epoch>                 of the last vote
+//! sentinel known-replica <replica set> <host> <port>          `known-slave` until 5.0
+//! sentinel known-sentinel <replica set> <host> <port> <id>
+//! # known-dataset <replica set> <id>                          a comment, since Redis refuses unknown directives
+//! # known-restore <replica set> <stamp>
+//! # replaced-primary <replica set> <host:port>
 //! ```
 //!
 //! `parse` reads it, `write` brings its lines up to date.
@@ -26,7 +26,7 @@ use std::fmt;
 
 use squall_base::Address;
 
-pub(crate) use parse::{is_group_name, is_id};
+pub(crate) use parse::{is_id, is_replica_set_name};
 pub(crate) use settings::{Globals, SetError, Settings};
 pub(crate) use write::rewritten;
 
@@ -46,11 +46,11 @@ pub struct SentinelConfig {
     pub(crate) my_id: Option<String>,
     pub(crate) epoch: u64,
     pub(crate) globals: Globals,
-    pub(crate) groups: Vec<GroupConfig>,
+    pub(crate) replica_sets: Vec<ReplicaSetConfig>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct GroupConfig {
+pub(crate) struct ReplicaSetConfig {
     pub name: String,
     pub primary: Address,
     pub settings: Settings,
@@ -64,10 +64,10 @@ pub(crate) struct GroupConfig {
     pub sentinels: Vec<(String, Address)>,
 }
 
-impl GroupConfig {
-    /// A group that is monitored from now on.
-    pub fn new(name: &str, primary: Address, quorum: u32) -> GroupConfig {
-        GroupConfig {
+impl ReplicaSetConfig {
+    /// A replica set that is monitored from now on.
+    pub fn new(name: &str, primary: Address, quorum: u32) -> ReplicaSetConfig {
+        ReplicaSetConfig {
             name: name.to_owned(),
             primary,
             settings: Settings::new(quorum),

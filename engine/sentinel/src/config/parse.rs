@@ -5,7 +5,7 @@ use squall_base::text::decode;
 use squall_resp::split_line;
 
 use super::{
-    ConfigError, GroupConfig, KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY, SentinelConfig, SetError,
+    ConfigError, KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY, ReplicaSetConfig, SentinelConfig, SetError,
     Settings, is_restore_stamp, is_sentinel_line,
 };
 
@@ -34,7 +34,7 @@ impl SentinelConfig {
                 Some(words) => lines.push((index, line, words)),
             }
         }
-        // Releases differ in where they write `monitor`, and the other lines need their group.
+        // Releases differ in where they write `monitor`, and the other lines need their replica set.
         lines.sort_by_key(|(_, _, words)| words[1] != "monitor");
         for (index, line, words) in lines {
             let values: Vec<&str> = words[2..].iter().map(String::as_str).collect();
@@ -42,29 +42,35 @@ impl SentinelConfig {
         }
         let text = String::from_utf8_lossy(text);
         for (name, id) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_DATASET)?.split_once(' ')) {
-            if let Some(group) = config.groups.iter_mut().find(|group| group.name == name && is_id(id)) {
-                group.dataset = Some(id.to_owned());
+            if let Some(replica_set) =
+                config.replica_sets.iter_mut().find(|replica_set| replica_set.name == name && is_id(id))
+            {
+                replica_set.dataset = Some(id.to_owned());
             }
         }
         for (name, stamp) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_RESTORE)?.split_once(' '))
         {
-            if let Some(group) = config.groups.iter_mut().find(|group| group.name == name) {
-                group.restore_stamp = is_restore_stamp(stamp).then(|| stamp.to_owned());
+            if let Some(replica_set) =
+                config.replica_sets.iter_mut().find(|replica_set| replica_set.name == name)
+            {
+                replica_set.restore_stamp = is_restore_stamp(stamp).then(|| stamp.to_owned());
             }
         }
         for (name, address) in
             text.lines().filter_map(|line| line.strip_prefix(REPLACED_PRIMARY)?.split_once(' '))
         {
-            if let Some(group) = config.groups.iter_mut().find(|group| group.name == name) {
-                group.replaced_primaries.extend(address.parse::<Address>().ok());
+            if let Some(replica_set) =
+                config.replica_sets.iter_mut().find(|replica_set| replica_set.name == name)
+            {
+                replica_set.replaced_primaries.extend(address.parse::<Address>().ok());
             }
         }
         (config, errors)
     }
 
-    /// The names of the monitored groups.
-    pub fn groups(&self) -> impl Iterator<Item = &str> {
-        self.groups.iter().map(|group| group.name.as_str())
+    /// The names of the monitored replica sets.
+    pub fn replica_sets(&self) -> impl Iterator<Item = &str> {
+        self.replica_sets.iter().map(|replica_set| replica_set.name.as_str())
     }
 
     fn read(&mut self, directive: &str, values: &[&str]) -> Result<(), String> {
@@ -77,26 +83,26 @@ impl SentinelConfig {
             (option, [value]) if self.globals.set(option, value) != Err(SetError::Unknown) => {
                 self.globals.set(option, value).map_err(|_| format!("'{value}' is no value of it"))?;
             }
-            (_, [name, values @ ..]) => return self.read_for_group(directive, name, values),
+            (_, [name, values @ ..]) => return self.read_for_replica_set(directive, name, values),
             _ => return Err(unknown(directive)),
         }
         Ok(())
     }
 
     fn monitor(&mut self, name: &str, host: &str, port: &str, quorum: &str) -> Result<(), String> {
-        if !is_group_name(name) {
+        if !is_replica_set_name(name) {
             return Err("a group's name has no blanks and no commas".to_owned());
         }
-        if self.groups.iter().any(|group| group.name == name) {
+        if self.replica_sets.iter().any(|replica_set| replica_set.name == name) {
             return Err(format!("the group '{name}' is monitored twice"));
         }
         let primary = Address::from_words(host, port).ok_or("host and port of the primary are expected")?;
         let quorum = quorum.parse().ok().filter(|quorum| *quorum > 0).ok_or("the quorum is 1 or greater")?;
-        self.groups.push(GroupConfig::new(name, primary, quorum));
+        self.replica_sets.push(ReplicaSetConfig::new(name, primary, quorum));
         Ok(())
     }
 
-    fn read_for_group(&mut self, directive: &str, name: &str, values: &[&str]) -> Result<(), String> {
+    fn read_for_replica_set(&mut self, directive: &str, name: &str, values: &[&str]) -> Result<(), String> {
         let is_known = Settings::values_of(directive).is_some() && directive != "quorum"
             || [
                 "config-epoch",
@@ -110,26 +116,29 @@ impl SentinelConfig {
         if !is_known {
             return Err(unknown(directive));
         }
-        let group = self.groups.iter_mut().find(|group| group.name == name);
-        let group = group.ok_or_else(|| format!("no 'sentinel monitor' line names the group '{name}'"))?;
+        let replica_set = self.replica_sets.iter_mut().find(|replica_set| replica_set.name == name);
+        let replica_set =
+            replica_set.ok_or_else(|| format!("no 'sentinel monitor' line names the group '{name}'"))?;
         let address = |host: &str, port: &str| {
             Address::from_words(host, port).ok_or_else(|| "a host and a port are expected".to_owned())
         };
         match (directive, values) {
-            ("config-epoch", [epoch]) => group.config_epoch = number(epoch)?,
-            ("leader-epoch", [epoch]) => group.vote_epoch = number(epoch)?,
-            ("known-replica" | "known-slave", [host, port]) => group.replicas.push(address(host, port)?),
+            ("config-epoch", [epoch]) => replica_set.config_epoch = number(epoch)?,
+            ("leader-epoch", [epoch]) => replica_set.vote_epoch = number(epoch)?,
+            ("known-replica" | "known-slave", [host, port]) => {
+                replica_set.replicas.push(address(host, port)?)
+            }
             // Without an id, as 2.8 wrote sentinels that it had not heard of yet: a hello message will tell it.
             ("known-sentinel", [_, _]) => {}
             ("known-sentinel", [host, port, id]) => {
-                group.sentinels.push(((*id).to_owned(), address(host, port)?));
+                replica_set.sentinels.push(((*id).to_owned(), address(host, port)?));
             }
-            // 2.8 could only watch a group; later releases dropped that.
+            // 2.8 could only watch a replica set; later releases dropped that.
             ("can-failover", ["yes"]) => {}
             ("can-failover", _) => return Err("watching without failover is not supported".to_owned()),
             _ if Settings::values_of(directive) == Some(values.len()) => {
                 let wrong = |_| format!("'{}' is no value of it", values.join(" "));
-                group.settings.set(directive, values).map_err(wrong)?;
+                replica_set.settings.set(directive, values).map_err(wrong)?;
             }
             _ => return Err("wrong number of values".to_owned()),
         }
@@ -150,7 +159,7 @@ pub(super) fn words(line: &[u8]) -> Option<Vec<String>> {
     Some(words)
 }
 
-pub(crate) fn is_group_name(name: &str) -> bool {
+pub(crate) fn is_replica_set_name(name: &str) -> bool {
     // Hello messages separate their fields with commas.
     !name.is_empty()
         && !name.contains(|letter: char| letter.is_whitespace() || letter.is_control() || letter == ',')

@@ -1,11 +1,11 @@
-//! Settings of a group, and of the whole sentinel. The file, `SENTINEL SET` and `SENTINEL CONFIG` use the same names.
+//! Settings of a replica set, and of the whole sentinel. The file, `SENTINEL SET` and `SENTINEL CONFIG` use the same names.
 
 use std::collections::BTreeMap;
 
 use crate::link::Credentials;
 use crate::options::Timings;
 
-/// The settings of a group.
+/// The settings of a replica set.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Settings {
     /// How many sentinels have to agree that the primary is down.
@@ -125,7 +125,7 @@ impl Settings {
         Ok(())
     }
 
-    /// The name that a command has on the servers of this group.
+    /// The name that a command has on the servers of this replica set.
     pub fn command<'a>(&'a self, name: &'a str) -> &'a str {
         self.renamed.get(name).map_or(name, String::as_str)
     }

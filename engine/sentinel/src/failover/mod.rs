@@ -1,7 +1,7 @@
 //! The steps of a failover, as the sentinel that leads it takes them.
 //!
 //! ```text
-//! Electing -> Selecting -> Promoting -> Reconfiguring -> the group has another primary
+//! Electing -> Selecting -> Promoting -> Reconfiguring -> the replica set has another primary
 //!                 |            ^
 //!                 +-> PlannedFailover, if the primary takes part (SENTINEL FAILOVER ... COORDINATED)
 //! ```
@@ -14,8 +14,8 @@ use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos};
 
 use crate::core::{Core, Crash};
-use crate::group::Group;
 use crate::link::Request;
+use crate::replica_set::ReplicaSet;
 use crate::server::{Reconfiguration, Role, Server, Stage};
 
 /// Sentinels begin after a random delay, so that one of them gets all votes.
@@ -70,7 +70,7 @@ impl Failover {
     }
 }
 
-impl Group {
+impl ReplicaSet {
     /// Starts a failover if the primary is objectively down, and no other attempt was made recently.
     pub fn start_failover_if_needed(&mut self, core: &mut Core) {
         let has_redialled = std::mem::take(&mut self.has_redialled_primary);

@@ -5,7 +5,7 @@
 //!
 //! A replica is no candidate if its data may be much older than the primary's: if it was already without its primary's
 //! stream for longer than `down-after-milliseconds`, plus one period of INFO, when the primary was heard last. Only an
-//! operator can promote such a replica. A replica that follows a server outside of the group belongs to somebody else.
+//! operator can promote such a replica. A replica that follows a server outside of the replica set belongs to somebody else.
 
 use std::cmp::Reverse;
 
@@ -13,7 +13,7 @@ use squall_base::Address;
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::group::Group;
+use crate::replica_set::ReplicaSet;
 use crate::server::{Role, Server};
 
 /// A candidate has answered a PING within this many ping periods.
@@ -23,7 +23,7 @@ const COMPATIBLE_UNLINKED_PERIODS_MAX: u64 = 10;
 /// A replica that was heard at most this long before the primary fell silent lacks only the last seconds of writes.
 const LAST_SECONDS: Nanos = Nanos::from_secs(3);
 
-impl Group {
+impl ReplicaSet {
     /// The replica to promote. With `needs_fresh_data`, replicas with old data or another dataset are ignored.
     pub(crate) fn best_replica(&self, core: &Core, needs_fresh_data: bool) -> Option<Address> {
         let needs_former_dataset = self.primary_has_lost_its_data(core);
@@ -159,7 +159,7 @@ impl Group {
         replica.linked_at.is_none_or(|linked| heard.since(linked) <= limit)
     }
 
-    /// Whether another group uses the address of a replica now: the process there is not known to belong to this group,
+    /// Whether another replica set uses the address of a replica now: the process there is not known to belong to this replica set,
     /// follows a server outside of it, and has other data.
     pub fn is_foreign(&self, replica: &Server) -> bool {
         let history = &self.primary().info.replication_id;

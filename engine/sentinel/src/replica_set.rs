@@ -1,19 +1,19 @@
-//! A monitored group: one primary, its replicas, and the other sentinels that watch it.
+//! A monitored replica set: one primary, its replicas, and the other sentinels that watch it.
 
 use std::collections::BTreeMap;
 
 use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos, Now};
 
-use crate::config::{GroupConfig, Settings};
+use crate::config::{ReplicaSetConfig, Settings};
 use crate::core::Core;
 use crate::failover::Failover;
 use crate::peer::Opinion;
 use crate::server::{Role, Server};
 
-pub(crate) type Groups = BTreeMap<String, Group>;
+pub(crate) type ReplicaSets = BTreeMap<String, ReplicaSet>;
 
-pub(crate) struct Group {
+pub(crate) struct ReplicaSet {
     pub name: String,
     pub settings: Settings,
     /// The primary's key in `servers`.
@@ -54,14 +54,14 @@ pub(crate) struct Group {
     pub election_timeouts: u32,
 }
 
-impl Group {
-    pub fn new(config: GroupConfig, now: Now) -> Group {
+impl ReplicaSet {
+    pub fn new(config: ReplicaSetConfig, now: Now) -> ReplicaSet {
         let primary = Server::new(config.primary.clone(), Role::Primary, now);
         let mut servers = BTreeMap::from([(config.primary.clone(), primary)]);
         for address in config.replicas {
             servers.entry(address.clone()).or_insert_with(|| Server::new(address, Role::Replica, now));
         }
-        Group {
+        ReplicaSet {
             name: config.name,
             settings: config.settings,
             primary: config.primary,
