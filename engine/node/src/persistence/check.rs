@@ -109,7 +109,7 @@ impl FileCheck {
                 Content::Ended if !self.input.is_empty() => {
                     Some(format!("more follows the end at byte {}", self.whole_bytes))
                 }
-                Content::Commands(scanner) if scanner.group_start().is_some() => {
+                Content::Commands(scanner) if scanner.frame_start().is_some() => {
                     Some(format!("it ends within the group of commands at byte {}", self.whole_bytes))
                 }
                 _ if self.whole_bytes < size_bytes => {
@@ -175,13 +175,13 @@ impl FileCheck {
                     }
                     scanner.pass(item, &rest[..len]);
                     passed += len;
-                    // The loader refuses a file that ends within a transaction or before a group's checksum.
-                    if self.unit.is_none() && scanner.group_start().is_none() {
+                    // The loader refuses a file that ends within a transaction or before a frame's checksum.
+                    if self.unit.is_none() && scanner.frame_start().is_none() {
                         self.whole_bytes = scanner.offset();
                     }
                 }
                 Err(damage) => {
-                    // A wrong checksum shows only at the end of a group, whose commands are already counted.
+                    // A wrong checksum shows only at the end of a frame, whose commands are already counted.
                     self.whole_bytes = self.whole_bytes.min(damage.offset);
                     self.fault = Some(damage.to_string());
                     break;
@@ -247,8 +247,8 @@ impl BaseHeader {
         if let Some(rest) = front.strip_prefix(b"#LINEAGE:") {
             let line = rest.split(|byte| *byte == b'\r').next().unwrap_or_default();
             let header = BaseHeader::of_dataset(Some(&String::from_utf8_lossy(line)));
-            let position = position_in_last_group(tail);
-            let id_without_offset = id_in_first_group(front).filter(|_| position.is_none());
+            let position = position_in_last_frame(tail);
+            let id_without_offset = id_in_first_frame(front).filter(|_| position.is_none());
             let created = leading_annotation(front, b"#CREATED:").and_then(parse_seconds).unwrap_or(0);
             return BaseHeader { created, position, id_without_offset, ..header };
         }
@@ -295,11 +295,11 @@ fn parse_seconds(digits: &[u8]) -> Option<u64> {
     std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
-fn id_in_first_group(front: &[u8]) -> Option<String> {
+fn id_in_first_frame(front: &[u8]) -> Option<String> {
     ReplId::parse(leading_annotation(front, b"#ID:")?).map(|id| id.to_string())
 }
 
-fn position_in_last_group(tail: &[u8]) -> Option<(String, u64)> {
+fn position_in_last_frame(tail: &[u8]) -> Option<(String, u64)> {
     let start = memchr::memmem::rfind(tail, b"#SYNCED:")?;
     let mut reader = LogReader::new(0, LogProgress::default());
     reader.take(&tail[start..], None).ok()?;

@@ -10,22 +10,22 @@
 //! #CREATED:1700000000                after #LINEAGE: the second in which that base was begun. Only backups read it
 //! #RECORD:<text>                     a piece of a consensus group's record; an empty piece ends the record
 //! #IDS:<text>                        a piece of a plain server's lineage, which ends in the same way
-//! #SYNCED:<16 hex digits>            a group begins; the file's durable length when it was written
+//! #SYNCED:<16 hex digits>            a frame begins; the file's durable length when it was written
 //! #ID:<40 hex digits, or ->          what follows belongs to the replication history of this id
-//! #AT:<offset, or ->:<16 hex digits> the group ends; it brought the history to this offset
+//! #AT:<offset, or ->:<16 hex digits> the frame ends; it brought the history to this offset
 //! ```
 //!
-//! A group encloses commands that are handed to the disk together. Its first and last lines state three
+//! A frame encloses commands that are handed to the disk together. Its first and last lines state three
 //! facts:
 //!
-//! - The replication offset of the dataset after the group. A restarted replica cannot compute it from the
+//! - The replication offset of the dataset after the frame. A restarted replica cannot compute it from the
 //!   length of the log, because the replication stream contains bytes that the log does not.
 //! - The CRC-64 of everything from `#SYNCED` to the second colon of `#AT`. Without it, damage inside a value
 //!   would go unnoticed.
 //! - The durable length of the file. A power failure cannot damage anything before that point, so the loader
 //!   can tell a torn end from corruption.
 //!
-//! Commands between groups were written by another program, such as Redis.
+//! Commands between frames were written by another program, such as Redis.
 
 use bytes::BytesMut;
 use squall_replication::ReplId;
@@ -173,26 +173,26 @@ pub(crate) fn piece_of(input: &[u8]) -> &[u8] {
     line.splitn(2, |byte| *byte == b':').nth(1).unwrap_or_default()
 }
 
-/// Starts a group. The durable length has a fixed width, so that it can be filled in when the group ends.
-pub(crate) fn begin_group(log: &mut BytesMut) {
+/// Starts a frame. The durable length has a fixed width, so that it can be filled in when the frame ends.
+pub(crate) fn begin_frame(log: &mut BytesMut) {
     log.extend_from_slice(b"#SYNCED:0000000000000000\r\n");
 }
 
-/// Fills in the number of durable bytes of the group that begins at `group_start`.
-pub(crate) fn set_synced_bytes(log: &mut BytesMut, group_start: usize, synced_bytes: u64) {
-    let digits = group_start + b"#SYNCED:".len();
+/// Fills in the number of durable bytes of the frame that begins at `frame_start`.
+pub(crate) fn set_synced_bytes(log: &mut BytesMut, frame_start: usize, synced_bytes: u64) {
+    let digits = frame_start + b"#SYNCED:".len();
     log[digits..digits + 16].copy_from_slice(&hexadecimal(synced_bytes));
 }
 
-/// Ends the group that begins at `group_start`.
-pub(crate) fn end_group(log: &mut BytesMut, group_start: usize, synced_bytes: u64, offset: Option<u64>) {
-    set_synced_bytes(log, group_start, synced_bytes);
-    let checksum = crc64(0, &log[group_start..]);
-    put_group_end(log, checksum, offset);
+/// Ends the frame that begins at `frame_start`.
+pub(crate) fn end_frame(log: &mut BytesMut, frame_start: usize, synced_bytes: u64, offset: Option<u64>) {
+    set_synced_bytes(log, frame_start, synced_bytes);
+    let checksum = crc64(0, &log[frame_start..]);
+    put_frame_end(log, checksum, offset);
 }
 
-/// Ends a group whose bytes so far have this checksum.
-pub(crate) fn put_group_end(log: &mut BytesMut, checksum: u64, offset: Option<u64>) {
+/// Ends a frame whose bytes so far have this checksum.
+pub(crate) fn put_frame_end(log: &mut BytesMut, checksum: u64, offset: Option<u64>) {
     let line_start = log.len();
     log.extend_from_slice(b"#AT:");
     match offset {
@@ -217,13 +217,13 @@ mod tests {
     fn what_is_put_is_parsed() {
         let id = ReplId::from_random([7; 20]);
         let mut log = BytesMut::new();
-        begin_group(&mut log);
+        begin_frame(&mut log);
         put_history(&mut log, Some(id));
-        end_group(&mut log, 0, 0x1234, Some(99));
+        end_frame(&mut log, 0, 0x1234, Some(99));
         let second = log.len();
-        begin_group(&mut log);
+        begin_frame(&mut log);
         put_history(&mut log, None);
-        end_group(&mut log, second, u64::MAX, None);
+        end_frame(&mut log, second, u64::MAX, None);
         put_time(&mut log, Some(5));
         put_time(&mut log, None);
         let lines: Vec<Annotation> = log[..]

@@ -8,7 +8,7 @@ use squall_store::Keyspace;
 use squall_store::access_clock::AccessClock;
 use squall_store::rdb::{Attachments, Aux, LoadOptions, Loader, Loading, RdbError, ReplicationAux};
 
-use super::annotation::{begin_group, end_group, put_created, put_dataset_id, put_history, put_lineage};
+use super::annotation::{begin_frame, end_frame, put_created, put_dataset_id, put_history, put_lineage};
 use crate::key_copy::{Form, put_entry};
 use crate::persistence::Mark;
 
@@ -91,13 +91,13 @@ impl CommandEncoder {
     }
 }
 
-/// Writes an empty group of commands that states the replication offset. Without it, a member of a consensus
+/// Writes an empty frame of commands that states the replication offset. Without it, a member of a consensus
 /// group would not know after a restart how far its data goes.
 fn put_position(id: &str, offset: Option<u64>, commands: &mut BytesMut) {
     let start = commands.len();
-    begin_group(commands);
+    begin_frame(commands);
     put_history(commands, ReplId::parse(id.as_bytes()));
-    end_group(commands, start, 0, offset);
+    end_frame(commands, start, 0, offset);
 }
 
 /// Writes the commands that restore functions, indexes and slot migrations. The records of a consensus group

@@ -9,8 +9,7 @@
 //!   **durable** when it has been synced.
 //! - A [`LogPosition`] counts the bytes of recorded commands in this process. A [`Position`] is something
 //!   else: a replication id and an offset in the replication stream.
-//! - A **group** is a run of commands with one checksum (`annotation`, `scanner`). It has nothing to do with
-//!   a consensus group.
+//! - A **frame** is a run of commands with one checksum (`annotation`, `scanner`).
 //! - The log is **published** when the manifest on disk names its files, so that a restart would load it.
 //!   Only then is `appendfsync` in force.
 //! - The log is **distrusted** from a failed sync until it has a new base (`unsynced_note`).
@@ -682,7 +681,7 @@ impl AppendLog {
 
     /// The size of the log on disk. `None` if a start after a crash might rightly find another one, as during a rewrite.
     pub fn extent(&self) -> Option<Extent> {
-        let is_steady = self.published && !self.is_busy() && self.writer.as_ref()?.has_only_whole_groups();
+        let is_steady = self.published && !self.is_busy() && self.writer.as_ref()?.has_only_whole_frames();
         let base = self.manifest.base.as_ref().map_or(0, |base| base.sequence);
         is_steady.then(|| Extent { base, bytes: self.current_bytes() })
     }

@@ -68,7 +68,7 @@ pub struct LogReader {
     place: Place,
     /// The number of writes before `place`.
     place_commands: u64,
-    /// The last file offset outside of both transactions and groups, and the progress up to it.
+    /// The last file offset outside of both transactions and frames, and the progress up to it.
     whole: (u64, LogProgress),
 }
 
@@ -77,7 +77,7 @@ pub struct LogReader {
 pub struct LogCut {
     /// This many bytes of the file stay.
     pub offset: u64,
-    /// The bytes to append after the cut. They close an open group, which the loader would otherwise take for
+    /// The bytes to append after the cut. They close an open frame, which the loader would otherwise take for
     /// a torn end.
     pub ending: Bytes,
     /// The number of writes before the cut, including those of earlier files.
@@ -152,7 +152,7 @@ impl LogStop {
 }
 
 impl LogReader {
-    /// A reader for the part of a file that follows `offset`, a place outside of groups.
+    /// A reader for the part of a file that follows `offset`, a place outside of frames.
     pub fn new(offset: u64, progress: LogProgress) -> LogReader {
         let scanner = Scanner::starting_at(offset);
         LogReader {
@@ -192,7 +192,7 @@ impl LogReader {
             if !self.in_transaction {
                 self.place = self.scanner.place();
                 self.place_commands = self.now.commands;
-                if self.scanner.group_start().is_none() {
+                if self.scanner.frame_start().is_none() {
                     self.whole.0 = self.place.offset;
                     self.whole.1.clone_from(&self.now);
                 }
@@ -202,7 +202,7 @@ impl LogReader {
         Ok(cut)
     }
 
-    /// The last place outside of groups and transactions, and what the log holds up to there.
+    /// The last place outside of frames and transactions, and what the log holds up to there.
     pub fn whole(&self) -> (u64, &LogProgress) {
         (self.whole.0, &self.whole.1)
     }

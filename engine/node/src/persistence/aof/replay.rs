@@ -38,7 +38,7 @@ pub(super) struct Replay {
     record: Vec<u8>,
     /// The last lineage that the files have stated after the base.
     lineage: Option<String>,
-    /// If writes have followed the last lineage: the offset after them, once a group's end has stated it.
+    /// If writes have followed the last lineage: the offset after them, once a frame's end has stated it.
     later_write: Option<Option<u64>>,
     limits: TailLimits,
     /// The last item says that the server had given up this log.
@@ -103,17 +103,17 @@ impl Replay {
     /// Prepares for a file whose commands begin at `offset`. Each file starts in database 0.
     pub fn begin_file(&mut self, offset: u64) {
         self.scanner = Scanner::starting_at(offset);
-        // Only Squall writes a dataset id, so the commands after such a base are expected in groups. That
-        // lets the loader recognise a torn end even in the first group of a file.
+        // Only Squall writes a dataset id, so the commands after such a base are expected in frames. That
+        // lets the loader recognise a torn end even in the first frame of a file.
         if self.base.dataset_id.is_some() {
-            self.scanner.expect_groups();
+            self.scanner.expect_frames();
         }
         self.session.db = 0;
     }
 
-    /// The file offset at which the open group begins.
-    pub fn group_start(&self) -> Option<u64> {
-        self.scanner.group_start()
+    /// The file offset at which the open frame begins.
+    pub fn frame_start(&self) -> Option<u64> {
+        self.scanner.frame_start()
     }
 
     /// How many bytes of the file are known to have been durable. None if another server wrote its end.
@@ -236,7 +236,7 @@ impl Replay {
                 }
                 piece => self.record.extend_from_slice(piece),
             },
-            // A record lies within one group of commands, so these pieces are left of a torn one.
+            // A record lies within one frame of commands, so these pieces are left of a torn one.
             Item::Synced(_) => self.record.clear(),
             Item::Time(_) | Item::Role { .. } | Item::Ended | Item::Other => {}
             Item::DatasetId(dataset_id) => {

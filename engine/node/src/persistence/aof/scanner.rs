@@ -8,35 +8,35 @@ use squall_replication::ReplId;
 use squall_resp::{Args, Limits, Parsed, RequestParser};
 use squall_store::rdb::crc64;
 
-use super::annotation::{Annotation, LINE_BYTES_MAX, checked_len, put_group_end};
+use super::annotation::{Annotation, LINE_BYTES_MAX, checked_len, put_frame_end};
 
 pub(crate) struct Scanner {
     parser: RequestParser,
     /// Position of the next item in the file.
     offset: u64,
-    /// The open group. Commands outside of groups were written by another server.
-    group: Option<Group>,
-    /// The file offset at which the last intact group ends.
+    /// The open frame. Commands outside of frames were written by another server.
+    frame: Option<Frame>,
+    /// The file offset at which the last intact frame ends.
     whole_up_to: u64,
-    /// The durable length that the last intact group states.
+    /// The durable length that the last intact frame states.
     synced_bytes: Option<u64>,
-    /// Whether commands outside of any group follow the last intact group. Another server has then continued
+    /// Whether commands outside of any frame follow the last intact frame. Another server has then continued
     /// the file, and may have synced more than `synced_bytes`.
     others_follow: bool,
-    /// How much of an incomplete command has been checksummed, and the checksum of its group up to there.
+    /// How much of an incomplete command has been checksummed, and the checksum of its frame up to there.
     begun: Option<(usize, u64)>,
 }
 
-/// An open group, with the checksum of its bytes so far.
+/// An open frame, with the checksum of its bytes so far.
 #[derive(Clone, Copy)]
-struct Group {
+struct Frame {
     start: u64,
     checksum: u64,
     synced_bytes: u64,
 }
 
-impl Group {
-    /// The group's checksum including `item`. `begun` describes a prefix of `item` that is already covered.
+impl Frame {
+    /// The frame's checksum including `item`. `begun` describes a prefix of `item` that is already covered.
     fn checksum_with(self, begun: Option<(usize, u64)>, item: &[u8]) -> u64 {
         let (len, checksum) = begun.unwrap_or((0, self.checksum));
         crc64(checksum, &item[len..])
@@ -49,10 +49,10 @@ pub(crate) enum Item {
     /// A command, whose arguments `Scanner::args` returns until `pass` is called.
     Command,
     DatasetId(Option<ReplId>),
-    /// A group starts. This many bytes of the file were durable when it was written.
+    /// A frame starts. This many bytes of the file were durable when it was written.
     Synced(u64),
     History(Option<ReplId>),
-    /// A group ends at this replication offset, and its checksum matches.
+    /// A frame ends at this replication offset, and its checksum matches.
     Offset(Option<u64>),
     /// What follows was written in this second, if that is known.
     Time(Option<u64>),
@@ -73,16 +73,16 @@ pub(crate) enum Item {
 #[derive(Clone, Copy)]
 pub(crate) struct Place {
     pub offset: u64,
-    group: Option<Group>,
+    frame: Option<Frame>,
 }
 
 impl Place {
-    /// The line that closes the open group if the log is cut here. It states no replication offset, because
-    /// that is known only for the group's original end.
+    /// The line that closes the open frame if the log is cut here. It states no replication offset, because
+    /// that is known only for the frame's original end.
     pub fn ending(self) -> BytesMut {
         let mut ending = BytesMut::new();
-        if let Some(group) = self.group {
-            put_group_end(&mut ending, group.checksum, None);
+        if let Some(frame) = self.frame {
+            put_frame_end(&mut ending, frame.checksum, None);
         }
         ending
     }
@@ -116,8 +116,8 @@ pub(crate) enum DamageKind {
     Line,
     /// The commands from here on are not the ones that were written.
     Checksum,
-    /// A group without an end.
-    Group,
+    /// A frame without an end.
+    Frame,
 }
 
 impl Scanner {
@@ -126,7 +126,7 @@ impl Scanner {
         Scanner {
             parser: RequestParser::new(),
             offset,
-            group: None,
+            frame: None,
             whole_up_to: offset,
             synced_bytes: None,
             others_follow: false,
@@ -134,8 +134,8 @@ impl Scanner {
         }
     }
 
-    /// Assumes that Squall wrote the file, so that damage in its first group counts as unsynced.
-    pub fn expect_groups(&mut self) {
+    /// Assumes that Squall wrote the file, so that damage in its first frame counts as unsynced.
+    pub fn expect_frames(&mut self) {
         self.synced_bytes = Some(self.offset);
     }
 
@@ -144,9 +144,9 @@ impl Scanner {
         self.synced_bytes.filter(|_| !self.others_follow)
     }
 
-    /// The file offset at which the open group begins.
-    pub fn group_start(&self) -> Option<u64> {
-        self.group.map(|group| group.start)
+    /// The file offset at which the open frame begins.
+    pub fn frame_start(&self) -> Option<u64> {
+        self.frame.map(|frame| frame.start)
     }
 
     /// Position of the next item in the file.
@@ -155,7 +155,7 @@ impl Scanner {
     }
 
     pub fn place(&self) -> Place {
-        Place { offset: self.offset, group: self.group }
+        Place { offset: self.offset, frame: self.frame }
     }
 
     /// Returns the first item of `input`. Until the item is passed, `input` may only grow.
@@ -167,7 +167,7 @@ impl Scanner {
                 Ok(Parsed::Incomplete) => {
                     // A long command is checksummed as it arrives, so that no single turn does all the work.
                     self.begun =
-                        self.group.map(|group| (input.len(), group.checksum_with(self.begun, input)));
+                        self.frame.map(|frame| (input.len(), frame.checksum_with(self.begun, input)));
                     Ok(Scanned::Incomplete)
                 }
                 Ok(Parsed::Command { consumed }) if is_well_formed(self.parser.args(input), input) => {
@@ -188,16 +188,16 @@ impl Scanner {
     pub fn pass(&mut self, item: Item, bytes: &[u8]) {
         let start = self.offset;
         self.offset += bytes.len() as u64;
-        match (item, &mut self.group) {
-            (Item::Synced(synced_bytes), group) => {
-                *group = Some(Group { start, checksum: crc64(0, bytes), synced_bytes });
+        match (item, &mut self.frame) {
+            (Item::Synced(synced_bytes), frame) => {
+                *frame = Some(Frame { start, checksum: crc64(0, bytes), synced_bytes });
             }
-            (Item::Offset(_), group) => {
-                self.synced_bytes = group.take().map(|group| group.synced_bytes);
+            (Item::Offset(_), frame) => {
+                self.synced_bytes = frame.take().map(|frame| frame.synced_bytes);
                 self.whole_up_to = self.offset;
                 self.others_follow = false;
             }
-            (_, Some(group)) => group.checksum = group.checksum_with(self.begun.take(), bytes),
+            (_, Some(frame)) => frame.checksum = frame.checksum_with(self.begun.take(), bytes),
             (_, None) => self.others_follow |= item == Item::Command,
         }
     }
@@ -225,19 +225,19 @@ impl Scanner {
             Annotation::Role { is_primary } => Item::Role { is_primary },
             Annotation::Ended(_) => Item::Ended,
             Annotation::DatasetId(dataset_id) => Item::DatasetId(dataset_id),
-            Annotation::Synced(synced_bytes) => match self.group {
-                // Groups do not nest, so the last line of the open group has been damaged.
-                Some(group) => return Err(Damage { offset: group.start, what: DamageKind::Checksum }),
+            Annotation::Synced(synced_bytes) => match self.frame {
+                // Frames do not nest, so the last line of the open frame has been damaged.
+                Some(frame) => return Err(Damage { offset: frame.start, what: DamageKind::Checksum }),
                 None => Item::Synced(synced_bytes),
             },
             Annotation::History(id) => Item::History(id),
             Annotation::Offset { offset, checksum } => {
-                // If no group is open, its first line has been damaged. The damage can then begin anywhere
-                // after the last intact group.
+                // If no frame is open, its first line has been damaged. The damage can then begin anywhere
+                // after the last intact frame.
                 let unknown = Damage { offset: self.whole_up_to, what: DamageKind::Checksum };
-                let group = self.group.ok_or(unknown)?;
-                if crc64(group.checksum, &line[..checked_len(line)]) != checksum {
-                    return Err(Damage { offset: group.start, what: DamageKind::Checksum });
+                let frame = self.frame.ok_or(unknown)?;
+                if crc64(frame.checksum, &line[..checked_len(line)]) != checksum {
+                    return Err(Damage { offset: frame.start, what: DamageKind::Checksum });
                 }
                 Item::Offset(offset)
             }
@@ -263,7 +263,7 @@ impl fmt::Display for DamageKind {
             DamageKind::Command => "an impossible command begins",
             DamageKind::Line => "a line without end, or with other than text, begins",
             DamageKind::Checksum => "commands that do not match their checksum begin",
-            DamageKind::Group => "a group of commands without its end begins",
+            DamageKind::Frame => "a group of commands without its end begins",
         })
     }
 }
@@ -298,37 +298,37 @@ pub(crate) fn holds_whole_command(bytes: &[u8]) -> bool {
     false
 }
 
-/// How much of the file was durable, according to the last intact group in these bytes. Data before that
-/// group may be damaged.
+/// How much of the file was durable, according to the last intact frame in these bytes. Data before that
+/// frame may be damaged.
 pub(crate) fn last_synced_bytes(bytes: &[u8]) -> Option<u64> {
     let mut synced_bytes = None;
     let mut rest = bytes;
     for _ in 0..CANDIDATES_MAX {
-        let Some(start) = memchr::memmem::find(rest, GROUP_BEGINS) else { break };
+        let Some(start) = memchr::memmem::find(rest, FRAME_BEGINS) else { break };
         rest = &rest[start..];
-        let (passed, found) = pass_groups(rest, usize::MAX);
+        let (passed, found) = pass_frames(rest, usize::MAX);
         synced_bytes = synced_bytes.max(found);
-        rest = &rest[passed.max(GROUP_BEGINS.len())..];
+        rest = &rest[passed.max(FRAME_BEGINS.len())..];
     }
     synced_bytes
 }
 
-/// Whether the bytes begin with an intact group.
-pub(crate) fn begins_with_whole_group(bytes: &[u8]) -> bool {
-    bytes.starts_with(GROUP_BEGINS) && pass_groups(bytes, 1).0 > 0
+/// Whether the bytes begin with an intact frame.
+pub(crate) fn begins_with_whole_frame(bytes: &[u8]) -> bool {
+    bytes.starts_with(FRAME_BEGINS) && pass_frames(bytes, 1).0 > 0
 }
 
-const GROUP_BEGINS: &[u8] = b"#SYNCED:";
+const FRAME_BEGINS: &[u8] = b"#SYNCED:";
 
-/// Length of the intact groups at the front, and the durable length that the last one states.
-fn pass_groups(bytes: &[u8], groups_max: usize) -> (usize, Option<u64>) {
+/// Length of the intact frames at the front, and the durable length that the last one states.
+fn pass_frames(bytes: &[u8], frames_max: usize) -> (usize, Option<u64>) {
     let mut scanner = Scanner::starting_at(0);
-    let mut groups = 0;
-    while groups < groups_max {
+    let mut frames = 0;
+    while frames < frames_max {
         let rest = &bytes[scanner.offset() as usize..];
         let Ok(Scanned::Item { item, len }) = scanner.look(rest) else { break };
         scanner.pass(item, &rest[..len]);
-        groups += usize::from(matches!(item, Item::Offset(_)));
+        frames += usize::from(matches!(item, Item::Offset(_)));
     }
     (scanner.whole_up_to as usize, scanner.synced_bytes)
 }
@@ -342,21 +342,21 @@ mod tests {
     use bytes::BytesMut;
     use squall_resp::encode_command;
 
-    use super::super::annotation::{begin_group, end_group, put_history};
+    use super::super::annotation::{begin_frame, end_frame, put_history};
     use super::*;
 
-    /// Two groups.
+    /// Two frames.
     fn log() -> BytesMut {
         let mut log = BytesMut::new();
-        begin_group(&mut log);
+        begin_frame(&mut log);
         put_history(&mut log, None);
         encode_command(&mut log, [b"SET".as_slice(), b"k", b"value"].into_iter());
-        end_group(&mut log, 0, 0, Some(30));
+        end_frame(&mut log, 0, 0, Some(30));
         let second = log.len();
-        begin_group(&mut log);
+        begin_frame(&mut log);
         encode_command(&mut log, [b"INCR".as_slice(), b"n"].into_iter());
         encode_command(&mut log, [b"INCR".as_slice(), b"n"].into_iter());
-        end_group(&mut log, second, second as u64, Some(70));
+        end_frame(&mut log, second, second as u64, Some(70));
         log
     }
 
@@ -377,8 +377,8 @@ mod tests {
     }
 
     #[test]
-    fn groups_are_scanned() {
-        let second = last_synced_bytes(&log()).expect("whole groups");
+    fn frames_are_scanned() {
+        let second = last_synced_bytes(&log()).expect("whole frames");
         let items = [
             Item::Synced(0),
             Item::History(None),
@@ -410,16 +410,16 @@ mod tests {
     }
 
     #[test]
-    fn a_group_behind_damage_tells_what_was_durable() {
+    fn a_frame_behind_damage_tells_what_was_durable() {
         let log = log();
-        let second = last_synced_bytes(&log).expect("whole groups");
-        assert!(log[second as usize..].starts_with(GROUP_BEGINS) && begins_with_whole_group(&log));
+        let second = last_synced_bytes(&log).expect("whole frames");
+        assert!(log[second as usize..].starts_with(FRAME_BEGINS) && begins_with_whole_frame(&log));
         for at in 0..log.len() {
             let mut holed = log.clone();
             holed[at] = 0;
             let is_first = (at as u64) < second;
             assert_eq!(last_synced_bytes(&holed), Some(if is_first { second } else { 0 }), "byte {at}");
-            assert_eq!(begins_with_whole_group(&holed), !is_first, "byte {at}");
+            assert_eq!(begins_with_whole_frame(&holed), !is_first, "byte {at}");
         }
         assert_eq!(last_synced_bytes(&log[..second as usize - 1]), None);
     }

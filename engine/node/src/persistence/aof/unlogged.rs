@@ -31,7 +31,7 @@ impl AppendLog {
 
 /// Passes each command of `log` to the engine. Returns `None` if something cannot be parsed.
 ///
-/// The scanner of files would report these bytes as damaged, because a long group gets its last line only when it is
+/// The scanner of files would report these bytes as damaged, because a long frame gets its last line only when it is
 /// written.
 fn note_commands(engine: &mut Engine, mut log: &[u8]) -> Option<()> {
     let mut parser = RequestParser::new();

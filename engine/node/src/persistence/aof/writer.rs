@@ -168,7 +168,7 @@ impl Writer {
         let position = self.position;
         let end = self.end;
         let last = self.last();
-        last.end_group(position);
+        last.end_frame(position);
         last.handed_over = position;
         last.sealed = true;
         self.files.push_back(Target::at(file, path, 0, end));
@@ -207,7 +207,7 @@ impl Writer {
             return self.abandon(effects);
         }
         for mut target in self.files {
-            target.end_group(self.position);
+            target.end_frame(self.position);
             let file = target.file;
             let rest = target.recorded.split().freeze();
             for data in std::iter::from_fn(|| target.next_long_slice()).chain([rest]) {
@@ -218,7 +218,7 @@ impl Writer {
         }
     }
 
-    /// Closes the files and drops their pending commands. Each file ends with an intact group, or with a torn
+    /// Closes the files and drops their pending commands. Each file ends with an intact frame, or with a torn
     /// one that the loader cuts off.
     pub fn abandon(self, effects: &mut Effects) {
         for Target { file, .. } in self.files {
@@ -239,15 +239,15 @@ impl Writer {
         let target = self.files.back_mut().expect("there is always a file");
         let is_long = recorded.logged_bytes() >= LONG_BYTES;
         if is_long {
-            target.end_group(position);
+            target.end_frame(position);
         }
-        target.begin_group(id, position);
+        target.begin_frame(id, position);
         self.time_notes.put_before_write(&mut target.recorded, stamp);
         if let Some(begins_in) = recorded.begins_in.filter(|_| recorded.begins_in != db) {
             put_select(begins_in, &mut target.recorded);
         }
         if is_long {
-            target.end_long_group(recorded.logged(), recorded.position);
+            target.end_long_frame(recorded.logged(), recorded.position);
         } else {
             recorded.logged().for_each(|part| target.recorded.extend_from_slice(&part));
         }
@@ -257,12 +257,12 @@ impl Writer {
         self.position = recorded.position;
     }
 
-    /// Notes that the replication offset has advanced without a logged write. A group is opened even without
+    /// Notes that the replication offset has advanced without a logged write. A frame is opened even without
     /// commands, so that its `#AT` line brings the new offset to the disk.
     pub fn note_position(&mut self, position: Option<Position>) {
         if self.position != position {
             let before = self.position;
-            self.last().begin_group(position.map(|position| position.id), before);
+            self.last().begin_frame(position.map(|position| position.id), before);
             self.position = position;
         }
     }
@@ -319,7 +319,7 @@ impl Writer {
     pub fn unwritten(&self) -> Vec<&[u8]> {
         let current = match &self.appending {
             Appending::Idle => None,
-            _ if self.files[0].is_within_long_group() => None,
+            _ if self.files[0].is_within_long_frame() => None,
             Appending::Underway { data, .. }
             | Appending::Cutting { data, .. }
             | Appending::Waiting { data, .. } => Some(&data[..]),
@@ -369,9 +369,9 @@ impl Writer {
         self.files.iter().map(|target| target.size_bytes).sum()
     }
 
-    /// Whether there is only one file, and it ends with a whole group. The loader cuts an incomplete one off.
-    pub fn has_only_whole_groups(&self) -> bool {
-        !self.has_unfinished_file() && self.files.iter().all(|target| !target.is_within_long_group())
+    /// Whether there is only one file, and it ends with a whole frame. The loader cuts an incomplete one off.
+    pub fn has_only_whole_frames(&self) -> bool {
+        !self.has_unfinished_file() && self.files.iter().all(|target| !target.is_within_long_frame())
     }
 
     /// Bytes that are recorded and not yet written.
@@ -502,16 +502,16 @@ impl Writer {
             return;
         }
         if let Some(slice) = first.next_long_slice() {
-            // A slice does not advance `written`, because the loader would cut off the incomplete group.
+            // A slice does not advance `written`, because the loader would cut off the incomplete frame.
             return self.start_append(effects, slice, self.written, now);
         }
-        // `switch` has already ended the last group of a sealed file. The current position belongs to a later
+        // `switch` has already ended the last frame of a sealed file. The current position belongs to a later
         // file.
         if !first.sealed {
-            first.end_group(position);
+            first.end_frame(position);
             first.handed_over = position;
         }
-        first.group_start = 0;
+        first.frame_start = 0;
         let data = first.recorded.split().freeze();
         let end = first.end;
         self.start_append(effects, data, end, now);
@@ -528,8 +528,8 @@ impl Writer {
         self.written = end;
         let first = &mut self.files[0];
         first.size_bytes += bytes as u64;
-        // After a switch, `handed_over` may lie beyond long groups that are still being appended.
-        if first.long_groups.is_empty() {
+        // After a switch, `handed_over` may lie beyond long frames that are still being appended.
+        if first.long_frames.is_empty() {
             first.written_to = first.handed_over;
         }
         self.written_position = first.written_to.or(self.written_position);
@@ -644,7 +644,7 @@ impl Writer {
                 let first = &mut self.files[0];
                 assert_eq!(first.file, syncing.file, "a file is durable before the next one is synced");
                 first.synced_bytes = syncing.size_bytes;
-                // After a failed sync, a successful one proves nothing about the earlier pages. If groups
+                // After a failed sync, a successful one proves nothing about the earlier pages. If frames
                 // called them durable, the loader would refuse a hole there instead of cutting it off.
                 if self.failed_sync.as_ref().is_none_or(|failed| failed.file != first.file) {
                     first.durable_bytes = syncing.size_bytes;

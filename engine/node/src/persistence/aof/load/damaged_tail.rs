@@ -1,17 +1,17 @@
 //! Decides whether damage in the append-only file is a torn end, and cuts the file if so.
 //!
-//! After a loss of power, unsynced data may be missing, zero or garbage, with whole groups behind it. Synced
-//! data is intact. Each group tells how much of the file was durable when it was written (see `annotation`).
+//! After a loss of power, unsynced data may be missing, zero or garbage, with whole frames behind it. Synced
+//! data is intact. Each frame tells how much of the file was durable when it was written (see `annotation`).
 //! Damage behind that point is cut off with everything after it, if `aof-load-truncated` allows it. Damage
 //! before that point was not caused by a loss of power, and the file is refused. No command of a damaged
-//! group is kept.
+//! frame is kept.
 //!
 //! If another server wrote the end of the file, the durable length is unknown. An incomplete command or
 //! transaction and zeros are cut off. Other bytes are cut off if they are at most
 //! `aof-load-corrupt-tail-max-size` and no complete command follows them. Nothing is cut off if another file
 //! with content follows.
 
-use super::super::scanner::{begins_with_whole_group, holds_whole_command, last_synced_bytes};
+use super::super::scanner::{begins_with_whole_frame, holds_whole_command, last_synced_bytes};
 use super::*;
 use crate::effect::{DiskOwner, DiskTicket};
 
@@ -20,9 +20,9 @@ pub(super) struct TailCheck {
     ticket: DiskTicket,
     damage: Damage,
     /// The file offset at which the cut would be made, and from which the rest is read. It can precede the
-    /// damage, because a group or a transaction is cut off as a whole.
+    /// damage, because a frame or a transaction is cut off as a whole.
     from: u64,
-    /// The error of a command that could not be executed. It is the reason of the failure if the group turns
+    /// The error of a command that could not be executed. It is the reason of the failure if the frame turns
     /// out to be undamaged.
     refusal: Option<String>,
 }
@@ -37,7 +37,7 @@ impl TailCheck {
 const TAIL_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 impl LogLoad {
-    /// Handles a file that ends within a command or a transaction outside of any group. `unit` is the file
+    /// Handles a file that ends within a command or a transaction outside of any frame. `unit` is the file
     /// offset at which that command or transaction begins.
     pub(super) fn judge_truncated(&mut self, effects: &mut Effects, unit: u64) -> Option<LogLoaded> {
         let path = self.sources[self.current].path.clone();
@@ -58,10 +58,10 @@ impl LogLoad {
         self.cut(effects, unit, Then::OpenLast)
     }
 
-    /// Handles a command that cannot be executed. Within a group, the command may be a product of damage,
-    /// since it is executed before the group's checksum is read. So the rest of the file decides.
+    /// Handles a command that cannot be executed. Within a frame, the command may be a product of damage,
+    /// since it is executed before the frame's checksum is read. So the rest of the file decides.
     pub(super) fn refuse(&mut self, effects: &mut Effects, reason: String) -> Option<LogLoaded> {
-        let Some(offset) = self.replay.group_start() else {
+        let Some(offset) = self.replay.frame_start() else {
             let path = self.sources[self.current].path.clone();
             return self.fail(effects, &path, &reason);
         };
@@ -72,7 +72,7 @@ impl LogLoad {
 
     /// Begins to read the rest of the file, in order to decide whether it may be cut off.
     pub(super) fn judge(&mut self, effects: &mut Effects, damage: Damage, refusal: Option<String>) {
-        let starts = [Some(damage.offset), self.replay.group_start(), self.replay.unfinished()];
+        let starts = [Some(damage.offset), self.replay.frame_start(), self.replay.unfinished()];
         let from = starts.into_iter().flatten().min().expect("the damage is somewhere");
         self.offset = from;
         self.input.clear();
@@ -119,9 +119,9 @@ impl LogLoad {
                 Some(is_unsynced) => is_unsynced && (truncated || self.is_short_garbage(judging)),
                 None => self.is_short_garbage(judging) || (truncated && self.is_zeros(judging)),
             };
-        // If the group is intact, the refused command really was logged, and a cut would discard valid
+        // If the frame is intact, the refused command really was logged, and a cut would discard valid
         // writes.
-        if let Some(reason) = refusal.as_ref().filter(|_| !may_cut || begins_with_whole_group(&self.input)) {
+        if let Some(reason) = refusal.as_ref().filter(|_| !may_cut || begins_with_whole_frame(&self.input)) {
             return self.fail(effects, &path, reason);
         }
         if !may_cut {
@@ -133,8 +133,8 @@ impl LogLoad {
         }
         let cut = self.offset - from;
         effects.warning(format!("{path}: {damage}. The end of the file is cut off ({cut} bytes)."));
-        // Commands of the damaged group have already been executed. Only a new load can undo them.
-        let then = if self.replay.group_start().is_some() || damage.what == DamageKind::Checksum {
+        // Commands of the damaged frame have already been executed. Only a new load can undo them.
+        let then = if self.replay.frame_start().is_some() || damage.what == DamageKind::Checksum {
             Then::Restart
         } else {
             Then::OpenLast
@@ -143,7 +143,7 @@ impl LogLoad {
         self.cut(effects, *from, then)
     }
 
-    /// The durable length of the file when its last intact group was written. Groups behind the damage count
+    /// The durable length of the file when its last intact frame was written. Frames behind the damage count
     /// too, because only they can show that the damaged bytes had been synced.
     fn synced_bytes(&self) -> Option<u64> {
         self.replay.synced_bytes().max(last_synced_bytes(&self.input))

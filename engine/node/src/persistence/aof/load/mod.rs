@@ -517,9 +517,9 @@ impl LogLoad {
             let reason = loader.truncated().to_string();
             return self.fail(effects, &path, &reason);
         }
-        // A group without its last line has no checksum, so even its complete commands may be damaged.
-        if let Some(offset) = self.replay.group_start() {
-            self.judge(effects, Damage { offset, what: DamageKind::Group }, None);
+        // A frame without its last line has no checksum, so even its complete commands may be damaged.
+        if let Some(offset) = self.replay.frame_start() {
+            self.judge(effects, Damage { offset, what: DamageKind::Frame }, None);
             return None;
         }
         if let Some(unit) = self.replay.unfinished() {

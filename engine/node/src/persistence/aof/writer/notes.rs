@@ -27,8 +27,8 @@ impl Writer {
         self.time_notes = TimeNotes::default();
         let target = self.files.back_mut().expect("there is always a file");
         self.time_notes.put(&mut target.recorded, Some(now));
-        // The note stays outside of any group. The base already states the replication position.
-        target.group_start = target.recorded.len();
+        // The note stays outside of any frame. The base already states the replication position.
+        target.frame_start = target.recorded.len();
     }
 
     /// Notes that later writes are not logged, so that a backup neither offers later seconds from this log
@@ -36,17 +36,17 @@ impl Writer {
     pub fn note_end(&mut self, unix_seconds: u64) {
         let position = self.position;
         let target = self.files.back_mut().expect("there is always a file");
-        target.end_group(position);
+        target.end_frame(position);
         self.time_notes.put(&mut target.recorded, None);
         put_ended(&mut target.recorded, unix_seconds);
-        target.group_start = target.recorded.len();
+        target.frame_start = target.recorded.len();
     }
 
     /// Appends a line after `#ENDED` when a log is used again. `#ENDED` counts only as the last line.
     pub fn revoke_end(&mut self) {
         let target = self.files.back_mut().expect("there is always a file");
         put_time(&mut target.recorded, None);
-        target.group_start = target.recorded.len();
+        target.frame_start = target.recorded.len();
         self.time_notes = TimeNotes::Untimed;
     }
 
@@ -54,21 +54,21 @@ impl Writer {
     pub fn note_record(&mut self, text: &str) {
         let position = self.position;
         let target = self.last();
-        target.begin_group(position.map(|position| position.id), position);
+        target.begin_frame(position.map(|position| position.id), position);
         put_record(&mut target.recorded, text);
     }
 
     pub fn note_lineage(&mut self, text: &str) {
         let position = self.position;
         let target = self.last();
-        target.begin_group(position.map(|position| position.id), position);
+        target.begin_frame(position.map(|position| position.id), position);
         put_lineage(&mut target.recorded, text);
     }
 
     fn put_note(&mut self, now: Option<Stamp>) {
         let position = self.position;
         let target = self.files.back_mut().expect("there is always a file");
-        target.begin_group(position.map(|position| position.id), position);
+        target.begin_frame(position.map(|position| position.id), position);
         self.time_notes.put(&mut target.recorded, now);
     }
 }
