@@ -248,7 +248,6 @@ impl Cluster {
     }
 
     /// Reports that a long command has kept this node from reading and writing its links during `period`.
-    #[doc(hidden)]
     pub fn was_busy(&mut self, period: Range<Mono>) {
         // A ping from just before the command leaves only now, so its receiver has not owed an answer yet.
         let is_unsent = |pinged: Mono| pinged + TICK >= period.start && pinged >= self.busy_period.end;

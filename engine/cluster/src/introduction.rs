@@ -3,7 +3,7 @@
 //!
 //! A new node of a cluster that runs itself does not know yet who the others are, and waits for the manager's
 //! word. Any other node waits until each healthy member has spoken. Neither waits longer than the node
-//! timeout: the manager may be an older release, and a member that is silent for so long counts as away.
+//! timeout: the manager may be away, and a member that is silent for so long counts as away.
 
 use std::collections::BTreeSet;
 

@@ -31,7 +31,6 @@ pub use squall_node::{
     CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, LogLevel, MemoryUsage, Node, Observed,
     Probe, Probes, ProcessInfo, ReplicationStatus,
 };
-#[doc(hidden)]
 pub use squall_node::{check, work};
 
 use driver::Driver;

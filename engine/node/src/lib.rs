@@ -87,7 +87,6 @@ mod snapshot;
 mod state_file;
 mod tls;
 
-#[doc(hidden)]
 pub use squall_base::work;
 pub use squall_commands::config::{self, Config};
 pub use squall_commands::node_control::{LogLevel, ProcessInfo};
@@ -104,14 +103,12 @@ pub use effect::{
 };
 pub use listeners::requests as listen_requests;
 pub use memory_usage::MemoryUsage;
-#[doc(hidden)]
 pub use node::busy::{Audience, SignOfLife};
 pub use node::invariants::Observed;
 pub use node::previews::Preview;
 pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::check;
 pub use probes::{Probe, Probes};
-#[doc(hidden)]
 pub use replication::decisions_file;
 pub use replication::{ReplicationStatus, rank_of_history};
 pub use shards::ShardSignal;

@@ -21,7 +21,7 @@
 //! [`Collection`] comes with the trait. Commands use it through `read`, `edit` and `edit_or_create` of their engine,
 //! which delete empty collections. They are a family of their own, with a row in the registry of `commands`.
 //!
-//! `unsafe` code is in `entry/block.rs`, `defrag.rs` and `cpu_cache.rs`, in `hnsw/products.rs`, `rdb/crc64.rs` and
+//! `unsafe` code is in `entry/block.rs`, `defrag.rs` and `cpu_cache.rs`, in `hnsw/products.rs` and
 //! `tag_masks.rs` for wide instructions, and one line of it in `listpack/slice.rs`.
 #![deny(unsafe_code)]
 #![allow(clippy::len_without_is_empty, reason = "hidden modules are public for the tests alone")]

@@ -10,7 +10,7 @@
 //! for importing slots. A file without the `vars` line is incomplete.
 //!
 //! A replica's line has the epoch of its primary. This node's own line has zero instead while its dataset may have
-//! writes that a failover has given up. Redis and earlier releases read such a line like any other.
+//! writes that a failover has given up. Redis and Valkey read such a line like any other.
 //!
 //! CLUSTER NODES answers with the same lines, without the fields that only the file needs.
 

@@ -1,7 +1,7 @@
 //! Keys in slots that this node does not own: found after a load, and deleted in slices.
 //!
 //! A migration deletes keys only when their target has secured them. For all other keys in foreign slots,
-//! this node cannot know whether their owner has them: it may be Redis, an earlier release, or a node that
+//! this node cannot know whether their owner has them: it may be Redis, Valkey, or a node that
 //! has lost its files. So a node that keeps files first sets its dataset aside, in
 //! `foreign-keys-<time>-<node>.rdb`.
 

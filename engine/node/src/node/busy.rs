@@ -13,7 +13,6 @@ use crate::group::{self, encode_message};
 const BUSY_NODE_TIMEOUTS_MAX: u64 = 4;
 
 /// The servers that replace this node if it stays silent.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Audience {
     Cluster,
@@ -21,7 +20,6 @@ pub enum Audience {
 }
 
 /// What the driver's watchdog sends while the node is busy.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct SignOfLife {
     /// `None` while the node has nothing to say, as before it has read its role.
@@ -34,7 +32,6 @@ pub struct SignOfLife {
 
 impl Node {
     /// The current sign of life for an audience. Returns `None` if this process will never have one.
-    #[doc(hidden)]
     pub fn sign_of_life(&self, audience: Audience) -> Option<SignOfLife> {
         let config = self.config();
         match audience {
@@ -59,7 +56,6 @@ impl Node {
 
     /// Reports that the node has read no input during `period`, which ends now, and that a watchdog has spoken for
     /// it. This call is not a turn.
-    #[doc(hidden)]
     pub fn was_busy(&mut self, period: Range<Mono>) {
         if let Some(state) = self.subsystems.group_state.running_mut() {
             state.group.was_busy(period.end);

@@ -157,7 +157,6 @@ impl Node {
 
     /// Reports when the certificates in use expire. Each entry is `server`, `client` or `ca`, with a Unix
     /// time in seconds.
-    #[doc(hidden)]
     pub fn report_certificate_expiry(&mut self, expiry: Vec<(&'static str, i64)>, now: Now) {
         self.input(now, |engine, subsystems| {
             crate::tls::note_expiry(engine, &mut subsystems.effects, expiry)

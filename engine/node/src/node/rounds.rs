@@ -16,18 +16,15 @@ use super::turn::Due;
 impl Node {
     /// Announces that the next exchanges have the input of so many clients, and that rounds will follow. Zero
     /// ends that.
-    #[doc(hidden)]
     pub fn expect_clients(&mut self, count: usize) {
         self.subsystems.rounds.expect_clients(count);
     }
 
-    #[doc(hidden)]
     pub fn has_gathered_requests(&self) -> bool {
         self.subsystems.rounds.has_gathered()
     }
 
     /// Runs one round. `run_loans` has to give each loan to a borrower, on any threads and in any order.
-    #[doc(hidden)]
     pub fn run_round(&mut self, run_loans: &mut dyn FnMut(Vec<Loan>) -> Vec<Repayment>, now: Now) {
         self.turn(now, Due::AFTER_REQUESTS, |engine, subsystems| {
             // A write after the shutdown's snapshot has begun would be acknowledged and lost.
@@ -47,7 +44,6 @@ impl Node {
     }
 
     /// Compares every further round with a serial run of its requests, and panics if they differ.
-    #[doc(hidden)]
     pub fn compare_rounds(&mut self) {
         self.subsystems.rounds.compares = true;
     }

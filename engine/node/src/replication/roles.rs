@@ -149,7 +149,7 @@ impl Replication {
                 effects.probe(Probe::Demoted);
                 self.follow(engine, effects, primary, FollowReason::Configured);
             }
-            // This is no promotion. A replica with later writes must be able to tell that this data is older.
+            // This is no promotion, so the history keeps its rank.
             Some(RoleChange::Reclaim) => {
                 let own = self.generation().new_id(engine);
                 self.promote_as(engine, effects, own);

@@ -6,7 +6,7 @@
 //! 2. X deletes the key.
 //! 3. Y loses power before its next sync or snapshot, and the key is gone from both.
 //!
-//! The request is `REPLCONF GETACK` with a word in the place of `*`. Redis, Valkey and earlier releases
+//! The request is `REPLCONF GETACK` with a word in the place of `*`. Redis and Valkey
 //! ignore the word, and merely acknowledge. A replica that has announced `capa secure` later adds
 //! `SECURED <offset>` to its acknowledgements.
 

@@ -343,7 +343,7 @@ impl ReplicaSet {
         let answers = !self.primary().is_down()
             || (self.primary_has_just_started() && !self.is_silent(core, &self.primary));
         if is_coordinated {
-            // Redis, Valkey and earlier releases would otherwise restart in their former roles.
+            // Redis and Valkey would otherwise restart in their former roles.
             self.order_primary(core, &["CONFIG", "REWRITE"], Request::Other);
             if let Some(promoted) = self.servers.get_mut(replica) {
                 promoted.commands.send_durably(

@@ -33,7 +33,7 @@ impl ItemMetadata {
     }
 
     /// The command that gives the metadata to a replica, after the one that has stored the value. It is a read, so that
-    /// Redis and older releases execute it without an effect.
+    /// Redis and Valkey execute it without an effect.
     pub fn with_command<R>(self, key: &[u8], send: impl FnOnce(&[&[u8]]) -> R) -> R {
         let (mut cas, mut rest) = (itoa::Buffer::new(), itoa::Buffer::new());
         let rest = rest.format(u64::from(self.state()) << 32 | u64::from(self.flags));

@@ -60,8 +60,7 @@ impl Decisions {
                 self.leads_with_restore = engine.config.replicaof.is_none();
                 if self.leads_with_restore { self.use_restore(of_file) } else { of_file }
             }
-            // This is a restart, and no second restore. Without a log, only the replicas have the writes
-            // since the first start, so they must get their chance to take over.
+            // This is a restart, and no second restore.
             Some((_, RestoreUse::Led)) => {
                 // An earlier release has not recorded when it led, so the digits of the id have to do.
                 self.leads_with_restore = self.record.restore_epoch.is_some();
