@@ -102,7 +102,7 @@ fn push_line(out: &mut Vec<u8>, line: &[u8]) {
 }
 
 /// A word of a `user` line, which need not be UTF-8.
-pub(crate) fn quoted_rule(word: &[u8]) -> String {
+fn quoted_rule(word: &[u8]) -> String {
     let is_plain = |byte: &u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\'');
     let escaped = word.escape_ascii();
     match !word.is_empty() && word.iter().all(is_plain) {

@@ -2,8 +2,8 @@
 //! newer configurations.
 //!
 //! ```text
-//! <host>,<port>,<id>,<current epoch>,<replica set>,<primary's host>,<primary's port>,<config epoch>
-//!  \_________ the sender _________/   \______________ the replica set _______________________/
+//! <host>,<port>,<id>,<current epoch>,<name>,<primary's host>,<primary's port>,<config epoch>
+//!  \_________ the sender _________/   \___________ the replica set ___________________/
 //! ```
 
 use squall_base::{Address, LogLevel};

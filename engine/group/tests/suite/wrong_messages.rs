@@ -99,12 +99,12 @@ impl Draw {
             8 => Message::Vote { term },
             9 => Message::Outdated { term },
             10 => {
-                let reports = Some(vec![MemberReport {
+                let reports = vec![MemberReport {
                     id: self.id(),
                     offset: self.offset(),
                     state: [MemberState::Online, MemberState::WithoutVote, MemberState::Stalled]
                         [self.below(3) as usize],
-                }]);
+                }];
                 let (committed, timeout_ms) = (self.offset(), self.number(400));
                 Message::Heartbeat { term, round, committed, timeout_ms, reports }
             }

@@ -3,17 +3,17 @@
 //!
 //! ```text
 //! port 26379                                            general parameters, as in redis.conf: not read here
-//! sentinel monitor <replica set> <host> <port> <quorum>       comes before the other lines of its replica set
-//! sentinel down-after-milliseconds <replica set> <ms>         settings of a replica set (`settings`)
+//! sentinel monitor <name> <host> <port> <quorum>        comes before the other lines of its replica set
+//! sentinel down-after-milliseconds <name> <ms>          settings of a replica set (`settings`)
 //! sentinel myid <40 hex digits>                         from here on written by the sentinel itself
 //! sentinel current-epoch <epoch>
-//! sentinel config-epoch <replica set> <epoch>                 of the failover that made this server the primary
-//! sentinel leader-epoch <replica set> <epoch>                 of the last vote
-//! sentinel known-replica <replica set> <host> <port>          `known-slave` until 5.0
-//! sentinel known-sentinel <replica set> <host> <port> <id>
-//! # known-dataset <replica set> <id>                          a comment, since Redis refuses unknown directives
-//! # known-restore <replica set> <stamp>
-//! # replaced-primary <replica set> <host:port>
+//! sentinel config-epoch <name> <epoch>                  of the failover that made this server the primary
+//! sentinel leader-epoch <name> <epoch>                  of the last vote
+//! sentinel known-replica <name> <host> <port>           `known-slave` until 5.0
+//! sentinel known-sentinel <name> <host> <port> <id>
+//! # known-dataset <name> <id>                           a comment, since Redis refuses unknown directives
+//! # known-restore <name> <stamp>
+//! # replaced-primary <name> <host:port>
 //! ```
 //!
 //! `parse` reads it, `write` brings its lines up to date.
