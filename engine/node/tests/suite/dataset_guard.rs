@@ -229,8 +229,9 @@ fn a_restarted_server_follows_the_replica_that_has_replaced_it() {
     assert_in_step(&mut mesh, &[A, B]);
 }
 
+/// The sentinels of Redis do not promote a replica that refuses, so it has nothing to wait for.
 #[test]
-fn a_replica_gives_sentinels_a_minute_to_replace_a_primary_that_returns_with_an_old_snapshot() {
+fn without_squalls_sentinels_a_replica_follows_a_primary_that_returns_with_an_old_snapshot() {
     for has_sentinel in [true, false] {
         let mut mesh = pair(&[]);
         mesh.call(A, &["SAVE"]);
@@ -240,9 +241,8 @@ fn a_replica_gives_sentinels_a_minute_to_replace_a_primary_that_returns_with_an_
             mesh.another_client(B);
         }
         mesh.restart(A, &[]);
-        mesh.run(seconds(50));
-        assert_eq!(mesh.text(B, &["EXISTS", "later"]) == "1", has_sentinel);
-        mesh.run(seconds(30));
+        mesh.run(seconds(5));
+        assert_eq!(mesh.text(B, &["EXISTS", "later"]), "0");
         assert_in_step(&mut mesh, &[A, B]);
         assert!(mesh.has_logged(B, "gives up the writes that it has got since"));
     }

@@ -287,8 +287,10 @@ fn backup_and_accident(mesh: &mut Mesh) -> BTreeMap<String, Vec<u8>> {
 }
 
 fn watch_as_sentinel(mesh: &mut Mesh, at: usize) {
+    mesh.call(at, &["CLIENT", "SETNAME", "sentinel-00000000-pubsub-squall"]);
     mesh.call(at, &["SUBSCRIBE", "__sentinel__:hello"]);
     mesh.another_client(at);
+    mesh.run(seconds(1));
 }
 
 #[test]
