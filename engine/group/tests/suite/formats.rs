@@ -60,7 +60,7 @@ fn messages_are_read_as_they_were_written() {
         },
         Message::PreVoteReply { term: Term(4), yes: true, own: Term(3), end, past: Past(Vec::new()) },
         Message::Vote { term: Term(4) },
-        Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports: None },
+        Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports: Vec::new() },
         Message::Holds { term: Term(4), offset: 77 },
     ];
     for message in messages {
@@ -83,7 +83,7 @@ fn a_heartbeat_says_more_at_its_end() {
         report(2, MemberState::Stalled),
         report(3, MemberState::WithoutVote),
     ];
-    for reports in [Some(vec![]), Some(members)] {
+    for reports in [vec![], members] {
         let message =
             Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports };
         let envelope = Envelope { group: None, from: MemberId(1), address: None, is_short: false, message };

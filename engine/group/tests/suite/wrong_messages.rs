@@ -99,12 +99,12 @@ impl Draw {
             8 => Message::Vote { term },
             9 => Message::Outdated { term },
             10 => {
-                let reports = Some(vec![MemberReport {
+                let reports = vec![MemberReport {
                     id: self.id(),
                     offset: self.offset(),
                     state: [MemberState::Online, MemberState::WithoutVote, MemberState::Stalled]
                         [self.below(3) as usize],
-                }]);
+                }];
                 let (committed, timeout_ms) = (self.offset(), self.number(400));
                 Message::Heartbeat { term, round, committed, timeout_ms, reports }
             }
@@ -238,7 +238,7 @@ fn a_group_goes_on_when_somebody_names_far_terms() {
                 end: LogEnd { term, offset: u64::MAX },
                 reason: VoteReason::Silence,
             },
-            _ => Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: None },
+            _ => Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: Vec::new() },
         };
         let envelope =
             Envelope { group, from: MemberId(2), address: address.clone(), is_short: false, message };

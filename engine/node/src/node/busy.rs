@@ -13,7 +13,6 @@ use crate::group::{self, encode_message};
 const BUSY_NODE_TIMEOUTS_MAX: u64 = 4;
 
 /// The servers that replace this node if it stays silent.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Audience {
     Cluster,
@@ -21,7 +20,6 @@ pub enum Audience {
 }
 
 /// What the driver's watchdog sends while the node is busy.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct SignOfLife {
     /// `None` while the node has nothing to say, as before it has read its role.
@@ -34,12 +32,11 @@ pub struct SignOfLife {
 
 impl Node {
     /// The current sign of life for an audience. Returns `None` if this process will never have one.
-    #[doc(hidden)]
     pub fn sign_of_life(&self, audience: Audience) -> Option<SignOfLife> {
         let config = self.config();
         match audience {
             // Nothing speaks for a busy node of Redis or Valkey.
-            Audience::Cluster if config.has_cluster_bus() && config.imitated().is_none() => {
+            Audience::Cluster if config.has_cluster_bus() && config.imitated.is_none() => {
                 let timeout = Nanos::from_millis(config.cluster_node_timeout_ms);
                 let busy_time_max = Nanos(timeout.0.saturating_mul(BUSY_NODE_TIMEOUTS_MAX));
                 Some(SignOfLife { message: self.heartbeat_message(), timeout, busy_time_max })
@@ -50,7 +47,7 @@ impl Node {
                 Some(SignOfLife {
                     message: envelope.as_ref().map(encode_message),
                     timeout: Nanos::from_millis(config.group_timeout_ms),
-                    busy_time_max: Nanos::from_millis(config.group_busy_timeout_ms()),
+                    busy_time_max: Nanos::from_millis(config.group_busy_timeout_ms),
                 })
             }
             Audience::Cluster | Audience::Group => None,
@@ -59,7 +56,6 @@ impl Node {
 
     /// Reports that the node has read no input during `period`, which ends now, and that a watchdog has spoken for
     /// it. This call is not a turn.
-    #[doc(hidden)]
     pub fn was_busy(&mut self, period: Range<Mono>) {
         if let Some(state) = self.subsystems.group_state.running_mut() {
             state.group.was_busy(period.end);

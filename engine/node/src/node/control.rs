@@ -135,7 +135,7 @@ impl ReplicationControl for Subsystems {
             return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
         }
         // The replica takes this empty node for the one that had its address before, and a sync would erase
-        // its data. Redis and older releases do not name the node that they expect.
+        // its data. Redis and Valkey do not name the node that they expect.
         if args.len() > 1 && self.cluster_state.has_nothing_to_replicate(engine) {
             return Err(CommandError::line(
                 "NOMASTERLINK This node has not joined a cluster, and has no data",
@@ -456,7 +456,7 @@ impl ProcessControl for Subsystems {
     }
 
     fn debug_restart(&mut self, engine: &mut Engine, session: &mut Session, orderly: bool, delay: Nanos) {
-        let restart = Restart { delay, is_orderly: orderly, reshards: false };
+        let restart = Restart { delay, is_orderly: orderly };
         shutdown::begin(engine, self, ShutdownOptions::default(), Some(restart), Some(session.id));
     }
 }

@@ -1,7 +1,7 @@
 //! The steps of a failover, as the sentinel that leads it takes them.
 //!
 //! ```text
-//! Electing -> Selecting -> Promoting -> Reconfiguring -> the group has another primary
+//! Electing -> Selecting -> Promoting -> Reconfiguring -> the replica set has another primary
 //!                 |            ^
 //!                 +-> PlannedFailover, if the primary takes part (SENTINEL FAILOVER ... COORDINATED)
 //! ```
@@ -14,8 +14,8 @@ use squall_base::{Address, LogLevel};
 use squall_clock::{Mono, Nanos};
 
 use crate::core::{Core, Crash};
-use crate::group::Group;
 use crate::link::Request;
+use crate::replica_set::ReplicaSet;
 use crate::server::{Reconfiguration, Role, Server, Stage};
 
 /// Sentinels begin after a random delay, so that one of them gets all votes.
@@ -70,7 +70,7 @@ impl Failover {
     }
 }
 
-impl Group {
+impl ReplicaSet {
     /// Starts a failover if the primary is objectively down, and no other attempt was made recently.
     pub fn start_failover_if_needed(&mut self, core: &mut Core) {
         let has_redialled = std::mem::take(&mut self.has_redialled_primary);
@@ -343,7 +343,7 @@ impl Group {
         let answers = !self.primary().is_down()
             || (self.primary_has_just_started() && !self.is_silent(core, &self.primary));
         if is_coordinated {
-            // Redis, Valkey and earlier releases would otherwise restart in their former roles.
+            // Redis and Valkey would otherwise restart in their former roles.
             self.order_primary(core, &["CONFIG", "REWRITE"], Request::Other);
             if let Some(promoted) = self.servers.get_mut(replica) {
                 promoted.commands.send_durably(
@@ -404,13 +404,10 @@ impl Group {
         if !self.servers[replica].commands.is_open() {
             return;
         }
-        let stage = if self.spares_replica(core, replica, promoted) { Stage::Done } else { Stage::Sent };
         let server = self.servers.get_mut(replica).expect("it was found above");
-        server.reconfiguration = Some(Reconfiguration { stage, since: core.now.mono });
-        if stage == Stage::Sent {
-            self.order_role(core, replica, Some(promoted));
-            self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
-        }
+        server.reconfiguration = Some(Reconfiguration { stage: Stage::Sent, since: core.now.mono });
+        self.order_role(core, replica, Some(promoted));
+        self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
     }
 
     /// Whether this sentinel is trying an automatic failover that will find no replica. It repeats such attempts for as long
