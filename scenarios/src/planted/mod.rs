@@ -45,7 +45,7 @@ pub struct Bug {
     pub replace: String,
     #[serde(default)]
     pub caught_by: Vec<String>,
-    /// Tests in `engine/node/tests/suite`.
+    /// Tests in `tests/crates/node`.
     #[serde(default)]
     pub node_tests: Vec<String>,
     /// Whether the bug keeps a run from ending.

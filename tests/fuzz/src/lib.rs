@@ -1,7 +1,7 @@
 //! A server with a value of each type, for the targets that send commands.
 #![forbid(unsafe_code)]
 
-#[path = "../../../engine/node/tests/suite/common/mod.rs"]
+#[path = "../../crates/node/common/mod.rs"]
 mod common;
 
 use bytes::BytesMut;

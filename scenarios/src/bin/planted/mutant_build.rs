@@ -64,7 +64,7 @@ impl MutantBuild {
     /// The output of a test of the node, if it fails with this bug, or without any. The first call builds those tests.
     pub fn failure_of_node_test(&self, bug: Option<&str>, test: &str) -> Result<Option<String>, String> {
         // With `--package`, cargo would select other features of the libraries, and compile the engine again.
-        let mut command = self.cargo("test", &["--test", "node", "--", "--exact", test]);
+        let mut command = self.cargo("test", &["--test", "node", "--", "--include-ignored", "--exact", test]);
         command.env(SWITCH, bug.unwrap_or_default());
         let output = command.output().map_err(|error| format!("cargo: {error}"))?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();

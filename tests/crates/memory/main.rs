@@ -8,7 +8,7 @@ mod measured;
 mod probabilistic;
 mod search;
 #[allow(dead_code, reason = "it serves the whole suite")]
-#[path = "../suite/world/mod.rs"]
+#[path = "../commands/world/mod.rs"]
 mod world;
 
 #[global_allocator]

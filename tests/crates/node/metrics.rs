@@ -192,8 +192,8 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
         families.extend(names.map(str::to_owned));
     }
     for (file, text, least) in [
-        ("squall.rules.yml", include_str!("../../../../packaging/prometheus/squall.rules.yml"), 12),
-        ("squall.json", include_str!("../../../../packaging/grafana/squall.json"), 20),
+        ("squall.rules.yml", include_str!("../../../packaging/prometheus/squall.rules.yml"), 12),
+        ("squall.json", include_str!("../../../packaging/grafana/squall.json"), 20),
     ] {
         let words = text.split(|character: char| !character.is_ascii_alphanumeric() && character != '_');
         let used: BTreeSet<&str> =

@@ -17,8 +17,7 @@ use crate::sites::{assert_at_rest, heal, say, sites, start};
 fn open(case: &str) -> Mesh {
     let mut mesh = sites(0);
     for (at, site) in [(A, "fra"), (B, "nyc")] {
-        let folder =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/released-sites").join(case).join(site);
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("node/released-sites").join(case).join(site);
         let files = fs::read_dir(folder).expect("the folder").map(|entry| {
             let entry = entry.expect("a file");
             (
