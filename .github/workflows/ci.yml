@@ -50,7 +50,6 @@ jobs:
       matrix: { runner: [ubuntu-24.04-arm, macos-15] }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
-    env: { SQUALL_ALL_CASES: "1" }
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -83,6 +82,10 @@ jobs:
           cargo test --locked --no-fail-fast --test backup --test cluster --test commands --test group --test node
           --test planner --test replication --test resp --test search --test sentinel --test sim --test site --test store
           --test suite
+      # The ignored tests of these programs are slow, but need no other software.
+      - run: >
+          cargo test --locked --no-fail-fast --test backup --test cluster --test group --test node --test planner --test site
+          -- --ignored
       - name: Keep only the libraries for the cache
         run: cargo clean --workspace
 

@@ -275,18 +275,15 @@ fn client_groups(rng: &mut ChaCha8Rng, sites: &[SiteSpec], shape: Shape) -> Vec<
             });
         }
     }
-    groups.extend(sites.iter().map(|site| {
-        ClientGroup {
-            name: format!("{}-sessions", site.name),
-            count: 1,
-            work: Workload {
-                rate: 6.0,
-                keys: 1,
-                lease: Span::from_millis(500),
-                ..Workload::on_nodes(WorkloadKind::Sessions, site.nodes.clone(), 500)
-            }
-            .into(),
-        }
+    groups.extend(sites.iter().map(|site| ClientGroup {
+        name: format!("{}-sessions", site.name),
+        count: 1,
+        work: Workload {
+            rate: 6.0,
+            keys: 1,
+            lease: Span::from_millis(500),
+            ..Workload::on_nodes(WorkloadKind::Sessions, site.nodes.clone(), 500)
+        },
     }));
     groups
 }

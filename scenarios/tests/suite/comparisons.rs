@@ -71,7 +71,7 @@ fn a_loss_fails_only_if_redis_does_not_have_it() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, and needs ptrace and Redis 8.10"]
 fn redis_also_plays_the_nodes_of_a_cluster() {
     require_redis();
     for (flush, expected) in [(FLUSH, "no-worse"), (FLUSH_ONLY_SQUALL, "worse")] {

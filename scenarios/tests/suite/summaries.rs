@@ -1,7 +1,7 @@
 //! The built-in scenarios: each passes, and its summary equals the accepted one.
 //!
 //! Any change of the server's behaviour may change numbers here. If the difference is as intended:
-//! `INSTA_UPDATE=always cargo test --test scenarios summaries`.
+//! `INSTA_UPDATE=always cargo test --test scenarios summaries -- --include-ignored`.
 
 use squall_scenarios::catalog::load;
 use squall_scenarios::{Report, RunOptions, play};

@@ -5,7 +5,7 @@
 //! not for time to pass. If a program is not installed, the tests that need it say so and pass. Continuous integration
 //! installs all of them.
 //!
-//! `SQUALL_SERVER=/usr/bin/redis-server cargo test --test interop` runs the tests with another server
+//! `SQUALL_SERVER=/usr/bin/redis-server cargo test --test interop -- --include-ignored` runs the tests with another server
 //! in Squall's place. With `SQUALL_IO_THREADS=3` each server has that many threads.
 #![allow(
     clippy::disallowed_methods,

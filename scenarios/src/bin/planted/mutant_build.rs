@@ -127,9 +127,6 @@ impl MutantBuild {
             let folder = to.parent().expect("it lies in the copy");
             std::fs::create_dir_all(folder).map_err(|error| fault(folder, error))?;
             std::fs::write(&to, content).map_err(|error| fault(&to, error))?;
-            // Cargo starts the compiler and the tests through scripts, which have to stay executable.
-            let permissions = std::fs::metadata(&from).map_err(|error| fault(&from, error))?.permissions();
-            std::fs::set_permissions(&to, permissions).map_err(|error| fault(&to, error))?;
         }
         let list: Vec<&str> = wanted.iter().map(String::as_str).collect();
         std::fs::write(&before, list.join("\n")).map_err(|error| fault(&before, error))
