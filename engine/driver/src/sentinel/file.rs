@@ -4,6 +4,7 @@
 use std::io::{self, ErrorKind};
 
 use bytes::Bytes;
+use squall_base::text::decode;
 use squall_net::{Disk, DiskFile, Host, OpenMode};
 use squall_node::{CONFIG_READER, Config};
 use squall_sentinel::{SentinelConfig, is_sentinel_line};
@@ -26,7 +27,7 @@ pub fn parse_sentinel_file(
 
 /// Whether the text is that of a sentinel.conf.
 pub fn has_sentinel_lines(text: &[u8]) -> bool {
-    text.split(|byte| *byte == b'\n').any(is_sentinel_line)
+    decode(text).split(|byte| *byte == b'\n').any(is_sentinel_line)
 }
 
 /// [`parse_sentinel_file`] that skips invalid lines, and returns all errors.
@@ -35,7 +36,8 @@ pub fn check_sentinel_file(
     text: &[u8],
     arguments: &[String],
 ) -> (Config, SentinelConfig, Vec<String>) {
-    let (sentinel, errors) = SentinelConfig::check(text);
+    let text = decode(text);
+    let (sentinel, errors) = SentinelConfig::check(&text);
     let mut errors: Vec<String> = errors.iter().map(|error| format!("{name}, {error}")).collect();
     // Empty lines in place of the others keep the line numbers of errors.
     let lines = text.split(|byte| *byte == b'\n');

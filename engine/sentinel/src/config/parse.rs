@@ -1,7 +1,6 @@
 //! Reads the `sentinel` lines of the file, in the forms of all releases since 2.8.
 
 use squall_base::Address;
-use squall_base::text::decode;
 use squall_resp::split_line;
 
 use super::{
@@ -18,7 +17,6 @@ impl SentinelConfig {
 
     /// Reads the same, skips invalid lines, and returns all errors.
     pub fn check(text: &[u8]) -> (SentinelConfig, Vec<ConfigError>) {
-        let text = &*decode(text);
         let mut errors = Vec::new();
         let mut config = SentinelConfig { text: text.to_vec(), ..SentinelConfig::default() };
         let mut lines: Vec<(usize, &[u8], Vec<String>)> = Vec::new();

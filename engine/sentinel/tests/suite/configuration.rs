@@ -108,15 +108,3 @@ fn names_and_passwords_of_users_are_bytes() {
     assert!(ask(b"HELLO 2 AUTH \xe9 \xe9\r\n").starts_with(b"*"));
     assert_eq!(ask(b"ACL WHOAMI\r\n"), b"$1\r\n\xe9\r\n");
 }
-
-#[test]
-fn a_file_with_a_byte_order_mark_reads_like_one_without() {
-    let text = "sentinel monitor mymaster 10.0.0.1 6379 2\r\n";
-    let marked = format!("\u{feff}{text}");
-    let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let read = |file: &[u8]| format!("{:?}", SentinelConfig::parse(file).expect("the file is valid"));
-    assert!(read(text.as_bytes()).contains("mymaster"));
-    for file in [marked.as_bytes(), &utf16] {
-        assert_eq!(read(file), read(text.as_bytes()));
-    }
-}

@@ -195,6 +195,25 @@ fn a_bad_file_is_explained_and_stays_as_it_is() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("needs a configuration file"));
 }
 
+#[test]
+fn a_file_in_utf16_is_read_with_both_kinds_of_lines() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("sentinel.conf");
+    let port = free_port();
+    let text = format!(
+        "\u{feff}sentinel monitor main 127.0.0.1 {} 2\r\nbind 127.0.0.1\r\nport {port}\r\n",
+        free_port()
+    );
+    std::fs::write(&file, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
+        .expect("written");
+    let checked = run(SQUALL, &["--check", path_text(&file)], b"");
+    assert!(checked.status.success(), "{checked:?}");
+    let _sentinel = Sentinel { process: Sentinel::spawn(Program::Squall, path_text(&file)), port, directory };
+    eventually("the sentinel answers", || Client::try_connect(port).is_some_and(|mut client| client.pings()));
+    let monitored = Client::connect(port).info("master0").expect("it monitors a primary");
+    assert!(monitored.starts_with("name=main,"), "{monitored}");
+}
+
 /// `tls-auto-reload-interval`.
 #[test]
 fn a_sentinel_shows_certificates_that_were_renewed() {
