@@ -25,7 +25,6 @@ use crate::survey::RemovalWatch;
 
 /// What is to be restored.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RestoreRequest {
     pub point: RestorePoint,
     /// Only the history that leads to this timeline counts. Default: all timelines, the latest one first.
@@ -42,7 +41,6 @@ pub struct RestoreRequest {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RestorePoint {
     #[default]
     Newest,

@@ -19,7 +19,6 @@ pub enum BackupError {
 
 /// Why a request to a target has failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum StorageFault {
     /// The credentials are wrong, have expired, or give no access to the target at all.
     Credentials,

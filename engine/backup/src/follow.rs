@@ -44,7 +44,6 @@ const RETENTION_PERIOD_WHEN_FULL: Nanos = Nanos::from_secs(60);
 const CHECKPOINT_SECONDS: u64 = 3_600;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct FollowOptions {
     pub keep: Option<Keep>,
     /// The least time from the beginning of one round to that of the next.
@@ -53,7 +52,6 @@ pub struct FollowOptions {
 
 /// What a continuous backup has to tell.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum FollowEvent<'a> {
     /// A round has made a backup, which has all that was in the log at `began`. `is_continuation` tells that it only
     /// extends the previous one.

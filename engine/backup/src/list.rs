@@ -8,7 +8,6 @@ use crate::survey::{Depth, survey_with};
 
 /// One backup, as a list shows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Listed {
     pub name: String,
     /// An error says what is missing or damaged.

@@ -35,7 +35,6 @@ const FIRST_LINE_BYTES: usize = 32;
 
 /// A new backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Made {
     pub name: String,
     pub summary: Summary,

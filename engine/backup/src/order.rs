@@ -44,7 +44,6 @@ pub(crate) struct Order<'a> {
 
 /// Why a backup does not count as the newest state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
 pub struct PassedOver {
     pub reason: Reason,
     /// The name of the backup that it was compared with.
@@ -54,7 +53,6 @@ pub struct PassedOver {
 /// How a backup compares with the one that is preferred to it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Reason {
     /// A restore or `--new-timeline` has left its timeline.
     EarlierTimeline,

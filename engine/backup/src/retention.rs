@@ -32,7 +32,6 @@ pub enum Keep {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Removed {
     pub backups: usize,
     pub pieces: usize,

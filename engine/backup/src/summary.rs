@@ -6,7 +6,6 @@ use crate::standing::Standing;
 
 /// What is known of a backup without the list of its pieces.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Summary {
     /// When it was made, in seconds since 1970.
     pub made: u64,

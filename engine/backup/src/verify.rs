@@ -7,7 +7,6 @@ use crate::survey::{Depth, survey_with};
 
 /// One backup, and what is wrong with it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Verified {
     pub name: String,
     pub result: Result<()>,

@@ -140,8 +140,8 @@ async fn perform<H: Host>(
     let (disk, folder) = (host.disk(), &disk_queues.folder);
     let place = |path: String| match &path[..] {
         _ if folder.is_empty() || path.starts_with('/') => path,
-        // All shards share the server's ACL file and configuration file, so these lie in no shard's folder.
-        _ if matches!(owner, DiskOwner::AclFile | DiskOwner::ConfigFile) => path,
+        // All shards share the server's ACL file, configuration and decisions, so these lie in no shard's folder.
+        _ if matches!(owner, DiskOwner::AclFile | DiskOwner::ConfigFile | DiskOwner::Decisions) => path,
         "." => folder.clone(),
         _ => format!("{folder}/{path}"),
     };

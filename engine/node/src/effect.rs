@@ -174,10 +174,12 @@ pub enum DiskOwner {
     AclFile,
     /// The append-only file, while the node writes it.
     AppendLog,
-    /// CONFIG REWRITE, and the record of decisions that amends the configuration.
+    /// CONFIG REWRITE.
     ConfigFile,
     /// The snapshot `dbfilename`, while it is loaded at the start.
     DatasetLoad,
+    /// The record of decisions.
+    Decisions,
     /// The dataset on its way to replicas.
     FullSync,
     /// `group.conf`.

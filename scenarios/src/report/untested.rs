@@ -20,7 +20,6 @@ const REFUSALS_MIN: usize = 3;
 
 /// Why a run without any failure is no pass.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum NothingTested {
     /// The scenario has nodes, but none of them has served a program.
     NoTraffic,

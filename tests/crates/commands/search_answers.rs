@@ -333,7 +333,7 @@ fn reducers_make_sketches_and_have_names_in_lower_case() {
         HSET a unitPrice 1 g x
         HSET b unitPrice 2 g x
         HSET c unitPrice 2 g y
-        FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @unitPrice SORTBY 1 @__generated_aliassumunitPrice -> [1 [__generated_aliassumunitprice 5]]
+        FT.AGGREGATE i * GROUPBY 0 REDUCE SUM 1 @unitPrice SORTBY 1 @__generated_aliassumunitprice -> [1 [__generated_aliassumunitprice 5]]
         FT.AGGREGATE i * GROUPBY 1 @g REDUCE HLL 1 @unitPrice AS h GROUPBY 0 REDUCE HLL_SUM 1 @h AS n -> [1 [n 2]]");
 }
 

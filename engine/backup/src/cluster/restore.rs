@@ -38,7 +38,6 @@ const EXPIRY_STEP_MS: u64 = 1_000;
 const EXPIRY_HORIZON_MS: u64 = 24 * 3_600_000;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct RestoredCluster {
     pub backup: String,
     /// The keys that the nodes have afterwards.

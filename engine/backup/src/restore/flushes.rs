@@ -10,7 +10,6 @@ use crate::read::PieceReader;
 
 /// The flushes of a log that may have removed keys, and the one that a restore undoes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Flushes {
     pub all: Vec<Flush>,
     /// The place in `all`.

@@ -37,7 +37,6 @@ pub(crate) use load::count_keys;
 
 /// What was restored.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Restored {
     /// The backup that it came from, and the timeline of that.
     pub backup: String,

@@ -32,7 +32,7 @@ impl Subsystems {
         }
     }
 
-    /// Handles a disk result for the configuration file or for the record.
+    /// Handles a disk result of CONFIG REWRITE, which may make a decision in the record needless.
     pub(super) fn config_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         if let Some(mut rewrite) = self.config_rewrite.take_if(|rewrite| rewrite.owns(done.ticket)) {
             match rewrite.disk_done(engine, &mut self.effects, done) {
@@ -40,7 +40,12 @@ impl Subsystems {
                 Some(true) => self.replication.decisions.config_rewritten(&engine.config, rewrite.replicaof),
                 Some(false) => {}
             }
-        } else if self.replication.decisions_disk_done(engine, &mut self.effects, done) {
+        }
+    }
+
+    /// Handles a disk result for the record.
+    pub(super) fn decisions_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
+        if self.replication.decisions_disk_done(engine, &mut self.effects, done) {
             if self.paused_load.is_empty() {
                 self.listen_and_load(engine);
             }

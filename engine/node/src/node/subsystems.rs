@@ -239,6 +239,7 @@ impl Subsystems {
             DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
             DiskOwner::SharedSettings => self.shared_file_disk_done(engine, done),
             DiskOwner::ConfigFile => self.config_disk_done(engine, done),
+            DiskOwner::Decisions => self.decisions_disk_done(engine, done),
             DiskOwner::AclFile => {
                 if self.acl_file.disk_done(engine, &mut self.effects, done) {
                     self.users_loaded(engine);

@@ -15,7 +15,7 @@ use crate::value::Value;
 
 const SAMPLE_MAX: usize = 1000;
 /// The start of the name of a reducer without AS.
-pub(super) const GENERATED_ALIAS: &[u8] = b"__generated_alias";
+const GENERATED_ALIAS: &[u8] = b"__generated_alias";
 
 #[derive(Debug)]
 pub struct Reducer {

@@ -3,7 +3,7 @@
 use super::Expression;
 use super::collect::prefixed_name;
 use super::expression::MATCHED_TERMS;
-use super::reducers::{GENERATED_ALIAS, Reducer};
+use super::reducers::Reducer;
 use crate::arguments::{SearchArgs, bad};
 use crate::error::{Result, SearchError};
 use crate::fields::{JsonForm, Property};
@@ -272,11 +272,7 @@ impl<'i> Pipeline<'i> {
             return Some(self.column(name));
         }
         if !self.has_documents {
-            // Earlier releases kept the case of the field in such a name.
-            return self
-                .columns
-                .iter()
-                .position(|column| name.starts_with(GENERATED_ALIAS) && column.eq_ignore_ascii_case(name));
+            return None;
         }
         match name {
             b"__key" => return Some(self.load(name, Loaded::Key)),

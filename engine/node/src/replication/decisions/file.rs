@@ -11,8 +11,6 @@ use super::record::Record;
 use crate::effect::{DiskDone, DiskOwner, Effects};
 use crate::state_file::{FileOutcome, StateFile};
 
-/// `DiskOwner` is a released enum, so the file shares the owner of the configuration, which it amends.
-pub(super) const OWNER: DiskOwner = DiskOwner::ConfigFile;
 const WAIT_MAX: Nanos = Nanos::from_secs(5);
 const RETRY_PERIOD: Nanos = Nanos::from_secs(1);
 
@@ -42,7 +40,7 @@ pub(super) struct RecordFile {
 impl RecordFile {
     pub fn new(config: &Config, latest: Record) -> RecordFile {
         let path = decisions_file(config);
-        let file = StateFile::unread(OWNER, path.clone());
+        let file = StateFile::unread(DiskOwner::Decisions, path.clone());
         RecordFile {
             path,
             file,

@@ -4,11 +4,10 @@ use squall_base::Address;
 use squall_commands::Engine;
 use squall_store::rdb::Aux;
 
-use super::file::OWNER;
 use super::record::{Record, ReplicaOf};
 use super::restore::{RESTORE_FILE, Restore};
 use super::{Decisions, Stage};
-use crate::effect::{DiskDone, DiskOp, DiskQueue, Effects, FileId, OpenFor};
+use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, Effects, FileId, OpenFor};
 use crate::participation::is_plain;
 use crate::replication::Replication;
 use crate::state_file::{FileOutcome, StateFile};
@@ -25,7 +24,8 @@ impl Decisions {
     pub fn begin_reading(&mut self, effects: &mut Effects) -> bool {
         let is_unread = matches!(self.stage, Stage::Unread);
         if is_unread {
-            self.stage = Stage::ReadingRecord(StateFile::read(effects, OWNER, self.file.path.clone()));
+            self.stage =
+                Stage::ReadingRecord(StateFile::read(effects, DiskOwner::Decisions, self.file.path.clone()));
         }
         is_unread
     }
@@ -67,15 +67,19 @@ impl Decisions {
     fn begin_probe(&mut self, effects: &mut Effects) {
         let file = effects.next_file();
         let open = DiskOp::Open { file, path: self.probe_path(file), mode: OpenFor::Replacing };
-        self.stage = Stage::Probing(effects.disk(OWNER, DiskQueue::Meta, open), file);
+        self.stage = Stage::Probing(effects.disk(DiskOwner::Decisions, DiskQueue::Meta, open), file);
     }
 
     fn end_probe(&mut self, effects: &mut Effects, file: FileId, is_writable: bool) {
         self.stage = Stage::Running;
         self.record.is_role_unknown |= !is_writable;
         if is_writable {
-            effects.disk(OWNER, DiskQueue::Meta, DiskOp::Close { file });
-            effects.disk(OWNER, DiskQueue::Meta, DiskOp::Remove { path: self.probe_path(file) });
+            effects.disk(DiskOwner::Decisions, DiskQueue::Meta, DiskOp::Close { file });
+            effects.disk(
+                DiskOwner::Decisions,
+                DiskQueue::Meta,
+                DiskOp::Remove { path: self.probe_path(file) },
+            );
         }
     }
 
@@ -142,7 +146,7 @@ impl Replication {
                 let Some(outcome) = file.advance(effects, done) else { return false };
                 match decisions.take_record(effects, outcome) {
                     Ok(()) => {
-                        let file = StateFile::read(effects, OWNER, RESTORE_FILE.to_owned());
+                        let file = StateFile::read(effects, DiskOwner::Decisions, RESTORE_FILE.to_owned());
                         decisions.stage = Stage::ReadingRestore(file);
                     }
                     // Going on in the configured role could make this server a second primary.

@@ -95,7 +95,7 @@ impl Reader<'_> {
         Some(())
     }
 
-    /// `%:z`, and fractions of a second: `%f`, `%N`, `%.f`. C has none of them, but earlier releases read them.
+    /// `%:z`, and fractions of a second: `%f`, `%N`, `%.f`. C has none of them, but timestamps of RFC 3339 need them.
     fn extension(&mut self, letter: u8, pattern: &mut &[u8]) -> Option<()> {
         match letter {
             b':' => {
