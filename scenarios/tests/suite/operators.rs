@@ -7,7 +7,7 @@ fn slot_left_open(then: &str) -> Report {
     let text = format!(
         "title = \"a slot is opened\"\n\
          [cluster]\nprimaries = 2\nreplicas = 0\n\
-         [[operator]]\nat = \"1s\"\ndo = \"try\"\nnode = \"primary of shard 1\"\n\
+         [[operator]]\nat = \"1s\"\ndo = \"send-once\"\nnode = \"primary of shard 1\"\n\
          words = [\"CLUSTER\", \"SETSLOT\", \"7\", \"MIGRATING\", \"{{id primary of shard 2}}\"]\n\
          {then}\n\
          [faults]\nduration = \"2s\"\n[recovery]\nwithin = \"10s\"\n"
@@ -64,7 +64,7 @@ fn a_replica_that_was_away_when_a_slot_was_closed_does_not_keep_it_open() {
         node = "a1"
         words = ["CLUSTER", "SETSLOT", "7", "STABLE"]
         [faults]
-        lasting = "14s"
+        duration = "14s"
         [recovery]
         within = "30s"
         [[expect]]

@@ -226,8 +226,18 @@ fn what_only_linux_has_is_in_one_module_with_a_fallback() {
 }
 
 /// The simulator, and the crates that may use it.
-const SIMULATED: &[&str] =
-    &["sim", "guest", "suite", "scenario-format", "analysis", "http-load", "runner", "scenarios", "manual"];
+const SIMULATED: &[&str] = &[
+    "sim",
+    "guest",
+    "suite",
+    "scenario-format",
+    "analysis",
+    "http-load",
+    "runner",
+    "scenarios",
+    "manual",
+    "crate-tests",
+];
 
 /// The crates that each crate may use, as the table of `docs/architecture.md` has them.
 fn allowed_crates() -> BTreeMap<&'static str, Vec<&'static str>> {
