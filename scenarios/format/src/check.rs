@@ -333,7 +333,7 @@ impl Checker<'_> {
         if lasting.0 == 0 || lasting.as_secs() > FAULT_SECONDS_MAX {
             let message =
                 format!("the faults last {}; the maximum is a day", self.scenario.fault_phase.duration);
-            return Err(self.error_at(self.find_either("duration", "lasting"), message, None));
+            return Err(self.error_at(self.find_text("duration"), message, None));
         }
         let node_speeds = self.scenario.nodes.iter().filter_map(|node| node.get_ref().cpu_speed);
         let mut speeds = self.scenario.cpu_speed.into_iter().chain(node_speeds);
@@ -361,7 +361,7 @@ impl Checker<'_> {
         let zones = self.scenario.zones.iter().map(|zone| zone.get_ref().name.clone());
         let machines: Vec<String> = self.known_machines().into_iter().chain(zones).collect();
         if let Some(random) = &self.scenario.random_faults {
-            let place = self.find_either("[random_faults]", "[drawn]");
+            let place = self.find_text("[random_faults]");
             for name in &random.nodes {
                 self.check_name(place.clone(), name, &machines, "machine")?;
             }
@@ -477,7 +477,7 @@ impl Checker<'_> {
     fn check_expectations(&self) -> Result<(), ScenarioError> {
         let probes = self.rules.probe_names();
         for probe in &self.scenario.covers {
-            self.check_name(self.find_either("covers", "reaches"), probe, &probes, "probe")?;
+            self.check_name(self.find_text("covers"), probe, &probes, "probe")?;
         }
         let known = self.rules.measure_names();
         for expectation in &self.scenario.expectations {
@@ -615,12 +615,6 @@ impl Checker<'_> {
     /// Returns the position of a word in the file, for values whose position the parser does not keep.
     fn find_text(&self, word: &str) -> Range<usize> {
         self.text.find(word).map_or(0..0, |start| start..start + word.len())
-    }
-
-    /// Returns the position of a word, or of the older word for the same.
-    fn find_either(&self, word: &str, old: &str) -> Range<usize> {
-        let place = self.find_text(word);
-        if place.end == 0 { self.find_text(old) } else { place }
     }
 }
 
