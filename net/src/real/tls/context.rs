@@ -46,17 +46,18 @@ pub(super) fn server(
         context.set_options(SslOptions::CIPHER_SERVER_PREFERENCE);
     }
 
-    // Sessions stay in the server's cache. In a ticket, one key that never changes would protect them all.
-    context.set_options(SslOptions::NO_TICKET);
     match settings.session_cache {
         Some(cache) => {
             // Without this, OpenSSL fails the handshake of a client that resumes a session with a certificate.
             context.set_session_id_context(b"squall")?;
+            // A client keeps its session in a ticket, so only those that take no ticket fill the cache.
+            context.set_num_tickets(1)?;
             context.set_session_cache_size(cache.sessions_max.try_into().unwrap_or(i32::MAX));
             set_session_lifetime(&mut context, cache.lifetime_seconds.try_into().unwrap_or(i32::MAX));
         }
         None => {
             context.set_session_cache_mode(SslSessionCacheMode::OFF);
+            context.set_options(SslOptions::NO_TICKET);
             context.set_num_tickets(0)?;
         }
     }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::{Buf, BytesMut};
+use openssl::error::ErrorStack;
 use openssl::ssl::{self, ErrorCode, Ssl, SslContext, SslStream};
 use openssl::x509::X509;
 use tokio::io::ReadBuf;
@@ -124,6 +125,8 @@ impl Session {
             Err(error) if error.code() == ErrorCode::WANT_READ => return Ok(false),
             Err(error) => return Err(self.fail(&error)),
         }
+        // OpenSSL keeps errors for each thread. One that this handshake has got over would fail another connection's read.
+        ErrorStack::get();
         Ok(true)
     }
 
