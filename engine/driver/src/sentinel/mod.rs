@@ -52,8 +52,10 @@ pub fn start_sentinel<H: Host>(host: H, options: SentinelOptions) -> Result<Runn
     let SentinelOptions { config, sentinel, file, process_id, run_script, log } = options;
     let mut seed = [0; 32];
     host.entropy(&mut seed);
-    // With `port 0`, others can reach this sentinel only at its TLS port.
-    let port = if config.port == 0 { config.tls_port } else { config.port };
+    // Other sentinels connect to the port that this one announces. With `tls-replication` they speak TLS there, so they
+    // would never reach the plain port, and there would be no quorum.
+    let is_reached_by_tls = config.port == 0 || config.tls_replication && config.tls_port != 0;
+    let port = if is_reached_by_tls { config.tls_port } else { config.port };
     let options = Options {
         port,
         tls: config.tls_replication,

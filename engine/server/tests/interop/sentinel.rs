@@ -214,6 +214,27 @@ fn a_file_in_utf16_is_read_with_both_kinds_of_lines() {
     assert!(monitored.starts_with("name=main,"), "{monitored}");
 }
 
+#[test]
+fn sentinels_with_both_ports_reach_each_other_at_the_encrypted_one() {
+    let authority = Authority::create();
+    authority.certify("server");
+    let [certificate, key, ca] = ["server.crt", "server.key", "ca.crt"].map(|name| authority.file(name));
+    let [primary_port, first_port, second_port] =
+        [free_port(), free_port(), free_port()].map(|port| port.to_string());
+    let files = ["--tls-cert-file", &certificate, "--tls-key-file", &key, "--tls-ca-cert-file", &ca];
+    let _primary = Server::squall(&[&files[..], &["--tls-port", &primary_port]].concat());
+    let [first, _second] = [&first_port, &second_port].map(|port| {
+        let lines = format!(
+            "tls-port {port}\ntls-replication yes\ntls-cert-file {certificate}\ntls-key-file {key}\n\
+             tls-ca-cert-file {ca}\nsentinel monitor mymaster 127.0.0.1 {primary_port} 2\n"
+        );
+        Sentinel::configured(Program::Squall, &lines)
+    });
+    eventually("the first sentinel knows the second", || first.sees(0, 2));
+    let known = format!("known-sentinel mymaster 127.0.0.1 {second_port} ");
+    eventually("it has noted the encrypted port", || first.file_text().contains(&known));
+}
+
 /// `tls-auto-reload-interval`.
 #[test]
 fn a_sentinel_shows_certificates_that_were_renewed() {
