@@ -83,6 +83,8 @@ pub fn tls_settings(config: &Config) -> TlsSettings {
         key_file: config.tls_client_key_file.clone(),
         key_password: config.tls_client_key_file_pass.clone(),
     };
+    // OpenSSL would take a lifetime of zero for its default of two hours.
+    let has_session_cache = config.tls_session_caching && config.tls_session_cache_timeout_seconds > 0;
     TlsSettings {
         identity: Identity {
             certificate_file: config.tls_cert_file.clone(),
@@ -102,7 +104,7 @@ pub fn tls_settings(config: &Config) -> TlsSettings {
         ciphers: config.tls_ciphers.clone(),
         cipher_suites: config.tls_ciphersuites.clone(),
         prefer_own_order: config.tls_prefer_server_ciphers,
-        session_cache: config.tls_session_caching.then_some(SessionCache {
+        session_cache: has_session_cache.then_some(SessionCache {
             sessions_max: config.tls_session_cache_size as usize,
             lifetime_seconds: config.tls_session_cache_timeout_seconds,
         }),

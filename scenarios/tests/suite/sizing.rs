@@ -12,6 +12,9 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 use squall_scenarios::{RunOptions, Scenario, SquallRules, play};
+use squall_testkit::{Authority, Server, free_port};
+
+use crate::determinism::server_binary;
 
 const MB: f64 = (1 << 20) as f64;
 
@@ -168,6 +171,32 @@ fn a_server_that_forbids_config_is_measured_with_info_alone() {
     let (text, scenario) = written_scenario(folder.path());
     assert!(!(text + &printed(&output)).contains("p%40ss"));
     assert_eq!(scenario.system.unwrap().stream_rate(), 250_000.0);
+}
+
+#[test]
+fn a_server_behind_tls_is_measured_only_with_its_ca_its_name_and_a_certificate() {
+    let authority = Authority::create();
+    authority.certify("server");
+    let [ca, cert, key] = ["ca.crt", "server.crt", "server.key"].map(|name| authority.file(name));
+    let port = free_port().to_string();
+    let options =
+        ["--tls-port", &port, "--tls-cert-file", &cert, "--tls-key-file", &key, "--tls-ca-cert-file", &ca];
+    let _server = Server::start(server_binary(), &options).unwrap();
+    let files = ["--cacert", &ca, "--cert", &cert, "--key", &key];
+    for (host, files, refusal) in [
+        ("localhost", &files[..], None),
+        ("127.0.0.1", &files[..], Some("IP address mismatch")),
+        ("localhost", &files[2..], Some("certificate verify failed")),
+        ("localhost", &files[..2], Some("--cert and --key")),
+    ] {
+        let folder = folder_with(&[]);
+        let url = format!("rediss://{host}:{port}");
+        let output =
+            squall(folder.path(), &[&["new", "mine.toml", "--from", &url, "--for", "1s"], files].concat());
+        let said = printed(&output);
+        assert_eq!(output.status.success(), refusal.is_none(), "{said}");
+        assert!(refusal.is_none_or(|cause| said.contains(cause)), "{said}");
+    }
 }
 
 #[test]

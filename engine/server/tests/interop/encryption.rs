@@ -193,8 +193,27 @@ fn a_session_is_resumed_within_its_lifetime_if_the_cache_is_on() {
         std::thread::sleep(std::time::Duration::from_millis(2100));
         assert!(!is_resumed(protocol, "-sess_in"), "{protocol}");
     }
-    server.client().done(&["CONFIG", "SET", "tls-session-cache-timeout", "300", "tls-session-caching", "no"]);
-    assert_eq!([is_resumed("-tls1_2", "-sess_out"), is_resumed("-tls1_2", "-sess_in")], [false, false]);
+    for (timeout, caching) in [("300", "no"), ("0", "yes")] {
+        server.client().done(&[
+            "CONFIG",
+            "SET",
+            "tls-session-cache-timeout",
+            timeout,
+            "tls-session-caching",
+            caching,
+        ]);
+        assert_eq!([is_resumed("-tls1_2", "-sess_out"), is_resumed("-tls1_2", "-sess_in")], [false, false]);
+    }
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn a_client_that_asks_to_renegotiate_is_told_no() {
+    let (authority, port) = prepared();
+    let _server = start(Program::Squall, &options(&authority, port, &["--tls-auth-clients", "no"]));
+    let client = ["s_client", "-brief", "-no-CAfile", "-tls1_2", "-connect", &format!("127.0.0.1:{port}")];
+    let said = String::from_utf8_lossy(&run("openssl", &client, b"R\n").stderr).into_owned();
+    assert!(said.contains("no renegotiation"), "{said}");
 }
 
 #[test]

@@ -109,6 +109,7 @@ fn a_certificate_can_be_checked_without_a_server() {
     pki.openssl("x509 -in root.crt -addreject clientAuth -out banned.crt");
     pki.join("banned.crt", "", &["banned.crt", "root.crt"]);
     pki.join("hidden.crt", "# retired\n\u{feff}", &["root.crt"]);
+    pki.join("zero.crt", "\0\n", &["root.crt"]);
     pki.issue("weak", "root", P256, LEAF, "-sha1");
     let root = fs::read_to_string(pki.file("root.crt")).expect("it has been made");
     let wide: Vec<u8> = format!("\u{feff}{root}").encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -123,6 +124,7 @@ fn a_certificate_can_be_checked_without_a_server() {
         ("client", "absent", "root", 2, "absent.crt"),
         ("client", "good", "banned", 2, "'BEGIN TRUSTED CERTIFICATE' is not read"),
         ("client", "good", "hidden", 2, "there is no certificate in it"),
+        ("client", "good", "zero", 2, "zero byte"),
         ("client", "good", "wide", 0, "good.crt: accepted from a client"),
         ("client", "weak", "root", 1, "digest algorithm too weak ('CN=weak'"),
         ("client", "good", "glued", 2, "a certificate in it is damaged"),

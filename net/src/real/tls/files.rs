@@ -108,6 +108,13 @@ pub fn read_certificates(file: &Path) -> io::Result<Vec<X509>> {
         let why = "'BEGIN TRUSTED CERTIFICATE' is not read; 'openssl x509 -in FILE' converts it";
         return Err(file_error(file, why));
     }
+    // OpenSSL would overlook certificates, as in a file to which PowerShell has appended one in UTF-16.
+    if pem.contains(&0) {
+        return Err(file_error(
+            file,
+            "it has a zero byte, so it is damaged, in two encodings, or not in PEM format",
+        ));
+    }
     let damaged = |errors| file_error(file, format!("a certificate in it is damaged: {}", reason(&errors)));
     let certificates = X509::stack_from_pem(&pem).map_err(damaged)?;
     if certificates.is_empty() {

@@ -20,8 +20,11 @@ use crate::{CertifiedNames, RawWriter};
 
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The most bytes that one system call moves. It also bounds what a connection buffers in each direction.
+/// The most bytes that one read or write takes.
 const TRANSFER_BYTES_MAX: usize = 64 << 10;
+
+/// Far more than the records of one write, even if the peer has asked for the shortest ones.
+const UNSENT_BYTES_MAX: usize = 16 * TRANSFER_BYTES_MAX;
 
 pub(in crate::real) struct TlsSocket {
     /// The lock lets a [`TlsWriter`] write from another thread.
@@ -122,6 +125,20 @@ impl Connection {
         }
     }
 
+    /// Reads from the session, and sends the alerts that this causes, such as the refusal of a renegotiation.
+    fn decrypt(&mut self, plain: &mut ReadBuf<'_>) -> io::Result<()> {
+        let before = self.session.unsent().len();
+        self.session.read(plain)?;
+        if self.session.unsent().len() > before {
+            self.send_without_waiting();
+        }
+        // A peer that causes alerts and never reads them would otherwise fill the memory.
+        if self.session.unsent().len() > UNSENT_BYTES_MAX {
+            return Err(io::Error::new(ErrorKind::InvalidData, "the peer does not read its TLS alerts"));
+        }
+        Ok(())
+    }
+
     /// Passes the result of one read of the socket to the session.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut space = [const { MaybeUninit::uninit() }; TRANSFER_BYTES_MAX];
@@ -157,7 +174,7 @@ impl AsyncRead for TlsSocket {
         let mut connection = ready!(self.get_mut().poll_established(cx))?;
         let before = buf.filled().len();
         loop {
-            connection.session.read(buf)?;
+            connection.decrypt(buf)?;
             if buf.filled().len() > before || buf.remaining() == 0 || connection.session.is_closed() {
                 return Poll::Ready(Ok(()));
             }

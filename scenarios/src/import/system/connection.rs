@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use openssl::ssl::{self, SslConnector, SslMethod};
+use openssl::ssl::{self, HandshakeError, SslConnector, SslMethod};
 use openssl::x509::store::X509StoreBuilder;
 use percent_encoding::percent_decode_str;
 use squall_net::real::tls::{read_certificates, read_private_key};
@@ -65,8 +65,12 @@ impl Connection {
         let socket = connect(host, port).map_err(|error| format!("{address}: {error}"))?;
         let Some(files) = tls else { return Ok(Connection { stream: Box::new(socket), address }) };
         let connector = files.connector().map_err(|error| error.to_string())?;
-        let stream =
-            connector.connect(host, socket).map_err(|error| format!("{address}: {}", tls_failure(error)))?;
+        let stream = connector.connect(host, socket).map_err(|error| match error {
+            HandshakeError::WouldBlock(_) => {
+                format!("{address}: no answer to TLS; a port without it needs redis://")
+            }
+            error => format!("{address}: {}", tls_failure(error)),
+        })?;
         Ok(Connection { stream: Box::new(stream), address })
     }
 
@@ -138,7 +142,7 @@ fn explained(error: std::io::Error) -> String {
     use std::io::ErrorKind::{ConnectionReset, TimedOut, WouldBlock};
     match error.kind() {
         WouldBlock | TimedOut => format!("no reply within {} s", TIMEOUT.as_secs()),
-        ConnectionReset => "the server has closed the connection; a port with TLS needs rediss://".to_owned(),
+        ConnectionReset => "the server has closed the connection; a port with TLS needs rediss://, and may need --cert and --key".to_owned(),
         // In TLS 1.3, a server refuses the client's certificate only after the client's part of the handshake.
         _ if error.get_ref().is_some_and(|cause| cause.is::<ssl::Error>()) => tls_failure(error),
         _ => error.to_string(),
