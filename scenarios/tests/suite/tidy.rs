@@ -181,7 +181,7 @@ fn unsafe_code_lives_only_in_the_listed_places() {
     complain(faults);
 }
 
-/// The development build turns debug assertions off in most optimised crates, where one would never be checked.
+/// The development build turns debug assertions off in most crates, where one would never be checked.
 #[test]
 fn crates_without_debug_assertions_have_none() {
     let manifest: toml::Table = include_str!("../../../Cargo.toml").parse().expect("the manifest is TOML");
@@ -190,11 +190,11 @@ fn crates_without_debug_assertions_have_none() {
     let mut faults = Vec::new();
     for package in &workspace().packages {
         let setting = overrides.get(package.name.as_str()).and_then(|it| it.get("debug-assertions"));
-        if setting.and_then(toml::Value::as_bool) != Some(false) {
+        if setting.and_then(toml::Value::as_bool) == Some(true) {
             continue;
         }
         let folder = package.manifest_path.with_file_name("");
-        let own = sources.iter().filter(|source| root().join(&source.path).starts_with(&folder));
+        let own = sources.iter().filter(|source| root().join(&source.path).starts_with(folder.join("src")));
         let asserting = own.filter(|source| source.text.contains("debug_assert"));
         faults.extend(asserting.map(|source| format!("{}: use `assert!`", source.path)));
     }
