@@ -28,7 +28,16 @@ SELECTING_OPTIONS = {"-p", "--package", "--bin", "--test", "--example", "--featu
 SELECTING_FLAGS = {"--workspace", "--lib", "--bins", "--tests", "--all-targets", "--all-features"}
 # A variable or an assignment of these would give the commands of a script another profile.
 PROFILE_VARIABLE = re.compile(r"CARGO_INCREMENTAL|CARGO_PROFILE_DEV|CARGO_PROFILE_TEST|RUSTFLAGS")
-SCRIPTS_OF_THE_ONE_BUILD = ["run", "quick", "weekly", "occasional", "lint", "steps", "install", "../tests/instructions.py"]
+SCRIPTS_OF_THE_ONE_BUILD = [
+    "run",
+    "quick",
+    "weekly",
+    "occasional",
+    "lint",
+    "steps",
+    "install",
+    "../tests/instructions.py",
+]
 
 
 @dataclass(frozen=True)

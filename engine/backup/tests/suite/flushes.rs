@@ -14,10 +14,7 @@ fn append(machine: &Machine, log: &Log<'_>, commands: &str) {
 }
 
 fn before_flush(number: Option<usize>) -> RestoreRequest {
-    let mut request = RestoreRequest::default();
-    request.before_flush = true;
-    request.flush = number;
-    request
+    RestoreRequest { before_flush: true, flush: number, ..RestoreRequest::default() }
 }
 
 #[test]
