@@ -101,7 +101,7 @@ async fn follow_during(
         FollowEvent::Shipped { made, .. } => assert_eq!(made.gap, None),
         _ => {}
     };
-    let options = FollowOptions { keep, interval: Nanos::from_millis(10), ..FollowOptions::default() };
+    let options = FollowOptions { keep, interval: Nanos::from_millis(10) };
     let repository = machine.repository(target);
     follow_until(&repository, &machine.source(), options, &machine.pace(), &report, server(&caught_up))
         .await
