@@ -1,4 +1,4 @@
-"""chart_tests.py FOLDER SERVER [TEST...]: what operators do with the Helm chart. `packaging/chart-tests/run` runs this program.
+"""chart_tests.py FOLDER SERVER [TEST...]: what operators do with the Helm chart. The script `run` starts this program.
 
 The tests run side by side, each in a namespace that enforces the Pod Security Standard `restricted`.
 """
