@@ -136,13 +136,15 @@ pub fn requests(config: &Config) -> Vec<ListenRequest> {
     let shard_port = config.shard.map_or(0, |it| config.port_of_shard(it.index));
     let clients = if config.shard.is_some() { ListenFor::AllShards } else { ListenFor::Clients };
     let sentinel_port = if config.group_members.is_empty() { 0 } else { config.group_sentinel_port };
+    // That port takes all commands. In clear, it would let in the clients that a server with only TLS keeps out.
+    let has_only_tls = config.port == 0 && config.tls_port != 0;
     let mut requests = Vec::new();
     let places = [
         (&config.bind, config.port, false, clients),
         (&config.bind, config.tls_port, true, clients),
         (&config.bind, config.proxy_port, false, clients),
         (&config.bind, config.tls_proxy_port, true, clients),
-        (&config.bind, sentinel_port, false, clients),
+        (&config.bind, sentinel_port, has_only_tls, clients),
         (&config.bind, config.memcached_port, false, clients),
         (&config.bind, config.tls_memcached_port, true, clients),
         (&config.bind, shard_port, config.tls_cluster, ListenFor::Clients),
