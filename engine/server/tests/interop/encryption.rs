@@ -8,6 +8,7 @@ use openssl::x509::X509;
 use squall_resp::Value;
 use squall_testkit::{Authority, TlsClient};
 
+use crate::client::Client;
 use crate::dataset::await_equal;
 use crate::harness::{PATIENCE, Program, Server, eventually, free_port, require, run};
 
@@ -193,6 +194,20 @@ fn a_session_is_resumed_within_its_lifetime_if_the_cache_is_on() {
         std::thread::sleep(std::time::Duration::from_millis(2100));
         assert!(!is_resumed(protocol, "-sess_in"), "{protocol}");
     }
+    // Without a ticket, only a session without a certificate is kept.
+    for (mode, expected) in [("yes", false), ("no", true)] {
+        server.client().done(&[
+            "CONFIG",
+            "SET",
+            "tls-session-cache-timeout",
+            "300",
+            "tls-auth-clients",
+            mode,
+        ]);
+        let client = ["s_client", "-no-CAfile", "-tls1_2", "-no_ticket", "-reconnect", "-connect", &address];
+        let output = run("openssl", &[&client[..], &["-cert", &certificate, "-key", &key]].concat(), b"");
+        assert_eq!(String::from_utf8_lossy(&output.stdout).contains("Reused, "), expected, "{mode}");
+    }
     for (timeout, caching) in [("300", "no"), ("0", "yes")] {
         server.client().done(&[
             "CONFIG",
@@ -304,6 +319,24 @@ fn the_bus_of_a_cluster_always_asks_for_a_certificate() {
         let refusal = refusal.expect_err("a client without a certificate is refused").to_string();
         assert!(refusal.contains("certificate required"), "{mode}: {refusal}");
     }
+}
+
+#[test]
+fn the_sentinel_port_of_a_group_is_encrypted_if_the_server_has_only_tls() {
+    let (authority, port) = prepared();
+    let sentinel_port = free_port();
+    let members = [port, free_port(), free_port()].map(|port| format!("127.0.0.1:{port}")).join(" ");
+    let group = ["--group-members", &members, "--group-sentinel-port", &sentinel_port.to_string()];
+    let more = [group, ["--tls-replication", "yes", "--tls-auth-clients", "no"]].concat();
+    let server = start(Program::Squall, &options(&authority, port, &more));
+    assert!(Client::connect(sentinel_port).pings());
+    server.client().done(&["CONFIG", "SET", "port", "0"]);
+    ping(&mut connect(&authority, sentinel_port));
+    let mut plain = TcpStream::connect(("127.0.0.1", sentinel_port)).expect("it listens");
+    plain.write_all(b"PING\r\n").expect("written");
+    let mut answer = [0];
+    plain.read_exact(&mut answer).expect("an answer");
+    assert_eq!(answer, [21], "a TLS alert begins so");
 }
 
 /// An attempt follows each second. The log says once what is wrong, and what to set.

@@ -52,6 +52,10 @@ pub(super) fn server(
             context.set_session_id_context(b"squall")?;
             // A client keeps its session in a ticket, so only those that take no ticket fill the cache.
             context.set_num_tickets(1)?;
+            // With a certificate, each of those sessions would take 7 kB that `maxmemory` does not count.
+            if clients != ClientCertificates::Ignored {
+                context.set_session_cache_mode(SslSessionCacheMode::OFF);
+            }
             context.set_session_cache_size(cache.sessions_max.try_into().unwrap_or(i32::MAX));
             set_session_lifetime(&mut context, cache.lifetime_seconds.try_into().unwrap_or(i32::MAX));
         }
