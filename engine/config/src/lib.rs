@@ -161,7 +161,9 @@ impl Parameter {
 
     /// Sets the value from the words of a line in redis.conf.
     pub fn set_words(&self, config: &mut Config, words: Words<'_>) -> Result<(), String> {
-        (self.set)(config, words)
+        (self.set)(config, words)?;
+        config.named.insert(self.name);
+        Ok(())
     }
 
     /// Sets the value from the argument of CONFIG SET.
@@ -169,9 +171,9 @@ impl Parameter {
         if self.has_several_words {
             let words: Vec<&[u8]> =
                 value.split(|&byte| byte == b' ').filter(|word| !word.is_empty()).collect();
-            (self.set)(config, &words)
+            self.set_words(config, &words)
         } else {
-            (self.set)(config, &[value])
+            self.set_words(config, &[value])
         }
     }
 
@@ -194,6 +196,11 @@ impl Parameter {
 }
 
 impl Config {
+    /// Whether the user has set this parameter, even to its default.
+    pub fn names(&self, parameter: &str) -> bool {
+        self.named.contains(parameter)
+    }
+
     /// From how many elements on a read goes to another thread. Without other threads none does.
     #[inline]
     pub fn slow_read_threshold(&self) -> usize {

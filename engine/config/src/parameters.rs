@@ -28,6 +28,8 @@ macro_rules! parameters {
             $( $(#[doc = $meaning])* pub $field: $type, )*
             /// The absolute path of the configuration file, or empty.
             pub config_file: String,
+            /// The parameters that the user has set, in the configuration or with CONFIG SET.
+            pub named: BTreeSet<&'static str>,
             /// The values of the parameters without effect, if they were set.
             pub stored: BTreeMap<&'static str, String>,
             /// The parameters that arguments of `loadmodule` lines have set.
@@ -61,6 +63,7 @@ macro_rules! parameters {
                 Config {
                     $( $field: $default, )*
                     config_file: String::new(),
+                    named: BTreeSet::new(),
                     stored: BTreeMap::new(),
                     set_by_module_arguments: BTreeSet::new(),
                     users: Vec::new(),
