@@ -6,6 +6,7 @@ use std::io;
 use std::task::Poll;
 
 use bytes::Bytes;
+use squall_base::FileIdentity;
 use squall_clock::{Mono, Nanos, Now};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -245,6 +246,9 @@ pub trait Disk: Clone + 'static {
 
     /// The names in the directory `path`, sorted.
     fn list(&self, path: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static;
+
+    /// The identity of the file that has the name `path` now.
+    fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static;
 
     /// Makes the names in the directory `path` durable.
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static;

@@ -30,4 +30,5 @@ mod tls;
 
 pub use address::{Address, Endpoint};
 pub use host::{DetachedStream, Disk, DiskFile, Host, Listener, OpenMode, RawWriter, Stream};
+pub use squall_base::FileIdentity;
 pub use tls::{CertificateExpiry, CertifiedNames, ClientCertificates, Identity, SessionCache, TlsSettings};

@@ -201,7 +201,8 @@ impl World {
     /// Replaces the disk by an empty one. The process must have ended.
     pub fn replace_disk(&self, id: MachineId) {
         let mut state = self.state();
-        let empty = DiskState::empty(state.seed, u64::from(id.0));
+        let mut empty = DiskState::empty(state.seed, u64::from(id.0));
+        empty.last_inode = state.machine(id).disk.borrow().last_inode;
         *state.machine(id).disk.borrow_mut() = empty;
         state.machine(id).disk_replacements += 1;
         state.annotate(id, format_args!("empty disk"));

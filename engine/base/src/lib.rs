@@ -1,11 +1,12 @@
 //! The small types that the protocols, the node and its host all need: addresses, log levels, hash slots, glob
 //! patterns, formatted numbers, size classes, budgets, counts of work, digests, invariants, hashes of
-//! passwords, errors without passwords, and the text of users' files.
+//! passwords, errors without passwords, identities of files, and the text of users' files.
 #![forbid(unsafe_code)]
 
 mod address;
 pub mod allocation;
 pub mod budget;
+mod file_identity;
 pub mod fnv;
 #[doc(hidden)]
 pub mod glob;
@@ -17,6 +18,7 @@ pub mod text;
 pub mod work;
 
 pub use address::{Address, host_of, is_local};
+pub use file_identity::FileIdentity;
 pub use glob::glob_match;
 pub use secrets::{password_hash, without_secrets};
 pub use slot::{SLOT_COUNT, Slot, slot_of, slot_of_database};

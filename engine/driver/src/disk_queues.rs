@@ -168,6 +168,7 @@ async fn perform<H: Host>(
         DiskOp::Rename { from, to } => disk.rename(&place(from), &place(to)).await?,
         DiskOp::Remove { path } => disk.remove(&place(path)).await?,
         DiskOp::List { path } => return Ok(DiskResult::Names(disk.list(&place(path)).await?)),
+        DiskOp::Identify { path } => return Ok(DiskResult::Identity(disk.identify(&place(path)).await?)),
         DiskOp::CreateDir { path } => disk.create_dir(&place(path)).await?,
         DiskOp::SyncDir { path } => disk.sync_dir(&place(path)).await?,
     }

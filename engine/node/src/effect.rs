@@ -250,6 +250,10 @@ pub enum DiskOp {
     List {
         path: String,
     },
+    /// Tells which file has this name now.
+    Identify {
+        path: String,
+    },
     CreateDir {
         path: String,
     },
@@ -276,11 +280,12 @@ pub struct DiskDone {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskResult {
-    /// The result of every operation other than `Len`, `Read` and `List`.
+    /// The result of every operation other than `Len`, `Read`, `List` and `Identify`.
     Done,
     Len(u64),
     Bytes(Bytes),
     Names(Vec<String>),
+    Identity(squall_base::FileIdentity),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -87,7 +87,7 @@ mod snapshot;
 mod state_file;
 mod tls;
 
-pub use squall_base::work;
+pub use squall_base::{FileIdentity, work};
 pub use squall_commands::config::{self, Config};
 pub use squall_commands::node_control::{LogLevel, ProcessInfo};
 pub use squall_commands::slow_reads::{FinishedRead, SlowRead};

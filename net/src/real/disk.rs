@@ -13,16 +13,17 @@ use std::fs::{self, File, OpenOptions, Permissions};
 use std::future::Future;
 use std::io::{self, Write};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use rustix::fd::OwnedFd;
 use rustix::fs::{Mode, OFlags, fstat, open};
 
 use super::platform::{drop_cached_pages, file_creation_mask};
-use crate::{Disk, DiskFile, OpenMode};
+use crate::{Disk, DiskFile, FileIdentity, OpenMode};
 
 /// Bytes of page cache that are freed in one step, which takes some hundredths of a millisecond.
 const CACHE_DROP_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(512 * 1024).expect("more than nothing");
@@ -156,6 +157,23 @@ impl Disk for RealDisk {
             }
             names.sort_unstable();
             Ok(names)
+        })
+    }
+
+    fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
+        let path = self.resolve(path);
+        blocking(move || {
+            let file = fs::metadata(path)?;
+            let nanoseconds = |time: io::Result<SystemTime>| {
+                let age = time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+                age.map_or(0, |age| age.as_nanos() as u64)
+            };
+            Ok(FileIdentity {
+                inode: file.ino(),
+                created: nanoseconds(file.created()),
+                modified: nanoseconds(file.modified()),
+                len: file.len(),
+            })
         })
     }
 

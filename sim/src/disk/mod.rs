@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_net::{Disk, DiskFile, OpenMode};
+use squall_net::{Disk, DiskFile, FileIdentity, OpenMode};
 
 use crate::machine::MachineId;
 use crate::world::World;
@@ -165,6 +165,11 @@ impl Disk for SimDisk {
     fn list(&self, path: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
         let name = store::normalise(path);
         self.apply_now(DiskOp::List, name.as_str().into(), 0, move |state| state.list(&name))
+    }
+
+    fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
+        let name = store::normalise(path);
+        self.apply_now(DiskOp::Len, name.as_str().into(), 0, move |state| state.identify(&name))
     }
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {

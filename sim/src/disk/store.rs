@@ -27,7 +27,7 @@ use std::task::{Poll, Waker};
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::Rng;
-use squall_net::OpenMode;
+use squall_net::{FileIdentity, OpenMode};
 
 use super::fault::{DiskFault, DiskOp, TornTail};
 use crate::random::{below, seeded_rng};
@@ -42,6 +42,8 @@ pub(crate) struct DiskState {
     /// Changes of names since the last sync of their directory, in order.
     pending_changes: Vec<NameChange>,
     bytes_used: u64,
+    /// The number of the newest inode. No two files of a world get the same one.
+    pub(crate) last_inode: u64,
     /// Counts operations; `hang_point` refers to these numbers.
     operations: u64,
     hang_point: Option<HangPoint>,
@@ -86,6 +88,9 @@ struct NameChange {
 
 #[derive(Clone, Default)]
 pub(crate) struct Inode {
+    number: u64,
+    /// Counts the changes of the content, in place of a time of modification.
+    changes: u64,
     data: Vec<u8>,
     /// Length of the part that is equal now and after a power loss, except for `lost_ranges`.
     durable_len: usize,
@@ -103,6 +108,7 @@ impl DiskState {
             durable_names: NameTable::new(),
             pending_changes: Vec::new(),
             bytes_used: 0,
+            last_inode: number << 32,
             operations: 0,
             hang_point: None,
             stalled: Vec::new(),
@@ -199,7 +205,7 @@ impl DiskState {
             }
             (None, OpenMode::Read) => Err(io::ErrorKind::NotFound.into()),
             (None, OpenMode::Append | OpenMode::Truncate) => {
-                let inode = Rc::new(RefCell::new(Inode::default()));
+                let inode = Rc::new(RefCell::new(self.new_inode()));
                 self.set_name(path, Some(Entry::File(Rc::clone(&inode))));
                 Ok(inode)
             }
@@ -247,6 +253,22 @@ impl DiskState {
         self.check_directory(path)?;
         let inside = self.name_table.keys().filter(|name| parent(name) == path);
         Ok(inside.map(|name| name[path.len()..].trim_start_matches('/').to_owned()).collect())
+    }
+
+    pub(crate) fn identify(&self, path: &str) -> io::Result<FileIdentity> {
+        match self.name_table.get(path) {
+            None => Err(io::ErrorKind::NotFound.into()),
+            Some(Entry::Directory) => Err(io::ErrorKind::IsADirectory.into()),
+            Some(Entry::File(inode)) => {
+                let inode = inode.borrow();
+                Ok(FileIdentity {
+                    inode: inode.number,
+                    created: 0,
+                    modified: inode.changes,
+                    len: inode.len(),
+                })
+            }
+        }
     }
 
     pub(crate) fn sync_dir(&mut self, path: &str) -> io::Result<()> {
@@ -297,7 +319,7 @@ impl DiskState {
 
     /// Creates a file whose content and name are durable.
     pub(crate) fn install_file(&mut self, path: &str, content: &[u8]) {
-        let inode = Inode { data: content.to_vec(), durable_len: content.len(), ..Inode::default() };
+        let inode = Inode { data: content.to_vec(), durable_len: content.len(), ..self.new_inode() };
         let node = Entry::File(Rc::new(RefCell::new(inode)));
         self.grow(content.len());
         self.name_table.insert(normalise(path), node.clone());
@@ -337,6 +359,11 @@ impl DiskState {
         Ok(())
     }
 
+    fn new_inode(&mut self) -> Inode {
+        self.last_inode += 1;
+        Inode { number: self.last_inode, ..Inode::default() }
+    }
+
     fn set_name(&mut self, path: &str, becomes: Option<Entry>) {
         let change = |becomes| NameChange {
             directory: parent(path).to_owned(),
@@ -372,6 +399,7 @@ impl Inode {
     }
 
     pub(crate) fn append(&mut self, data: &[u8]) {
+        self.changes += 1;
         self.data.extend_from_slice(data);
     }
 
@@ -379,6 +407,7 @@ impl Inode {
     pub(crate) fn truncate(&mut self, len: u64) -> usize {
         let len = usize::try_from(len).unwrap_or(usize::MAX).min(self.data.len());
         let cut = self.data.len() - len;
+        self.changes += 1;
         if len < self.durable_len {
             let mut tail = self.data[len..self.durable_len].to_vec();
             for lost in self.lost_ranges.iter().filter(|lost| lost.end > len) {

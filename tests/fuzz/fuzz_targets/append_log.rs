@@ -11,7 +11,8 @@ use libfuzzer_sys::fuzz_target;
 use squall_clock::{Mono, Now};
 use squall_node::check::{FileCheck, FileKind, files_of_manifest};
 use squall_node::{
-    Config, DiskDone, DiskError, DiskOp, DiskResult, Effect, FileId, Node, NodeOptions, OpenFor, ProcessInfo,
+    Config, DiskDone, DiskError, DiskOp, DiskResult, Effect, FileId, FileIdentity, Node, NodeOptions,
+    OpenFor, ProcessInfo,
 };
 
 const MANIFEST: &[u8] = b"file appendonly.aof.1.incr.aof seq 1 type i\n";
@@ -94,6 +95,10 @@ impl Disk {
                 self.files.insert(to, content);
             }
             DiskOp::Remove { path } => _ = self.files.remove(&path).ok_or_else(missing)?,
+            DiskOp::Identify { path } => {
+                let len = self.files.get(&path).ok_or_else(missing)?.len() as u64;
+                return Ok(DiskResult::Identity(FileIdentity { len, ..FileIdentity::default() }));
+            }
             DiskOp::List { .. } => return Ok(DiskResult::Names(self.files.keys().cloned().collect())),
             DiskOp::Close { .. }
             | DiskOp::Sync { .. }

@@ -5,7 +5,7 @@ use std::io;
 use std::rc::Rc;
 
 use squall_backup::{Folder, Target};
-use squall_net::{Disk, OpenMode};
+use squall_net::{Disk, FileIdentity, OpenMode};
 
 use crate::machine::{MemoryDisk, MemoryFile, on_machine};
 
@@ -40,6 +40,10 @@ impl Disk for WatchedDisk {
 
     fn list(&self, path: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
         self.disk.list(path)
+    }
+
+    fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
+        self.disk.identify(path)
     }
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {

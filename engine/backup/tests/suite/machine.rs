@@ -13,7 +13,7 @@ use squall_backup::{
 };
 use squall_clock::{Mono, Now};
 use squall_net::real::{RealHost, RealListener, RealStream};
-use squall_net::{Address, Disk, DiskFile, Endpoint, Host, OpenMode};
+use squall_net::{Address, Disk, DiskFile, Endpoint, FileIdentity, Host, OpenMode};
 
 #[derive(Clone)]
 pub struct Machine {
@@ -241,6 +241,14 @@ impl Disk for MemoryDisk {
 
     fn list(&self, path: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
         ready(self.list_now(path))
+    }
+
+    fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
+        ready(self.open_now(path, OpenMode::Read).map(|MemoryFile(content)| FileIdentity {
+            inode: Rc::as_ptr(&content) as u64,
+            len: content.borrow().len() as u64,
+            ..FileIdentity::default()
+        }))
     }
 
     fn sync_dir(&self, _path: &str) -> impl Future<Output = io::Result<()>> + 'static {

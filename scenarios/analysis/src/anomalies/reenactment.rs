@@ -153,7 +153,7 @@ impl Stage {
 fn on_empty_disk(operation: &DiskOp) -> Result<DiskResult, DiskError> {
     match operation {
         DiskOp::List { .. } => Ok(DiskResult::Names(Vec::new())),
-        DiskOp::Open { .. } => {
+        DiskOp::Open { .. } | DiskOp::Identify { .. } => {
             Err(DiskError { kind: ErrorKind::NotFound, message: "no such file".to_owned() })
         }
         _ => Ok(DiskResult::Done),

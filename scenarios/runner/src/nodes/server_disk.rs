@@ -2,7 +2,7 @@
 
 use std::io;
 
-use squall_net::{Disk, OpenMode};
+use squall_net::{Disk, FileIdentity, OpenMode};
 use squall_sim::{SimDisk, SimFile};
 
 #[derive(Clone)]
@@ -46,6 +46,10 @@ impl Disk for ServerDisk {
 
     fn list(&self, path: &str) -> impl Future<Output = io::Result<Vec<String>>> + 'static {
         self.disk.list(path)
+    }
+
+    fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
+        self.disk.identify(path)
     }
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {

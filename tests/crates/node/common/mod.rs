@@ -4,14 +4,15 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{ErrorKind, IoSlice};
 
 use bytes::{Buf, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos, Now};
 use squall_node::{
     Borrower, ClientId, Config, DiskDone, DiskError, DiskOp, DiskQueue, DiskRequest, DiskResult, Effect,
-    Exchange, FileId, LinkId, ListenAddress, ListenRequest, Loan, Node, NodeOptions, Observed, OpenFor,
-    Output, OutputBatch, OutputPosition, ProcessInfo, Repayment,
+    Exchange, FileId, FileIdentity, LinkId, ListenAddress, ListenRequest, Loan, Node, NodeOptions, Observed,
+    OpenFor, Output, OutputBatch, OutputPosition, ProcessInfo, Repayment,
 };
 use squall_resp::{Value, decode, encode_command};
 
@@ -20,6 +21,8 @@ use squall_resp::{Value, decode, encode_command};
 pub struct MemoryDisk {
     /// The current content, as any reader sees it.
     pub files: BTreeMap<String, Vec<u8>>,
+    /// The inodes of the files that a node has created. A file that a test has put into `files` has the inode 0.
+    pub inodes: BTreeMap<String, u64>,
     open: BTreeMap<FileId, String>,
     /// Names of the operations so far.
     pub log: Vec<String>,
@@ -383,6 +386,10 @@ impl MemoryDisk {
                 if mode == OpenFor::Reading && !self.files.contains_key(&path) {
                     return Err(missing());
                 }
+                if !self.files.contains_key(&path) {
+                    let inode = self.inodes.values().max().map_or(1, |last| last + 1);
+                    self.inodes.insert(path.clone(), inode);
+                }
                 if mode == OpenFor::Replacing {
                     self.files.insert(path.clone(), Vec::new());
                 }
@@ -403,10 +410,21 @@ impl MemoryDisk {
             }
             DiskOp::Rename { from, to } => {
                 let data = self.files.remove(&from).ok_or_else(missing)?;
+                self.inodes.insert(to.clone(), self.inodes.get(&from).copied().unwrap_or(0));
                 self.files.insert(to, data);
             }
             DiskOp::Remove { path } => {
                 self.files.remove(&path).ok_or_else(missing)?;
+            }
+            DiskOp::Identify { path } => {
+                let path = path.trim_start_matches("./");
+                let content = self.files.get(path).ok_or_else(missing)?;
+                return Ok(DiskResult::Identity(FileIdentity {
+                    inode: self.inodes.get(path).copied().unwrap_or(0),
+                    created: 0,
+                    modified: BuildHasherDefault::<DefaultHasher>::default().hash_one(content),
+                    len: content.len() as u64,
+                }));
             }
             DiskOp::List { path } => {
                 let name = |file: &String| file.strip_prefix(&format!("{path}/")).unwrap_or(file).to_owned();
