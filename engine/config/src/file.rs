@@ -80,7 +80,7 @@ impl ConfigReader {
     pub fn check_command_line(self, args: &[String], read: ReadFiles<'_>) -> (Config, Vec<ConfigError>) {
         let mut loader = Loader { commands: self.commands, ignored: Some(Vec::new()), ..Loader::default() };
         let last = loader.read_command_line(args, read).err();
-        loader.replace_copied_passwords();
+        loader.complete();
         let mut errors = loader.ignored.take().unwrap_or_default();
         errors.extend(last);
         errors.extend(loader.config.conflicts().into_iter().map(ConfigError::conflict));
@@ -156,11 +156,17 @@ struct Loader {
 
 impl Loader {
     fn finish(mut self) -> Result<Config, ConfigError> {
-        self.replace_copied_passwords();
+        self.complete();
         match self.config.conflicts().into_iter().next() {
             None => Ok(self.config),
             Some(message) => Err(ConfigError::conflict(message)),
         }
+    }
+
+    /// Settles what depends on all lines.
+    fn complete(&mut self) {
+        self.replace_copied_passwords();
+        self.config.imply_defaults();
     }
 
     fn read_command_line(&mut self, args: &[String], read: ReadFiles<'_>) -> Result<(), ConfigError> {

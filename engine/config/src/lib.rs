@@ -3,6 +3,7 @@
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`, `server_release`: types of values;
 //! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
+//! - `implied`: defaults that follow from other parameters;
 //! - `imitation`: what changes while the server imitates Redis or Valkey;
 //! - `tls`: groups of parameters that are applied together;
 //! - `threads`: their number, which may follow the cores; `shards`: several nodes of a cluster in one server;
@@ -18,6 +19,7 @@ pub mod directives;
 mod events;
 pub mod file;
 pub mod imitation;
+mod implied;
 pub mod kinds;
 mod memory_limit;
 pub mod modules;
@@ -356,6 +358,7 @@ impl Config {
             changed_parameters.push(parameter);
             parameter.set_value(&mut changed, value).map_err(refuse)?;
         }
+        changed.imply_tls_on_links();
         if let Some(reason) = changed.conflicts().into_iter().next() {
             let name = changed_parameters.first().map_or_else(String::new, |parameter| parameter.name.into());
             return Err(SetError::Refused { name, reason });

@@ -22,7 +22,8 @@ use crate::{Parameter, Properties, Property};
 /// default, "name" ("alias"), KIND, Property Property;`. Its doc comment is its meaning in `docs/configuration.md`.
 macro_rules! parameters {
     ($( $(#[doc = $meaning:literal])* $field:ident : $type:ty = $default:expr, $name:literal $( ($alias:literal) )*, $kind:expr $(, $($property:ident)+ )? ; )*) => {
-        /// The values of all parameters.
+        /// The values of all parameters. `Config::default()` lacks the defaults that `implied.rs` gives to a configuration
+        /// when it is read, so it keeps no append-only file.
         #[derive(Clone, Debug, PartialEq)]
         pub struct Config {
             $( $(#[doc = $meaning])* pub $field: $type, )*
@@ -182,7 +183,7 @@ parameters! {
     bind: Vec<String> = vec!["*".into(), "-::*".into()], "bind", WordList;
     /// Local address of connections to other servers; empty leaves the choice to the system.
     bind_source_addr: String = String::new(), "bind-source-addr", Text;
-    /// TCP port for clients without TLS; 0 for none.
+    /// TCP port for clients without TLS; 0 for none, which is the default beside a `tls-port`.
     port: u16 = 6379, "port", PORT;
     /// Serve only local clients while the user `default` has no password.
     protected_mode: bool = true, "protected-mode", YesNo;
@@ -363,7 +364,7 @@ parameters! {
     rdb_key_save_delay_us: i32 = 0, "rdb-key-save-delay", Integer::within(i32::MIN as i64, i32::MAX as i64);
     /// For tests: microseconds of delay for each key that is loaded; -N means 1/N.
     key_load_delay_us: i32 = 0, "key-load-delay", Integer::within(i32::MIN as i64, i32::MAX as i64);
-    /// Log every write to the append-only file (AOF), and load that at startup.
+    /// Log every write to the append-only file (AOF), and load that at startup. It is on by default, unless the configuration names `save`. Groups and sites have it even then.
     appendonly: bool = false, "appendonly", YesNo;
     /// Prefix of the names of the AOF's parts and manifest.
     appendfilename: String = "appendonly.aof".into(), "appendfilename", APPEND_FILE_NAME, Immutable;
@@ -375,7 +376,7 @@ parameters! {
     preload_file: String = String::new(), "preload-file", Text, Immutable;
     /// Directory in `dir` for the AOF.
     appenddirname: String = "appendonlydir".into(), "appenddirname", APPEND_DIR_NAME, Immutable;
-    /// When the AOF is synced: before each reply (`always`), once a second (`everysec`), or by the kernel (`no`).
+    /// When the AOF is synced: before each reply (`always`), once a second (`everysec`), or by the kernel (`no`). In a group the default is `always`.
     appendfsync: AppendFsync = AppendFsync::Everysec, "appendfsync", OneOf;
     /// Skip syncs of the AOF while a snapshot or a rewrite runs. A power loss can then lose more.
     no_appendfsync_on_rewrite: bool = false, "no-appendfsync-on-rewrite", YesNo;
@@ -654,9 +655,9 @@ parameters! {
     tls_auth_clients_user: CertificateUser = CertificateUser::Off, "tls-auth-clients-user", OneOf;
     /// Seconds between reloads of certificates and keys; 0 for never.
     tls_auto_reload_interval_seconds: u64 = 0, "tls-auto-reload-interval", COUNT;
-    /// Use TLS for connections to the primary, to members of a group and to other sites.
+    /// Use TLS for connections to the primary, to members of a group and to other sites. On by default if the server has only `tls-port`.
     tls_replication: bool = false, "tls-replication", YesNo;
-    /// Use TLS on the cluster bus.
+    /// Use TLS on the cluster bus. On by default if the server has only `tls-port`.
     tls_cluster: bool = false, "tls-cluster", YesNo;
     /// Allowed versions, of `TLSv1.2` and `TLSv1.3`; empty for both.
     tls_protocols: String = String::new(), "tls-protocols", Text;

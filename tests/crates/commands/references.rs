@@ -13,7 +13,7 @@ fn directives() -> String {
     let mut text = String::from(
         "\n## Supported directives\n\n| directive | meaning | default | can be changed |\n| --- | --- | --- | --- |\n",
     );
-    let config = Config::default();
+    let config = Config::from_text("redis.conf", b"").expect("no line is wrong");
     let mut supported: Vec<&Parameter> =
         Parameter::all().iter().filter(|row| row.without_effect.is_none()).collect();
     supported.sort_unstable_by_key(|row| row.name);

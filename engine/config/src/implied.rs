@@ -1,0 +1,68 @@
+//! Defaults that follow from other parameters. A value that the user has named always wins over them.
+
+use crate::{Config, Parameter};
+
+/// A parameter's default in the configurations to which it applies.
+struct Implied {
+    name: &'static str,
+    value: &'static str,
+    applies_to: fn(&Config) -> bool,
+}
+
+/// These hold from the start. CONFIG SET does not apply them anew, because a change of one parameter must not begin a
+/// log or close the port of connected clients.
+const AT_THE_START: [Implied; 3] = [
+    // Snapshots alone lose up to an hour of writes in a crash, which only a user may choose.
+    Implied { name: "appendonly", value: "yes", applies_to: needs_log },
+    // A group promises to keep each acknowledged write, also when all its members lose power.
+    Implied { name: "appendfsync", value: "always", applies_to: is_in_group },
+    // Whoever asks for TLS does not expect 6379 to stay open beside it.
+    Implied { name: "port", value: "0", applies_to: |config| config.tls_port != 0 },
+];
+
+/// A server that accepts only TLS must not send its password and data in clear.
+const LINKS: [Implied; 2] = [
+    Implied { name: "tls-replication", value: "yes", applies_to: has_only_tls },
+    Implied { name: "tls-cluster", value: "yes", applies_to: has_only_tls },
+];
+
+fn needs_log(config: &Config) -> bool {
+    // An imitation of Redis or Valkey has their default.
+    let is_undecided = !config.names("save") && config.imitated.is_none();
+    is_undecided || is_in_group(config) || !config.site_id.is_empty()
+}
+
+fn is_in_group(config: &Config) -> bool {
+    !config.group_members.is_empty() || config.cluster_groups
+}
+
+fn has_only_tls(config: &Config) -> bool {
+    config.port == 0 && config.tls_port != 0
+}
+
+impl Config {
+    /// Completes a configuration whose lines have all been read.
+    pub(crate) fn imply_defaults(&mut self) {
+        self.imply(&AT_THE_START);
+        self.imply_tls_on_links();
+    }
+
+    pub(crate) fn imply_tls_on_links(&mut self) {
+        self.imply(&LINKS);
+    }
+
+    fn imply(&mut self, defaults: &[Implied]) {
+        for implied in defaults {
+            if !self.names(implied.name) && (implied.applies_to)(self) {
+                let parameter = Parameter::by_name(implied.name.as_bytes()).expect("it is in the table");
+                (parameter.set)(self, &[implied.value.as_bytes()]).expect("the value is valid");
+            }
+        }
+    }
+
+    /// Whether a file without a line for this parameter could give it another value than its plain default.
+    pub(crate) fn may_imply(&self, name: &str) -> bool {
+        let mut all = AT_THE_START.iter().chain(&LINKS);
+        all.any(|implied| implied.name == name && (self.names(name) || (implied.applies_to)(self)))
+    }
+}
