@@ -33,17 +33,17 @@ fn a_bad_option_is_refused_with_a_hint() {
     assert!(complaint.contains("'prot 1'") && complaint.contains("did you mean 'port'?"), "{complaint}");
 }
 
-/// The arguments are those of the official Redis image.
+/// The arguments are those of the official Redis image, which turns protected mode off.
 #[test]
-fn a_container_starts_as_that_of_redis() {
+fn a_container_takes_the_arguments_of_redis_and_keeps_protected_mode() {
     let directory = tempfile::tempdir().expect("a directory");
     for (entry_point, first_words, configuration, protected) in [
-        (&["--container"][..], &["redis-server"][..], "", "no"),
-        (&["--container"], &[], "", "no"),
-        (&["--container"], &["redis-server", "-"], "", "no"),
-        (&["--container"], &["redis-server", "-"], "protected-mode yes\n", "yes"),
+        (&["--container"][..], &["redis-server"][..], "", "yes"),
+        (&["--container"], &[], "", "yes"),
+        (&["--container"], &["redis-server", "-"], "", "yes"),
+        (&["--container"], &["redis-server", "-"], "protected-mode no\n", "no"),
         // Kubernetes replaces the entry point.
-        (&[], &["-"], "", "no"),
+        (&[], &["-"], "", "yes"),
     ] {
         let port = free_port();
         let address = format!("127.0.0.1:{port}");

@@ -16,10 +16,8 @@ use crate::relaunch::Launch;
 use crate::server_address::{self, ServerAddress};
 use crate::{help, log, sentinel};
 
-/// Set in the container image, so that a server there behaves as one of the official image, whatever starts it.
+/// Set in the container image, so that a server there listens on all addresses, whatever starts it.
 const IN_CONTAINER: &str = "SQUALL_CONTAINER";
-/// In a container, the network decides who may connect.
-const CONTAINER_DEFAULTS: &str = "protected-mode no\n";
 
 pub enum Invocation {
     /// The configuration file of a Sentinel, and options.
@@ -93,10 +91,7 @@ pub fn read(launch: &mut Launch) -> Result<Invocation, String> {
     if is_sentinel {
         return Ok(Invocation::Sentinel(arguments));
     }
-    let mut config = match is_container {
-        true => configuration_in_container(&arguments, &mut launch.standard_input)?,
-        false => configuration(&arguments, &mut launch.standard_input)?,
-    };
+    let mut config = configuration(&arguments, &mut launch.standard_input)?;
     if arguments.is_empty() && !is_container {
         // Without a configuration the server listens on this machine only.
         config.bind = vec!["127.0.0.1".to_owned(), "-::1".to_owned()];
@@ -185,25 +180,6 @@ pub fn configuration_of_running_server(arguments: &[String]) -> Result<Config, S
 /// Reads a configuration. `standard_input` is its text, if it has been read already.
 pub fn configuration(arguments: &[String], standard_input: &mut Option<Vec<u8>>) -> Result<Config, String> {
     let mut files = |path: &str| configuration_files(path, standard_input);
-    CONFIG_READER.command_line(arguments, &mut files).map_err(|error| format!("{error}\nTry --help."))
-}
-
-/// The same, with other defaults.
-fn configuration_in_container(
-    arguments: &[String],
-    standard_input: &mut Option<Vec<u8>>,
-) -> Result<Config, String> {
-    let is_file = |word: &String| word == "-" || !word.starts_with("--");
-    if !arguments.first().is_some_and(is_file) && arguments.last().is_none_or(|word| word != "-") {
-        let defaults = ["--protected-mode", "no"].map(str::to_owned);
-        return configuration(&[&defaults[..], arguments].concat(), standard_input);
-    }
-    let mut defaults = Some(("the defaults of a container".to_owned(), CONTAINER_DEFAULTS.into()));
-    let mut files = |path: &str| {
-        let mut files = configuration_files(path, standard_input)?;
-        files.splice(..0, defaults.take());
-        Ok(files)
-    };
     CONFIG_READER.command_line(arguments, &mut files).map_err(|error| format!("{error}\nTry --help."))
 }
 
