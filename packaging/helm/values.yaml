@@ -11,7 +11,7 @@ image:
 #   server:  one server with a disk.
 #   group:   three servers that elect their primary, and lose no acknowledged write.
 #   cluster: shards with replicas, for more data than one machine holds.
-mode: cluster
+mode: group
 
 # The values from here to `drainTimeoutSeconds` are for a cluster only.
 # Pods. Each shard takes `replicas` + 1 of them, and a failover needs three shards or `groups`. Lower it to shrink.
@@ -60,7 +60,8 @@ storage:
   className: ""
 
 # Further parameters, by name, except those that the chart sets. A change restarts the pods one after the other.
-# A list gives a line for each of its texts, as `user` needs. Whoever may see the pods can read them.
+# A list gives a line for each of its texts, as `user` needs. Whoever may see the pods can read them, so a user's
+# password has to be given as its hash (`#...`) or as `password-file=/etc/squall-auth/KEY`, for a further key of `auth.secret`.
 config: {}
 
 # The type of the clients' Service, which leads to ready pods only: `ClusterIP`, `LoadBalancer`, or "" for none.

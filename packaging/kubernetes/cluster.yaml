@@ -1,5 +1,6 @@
 # A cluster of three primaries and three replicas. The job joins the nodes once. Pods get new addresses when they
 # restart; the nodes tell each other, and clients are given host names.
+# The pods need a Secret named `squall` with the key `password`: see docs/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata: { name: squall-cluster }
@@ -8,6 +9,18 @@ spec:
   publishNotReadyAddresses: true
   selector: { app: squall-cluster }
   ports: [{ name: redis, port: 6379 }, { name: bus, port: 16379 }]
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: { name: squall-cluster }
+spec:
+  podSelector: { matchLabels: { app: squall-cluster } }
+  policyTypes: [Ingress]
+  ingress:
+    - from: [{ podSelector: { matchLabels: { app: squall-cluster } } }]
+    # Other pods of this namespace may connect as clients.
+    - from: [{ podSelector: {} }]
+      ports: [{ port: 6379 }]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -48,8 +61,10 @@ spec:
             - $(POD_NAME).squall-cluster.$(POD_NAMESPACE).svc
             - --cluster-preferred-endpoint-type
             - hostname
-            - --appendonly
-            - "yes"
+            - --requirepass-file
+            - /etc/squall-auth/password
+            - --masterauth-file
+            - /etc/squall-auth/password
             - --maxmemory
             - 1gb
             # At SIGTERM a primary hands its slots' role to a replica first.
@@ -61,7 +76,10 @@ spec:
           readinessProbe:
             exec: { command: [/usr/local/bin/squall-server, --ready-check] }
             timeoutSeconds: 5
-          volumeMounts: [{ name: data, mountPath: /data }]
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: auth, mountPath: /etc/squall-auth, readOnly: true }
+      volumes: [{ name: auth, secret: { secretName: squall, defaultMode: 288 } }] # 0440
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -82,6 +100,7 @@ spec:
         - name: create
           image: docker.io/library/redis:8.2
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
+          env: [{ name: REDISCLI_AUTH, valueFrom: { secretKeyRef: { name: squall, key: password } } }]
           command:
             - sh
             - -c

@@ -20,9 +20,9 @@ tests:
       # A server that is not followed has the lag -1.
       - { series: 'squall_backup_lag_seconds{instance="a"}', values: "-1x20" }
       - { series: 'squall_backup_lag_seconds{instance="b"}', values: "0+60x20" }
-      # The first server has refused writes long ago, the second one has just begun to.
-      - { series: 'redis_errors_total{instance="a", err="OOM"}', values: "7x20" }
-      - { series: 'redis_errors_total{instance="c", err="OOM"}', values: "_x9 3x10" }
+      # The first server has refused writes long ago, and has missed scrapes since. The second one has just begun to.
+      - { series: 'redis_errors_total{instance="a", err="OOM"}', values: "7x3 stale _ 7x14" }
+      - { series: 'redis_errors_total{instance="c", err="OOM"}', values: "0x8 3x10" }
       # Only the primary of a group knows for sure who is missing.
       - { series: 'squall_group_members{instance="p"}', values: "3x20" }
       - { series: 'squall_group_members_online{instance="p"}', values: "2x20" }

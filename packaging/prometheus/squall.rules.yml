@@ -70,10 +70,7 @@ groups:
           summary: "{{ $labels.instance }} uses {{ humanizePercentage $value }} of maxmemory"
           description: "At 100 % writes are refused, because maxmemory-policy is noeviction."
       - alert: SquallWritesRefusedForMemory
-        # The counter does not exist before the first such error.
-        expr: >
-          increase(redis_errors_total{err="OOM"}[5m]) > 0
-          or (redis_errors_total{err="OOM"} unless redis_errors_total{err="OOM"} offset 5m)
+        expr: increase(redis_errors_total{err="OOM"}[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} refuses writes for lack of memory"

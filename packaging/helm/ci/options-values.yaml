@@ -13,3 +13,4 @@ metrics: true
 nodeSelector: { disk: ssd }
 tolerations: [{ key: dedicated, operator: Exists }]
 podAnnotations: { team: storage }
+mode: cluster

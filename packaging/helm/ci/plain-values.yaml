@@ -1,2 +1,3 @@
 image: { repository: example.com/squall }
 auth: { secret: squall }
+mode: cluster

@@ -28,6 +28,10 @@
 {{- if regexMatch $fixed (lower $name) }}
 {{- fail (printf "config.%s is set by the chart" $name) }}
 {{- end }}
+{{- $hasClearRule := and (eq (lower $name) "user") (regexMatch `[\s"'][<>]` (get $.Values.config $name | toString)) }}
+{{- if or $hasClearRule (hasSuffix "-pass" (lower $name)) }}
+{{- fail (printf "config.%s has a password, which anyone who may see the pods could read. Give a user the password's hash, or password-file=/etc/squall-auth/KEY for a further key of auth.secret" $name) }}
+{{- end }}
 {{- if and (ne $mode "server") (has (lower $name) (list "replicaof" "slaveof")) }}
 {{- fail (printf "config.%s needs mode=server: the pods of a %s choose their primaries themselves" $name $mode) }}
 {{- end }}
@@ -84,7 +88,7 @@
 {{- end }}
 {{- $formerMode := dig "metadata" "annotations" "squall/mode" "cluster" $claim }}
 {{- if and $claim (ne $mode $formerMode) }}
-{{- fail (printf "the volumes of %s hold the data of mode=%s. Keep that mode, or install mode=%s under another name and copy the data" $name $formerMode $mode) }}
+{{- fail (printf "the volumes of %s hold the data of mode=%s. Set mode=%s, or install mode=%s under another name and copy the data" $name $formerMode $formerMode $mode) }}
 {{- end }}
 
 {{- if $running }}

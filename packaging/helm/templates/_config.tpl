@@ -30,6 +30,8 @@ user nodes on password-file=/etc/squall-auth/node-password allkeys allchannels a
 masteruser nodes
 masterauth-file /etc/squall-auth/node-password
 {{- end }}
+{{- else }}
+protected-mode no
 {{- end }}
 {{- if eq $mode "group" }}
 group-members {{- range until 3 }} {{ include "squall.fullname" $ }}-{{ . }}.{{ include "squall.host" $ }}:6379{{ end }}

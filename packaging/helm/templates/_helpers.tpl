@@ -1,7 +1,7 @@
 {{/* Names, labels and sizes. `--reuse-values` brings no defaults for values that an earlier chart lacked, so templates give them. */}}
 
 {{- define "squall.mode" -}}
-{{ .Values.mode | default "cluster" }}
+{{ .Values.mode }}
 {{- end }}
 
 {{- define "squall.pods" -}}

@@ -7,7 +7,7 @@ spec:
     matchLabels: {{- include "squall.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # The bus of a cluster has no password.
+    # Only the pods themselves need the bus of a cluster.
     - from:
         - podSelector:
             matchLabels: {{- include "squall.selector" . | nindent 14 }}

@@ -8,6 +8,8 @@ spec:
     matchLabels: {{- include "squall.selector" . | nindent 6 }}
   endpoints:
     - port: metrics
+      # The alert rules expect this name. The operator would give the job that of the Service.
+      relabelings: [{ action: replace, targetLabel: job, replacement: squall }]
       {{- with .Values.serviceMonitor.interval }}
       interval: {{ . }}
       {{- end }}
