@@ -321,6 +321,8 @@ fn dates_may_have_fractions_and_iso_weeks() {
         r#"FT.CREATE i SCHEMA n NUMERIC
         HSET d n 1
         FT.AGGREGATE i * APPLY "parsetime('2024-03-05T10:00:00.123+00:00', '%FT%T%.f%:z')" AS x -> [1 [x 1709632800]]
+        FT.AGGREGATE i * APPLY "parsetime('2024-03-05 12:00:00+0200', '%F %T%z')" AS x -> [1 [x 1709632800]]
+        FT.AGGREGATE i * APPLY "parsetime('2024-03-05 06:30:00 -03:30', '%F %T%z')" AS x -> [1 [x 1709632800]]
         FT.AGGREGATE i * APPLY "parsetime('2024-03-05 10:00:00,5Z', '%F %T,%f%z')" AS x -> [1 [x 1709632800]]
         FT.AGGREGATE i * APPLY "timefmt(parsetime('2020-W53-7', '%G-W%V-%u'), '%F')" AS x -> [1 [x 2021-01-03]]
         FT.AGGREGATE i * APPLY "timefmt(0, '%99999999999999999999999Y')" AS x -> [1 [x nil]]"#,

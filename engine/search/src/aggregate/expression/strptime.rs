@@ -2,12 +2,12 @@
 
 use super::calendar::{Conversion, DAY_S, MONTHS, Time, WEEKDAYS, days_until, spelled_out, take_while};
 
-/// Seconds since 1970. What follows the pattern is ignored, and so is a time zone.
+/// Seconds since 1970. What follows the pattern is ignored. Unlike timegm(3), this applies the offset of a time zone.
 pub fn strptime(text: &[u8], pattern: &[u8]) -> Option<i64> {
     let mut reader = Reader { text, ..Reader::default() };
     reader.read(pattern)?;
     let hour = reader.hour + if reader.has_12_hours && reader.is_afternoon { 12 } else { 0 };
-    Some(reader.days() * DAY_S + hour * 3600 + reader.minute * 60 + reader.second)
+    Some(reader.days() * DAY_S + hour * 3600 + reader.minute * 60 + reader.second - reader.offset_seconds)
 }
 
 /// The rest of the text, and what it has said so far.
@@ -30,6 +30,8 @@ struct Reader<'t> {
     is_afternoon: bool,
     minute: i64,
     second: i64,
+    /// How far the text's time zone is ahead of UTC.
+    offset_seconds: i64,
 }
 
 fn is_space(byte: &u8) -> bool {
@@ -88,7 +90,9 @@ impl Reader<'_> {
             b'z' => self.offset()?,
             b'Z' => {
                 self.skip_spaces();
-                take_while(&mut self.text, |byte| !is_space(byte));
+                // Other names are ambiguous: CST is in America and in China.
+                let name = take_while(&mut self.text, |byte| !is_space(byte));
+                matches!(name, b"" | b"Z" | b"UT" | b"UTC" | b"GMT").then_some(())?;
             }
             _ => self.read(spelled_out(letter)?)?,
         }
@@ -158,12 +162,17 @@ impl Reader<'_> {
         if self.take(b'Z').is_some() {
             return Some(());
         }
-        self.take(b'+').or_else(|| self.take(b'-'))?;
-        self.digit().and(self.digit())?;
+        let sign = self.take(b'+').map(|()| 1).or_else(|| self.take(b'-').map(|()| -1))?;
+        let hours = 10 * self.digit()? + self.digit()?;
         if let [b':', b'0'..=b'9', ..] = self.text {
             self.take(b':')?;
         }
-        self.digit().is_none_or(|tens| tens < 6 && self.digit().is_some()).then_some(())
+        let minutes = match self.digit() {
+            Some(tens) => 10 * tens + self.digit()?,
+            None => 0,
+        };
+        self.offset_seconds = sign * (hours * 3600 + minutes * 60);
+        (minutes < 60).then_some(())
     }
 
     /// Days since 1970. As in a `struct tm` of zeros, the year is 1900 by default, and the day is the one before the first.
