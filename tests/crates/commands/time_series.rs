@@ -17,6 +17,22 @@ fn expect(requests: &[(&str, &str)]) {
 }
 
 #[test]
+fn a_mistyped_option_is_refused() {
+    let unknown = |name: &str| format!("-ERR TSDB: unknown option '{name}'");
+    expect(&[
+        ("TS.CREATE a RETENSION 5", &unknown("RETENSION")),
+        ("TS.ADD a 1 1 RETENTION 5 6", &unknown("6")),
+        ("TS.INCRBY a 1 TIMESTAMPS 5", &unknown("TIMESTAMPS")),
+        ("EXISTS a", ":0"),
+        ("TS.ADD a 1 1 RETENTION 5 LABELS any name", ":1"),
+        ("TS.ALTER a RETENSION 5", &unknown("RETENSION")),
+        ("TS.RANGE a - + AGREGATION sum 10", &unknown("AGREGATION")),
+        ("TS.RANGE a - + FILTER_BY_TS 1 2 COUNT 1 AGGREGATION count 10", "*1 *2 :0 +1"),
+        ("TS.MRANGE - + SELECTED_LABELS any other COUNT 1 LATES FILTER any=name", &unknown("LATES")),
+    ]);
+}
+
+#[test]
 fn a_series_answers_as_that_of_redis_time_series() {
     expect(&[
         ("TS.CREATE a LABELS room a floor 1", "+OK"),

@@ -5,7 +5,7 @@ use squall_dataset::edits::Edit;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::time_series::{Added, DuplicatePolicy, Refused, Sample, TimeSeries};
 
-use super::options::parse_policy;
+use super::options::{check_names, parse_policy};
 use super::{ARITY, BAD_TIME, compaction, creation, parse_time, parse_value, wrong_type};
 
 const NO_SERIES: &str = "ERR TSDB: the key is not a TSDB key";
@@ -24,6 +24,7 @@ fn add_with_options(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
     let value = parse_value(args.at(3)).ok_or(CommandError::line(NO_VALUE))?;
     let sample = Sample { time: time(context, args.at(2))?, value };
+    check_names(context.data, args.skip(4))?;
     let exists = context.data.lookup_no_notify(context.db, args.at(1)).is_some();
     let mut policy = parse_policy(args.skip(4), "ON_DUPLICATE");
     if !exists {
@@ -197,6 +198,7 @@ pub(super) fn add_to_last(context: &mut DataContext<'_>, sign: f64, event: &'sta
     let (exists, last) = (found.is_some(), found.and_then(TimeSeries::last));
     let by = squall_dataset::arguments::float::parse_float(args.at(2));
     let by = by.ok_or(CommandError::line("ERR TSDB: invalid increase/decrease value"))?;
+    check_names(context.data, args.skip(3))?;
     let time_at = args.position("TIMESTAMP").map(|at| at + 1);
     let mut time = match time_at.map(|at| args.get(at).ok_or(BAD_TIME)).transpose()? {
         None | Some(b"*") => {

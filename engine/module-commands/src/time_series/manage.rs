@@ -7,7 +7,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_store::parse_i64;
 use squall_store::time_series::{Aggregation, Buckets, Rule, SeriesOptions, TimeSeries};
 
-use super::options::{parse_labels, parse_options};
+use super::options::{check_names, parse_labels, parse_options};
 use super::{ARITY, NO_KEY, compaction, creation, parse_time, series, wrong_type};
 
 /// TS.CREATE key [options].
@@ -15,6 +15,7 @@ pub(super) fn create(context: &mut DataContext<'_>) -> CommandResult {
     let args = context.args;
     ARITY.check(args, 2..)?;
     let series = creation::parse_series(&context.data.config, args.skip(2))?;
+    check_names(context.data, args.skip(2))?;
     if context.data.lookup_no_notify(context.db, args.at(1)).is_some() {
         return Err(CommandError::line("ERR TSDB: key already exists"));
     }
@@ -31,6 +32,7 @@ pub(super) fn alter(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, args.at(1));
     parse_options(args.skip(2), &mut SeriesOptions::default())?;
     let labels = parse_labels(args.skip(2))?;
+    check_names(context.data, args.skip(2))?;
     let before = series(context.data, db, key)?.options;
     let mut options = before;
     parse_options(args.skip(2), &mut options)?;

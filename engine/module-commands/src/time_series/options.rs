@@ -1,14 +1,47 @@
 //! What a series is created with: `[RETENTION ms] [ENCODING COMPRESSED|UNCOMPRESSED] [CHUNK_SIZE bytes]
-//! [DUPLICATE_POLICY policy] [IGNORE ms difference] [LABELS name value …]`, in any order. Other arguments are ignored, and
-//! everything behind LABELS is one.
+//! [DUPLICATE_POLICY policy] [IGNORE ms difference] [LABELS name value …]`, in any order. Everything behind LABELS is a label.
 
-use squall_dataset::CommandError;
 use squall_dataset::arguments::float::parse_float;
+use squall_dataset::{CommandError, CommandResult, Dataset};
 use squall_resp::{Args, one_of};
 use squall_store::parse_i64;
 use squall_store::time_series::{CHUNK_BYTES, DuplicatePolicy, Labels, SeriesOptions};
 
 use super::ARITY;
+
+/// The options of all commands that create or change a series, each with the number of its values.
+const KNOWN: &[(&str, usize)] = &[
+    ("RETENTION", 1),
+    ("ENCODING", 1),
+    ("COMPRESSED", 0),
+    ("UNCOMPRESSED", 0),
+    ("CHUNK_SIZE", 1),
+    ("DUPLICATE_POLICY", 1),
+    ("ON_DUPLICATE", 1),
+    ("IGNORE", 2),
+    ("TIMESTAMP", 1),
+];
+
+/// Refuses a client's mistyped option. RedisTimeSeries ignores it, so a primary or a log may have one.
+pub(super) fn check_names(data: &Dataset, options: Args<'_>) -> CommandResult {
+    if data.is_replaying() {
+        return Ok(());
+    }
+    refuse_unknown(options.first(options.position("LABELS").unwrap_or(options.len())), KNOWN)
+}
+
+/// `known` has the name of each option, and the number of its values.
+pub(super) fn refuse_unknown(options: Args<'_>, known: &[(&str, usize)]) -> CommandResult {
+    let mut at = 0;
+    while let Some(word) = options.get(at) {
+        let unknown = || {
+            let shown = word[..word.len().min(100)].escape_ascii();
+            CommandError::line(format!("ERR TSDB: unknown option '{shown}'"))
+        };
+        at += 1 + one_of(word, known).ok_or_else(unknown)?;
+    }
+    Ok(())
+}
 
 /// Changes those options that are given.
 pub(super) fn parse_options(args: Args<'_>, options: &mut SeriesOptions) -> Result<(), CommandError> {

@@ -3,13 +3,14 @@
 
 use squall_dataset::CommandError;
 use squall_dataset::arguments::float::parse_float;
-use squall_resp::{Args, Reply};
+use squall_resp::{Args, Reply, one_of};
 use squall_store::budget::Budget;
 use squall_store::parse_i64;
 use squall_store::time_series::{
     Aggregated, Aggregation, Buckets, Grouping, Sample, Selection, TimeSeries, row_bytes,
 };
 
+use super::options::refuse_unknown;
 use super::{ARITY, parse_time, reply_value};
 
 pub(super) struct Query {
@@ -71,12 +72,14 @@ impl Query {
             }
             (grouping, None) => grouping,
         };
+        let (times, values) = (parse_times(options)?, parse_values(options)?);
+        check_names(options, series)?;
         Ok(Query {
             from,
             to,
             with_latest: options.position("LATEST").is_some(),
-            times: parse_times(options)?,
-            values: parse_values(options)?,
+            times,
+            values,
             count,
             grouping,
             is_reverse,
@@ -180,6 +183,29 @@ impl GroupingOptions {
         };
         start.saturating_add(offset).min(i64::MAX as u64)
     }
+}
+
+/// Refuses a mistyped option, without which the reply would have other samples than the client wants.
+fn check_names(options: Args<'_>, series: usize) -> Result<(), CommandError> {
+    let mut known = [
+        ("FILTER_BY_TS", 0),
+        ("SELECTED_LABELS", 0),
+        ("LATEST", 0),
+        ("FILTER_BY_VALUE", 2),
+        ("COUNT", 1),
+        ("ALIGN", 1),
+        ("AGGREGATION", series + 1),
+        ("BUCKETTIMESTAMP", 1),
+        ("EMPTY", 0),
+        ("WITHLABELS", 0),
+        ("EXCLUDEEMPTY", 0),
+    ];
+    // The first two take a list, which ends at the next option.
+    let behind = |name| options.skip(options.position(name).map_or(options.len(), |at| at + 1));
+    let times = behind("FILTER_BY_TS").iter().map_while(parse_time).count();
+    let labels = behind("SELECTED_LABELS").iter().take_while(|word| one_of(word, &known).is_none()).count();
+    (known[0].1, known[1].1) = (times, labels);
+    refuse_unknown(options, &known)
 }
 
 fn parse_count(options: Args<'_>, series: usize) -> Result<usize, CommandError> {
