@@ -85,6 +85,7 @@ fn the_page_has_the_names_that_dashboards_use() {
         ("redis_commands_total{cmd=\"set\"}", 2.0),
         ("redis_commands_failed_calls_total{cmd=\"lpush\"}", 1.0),
         ("redis_errors_total{err=\"WRONGTYPE\"}", 1.0),
+        ("redis_errors_total{err=\"OOM\"}", 0.0),
         ("redis_keyspace_hits_total", 1.0),
         ("redis_keyspace_misses_total", 1.0),
         ("redis_connected_slaves", 0.0),

@@ -535,6 +535,10 @@ fn expose_commands(info: &Info<'_>, page: &mut Exposition) {
         }
     }
     let mut family = page.family("redis_errors_total", Kind::Counter, "Errors, by their first word.");
+    // An alert watches this counter, and Prometheus sees no increase in the first sample of a series.
+    if !info.with_prefix("errorstat_").any(|(error, _)| error == "OOM") {
+        family.sample(&[("err", "OOM")], 0.0);
+    }
     for (error, parts) in info.with_prefix("errorstat_") {
         family.sample(&[("err", error)], parts.number("count").unwrap_or(0.0));
     }
