@@ -35,6 +35,12 @@ pub fn request_bytes_max(config: &Config) -> usize {
     bytes as usize
 }
 
+/// Up to how much memory a transaction that has begun goes on, whatever `maxmemory` is. A refused command would leave it
+/// half done, which is better only than the end of the process. Zero if the process's limit is not known.
+pub fn transaction_bytes_max(config: &Config) -> usize {
+    (config.memory_limit.unwrap_or(0) / 4 * 3) as usize
+}
+
 /// The budget of a client's request.
 pub fn request_budget(config: &Config) -> Budget {
     Budget::new(request_bytes_max(config), config.request_work_max_ms as usize * STEPS_PER_MS)
@@ -211,11 +217,12 @@ impl Dataset {
         }
     }
 
-    /// `maxmemory`, if it applies to the running command.
+    /// The limit of memory, if one applies to the running command.
     fn write_limit_bytes(&self) -> Option<usize> {
         let limit = self.config.maxmemory_bytes as usize;
         let ignores_limit = self.role == Role::Replica && self.config.replica_ignore_maxmemory;
-        (limit != 0 && !ignores_limit && !self.is_replaying()).then_some(limit)
+        let raised = if self.is_in_transaction { transaction_bytes_max(&self.config) } else { 0 };
+        (limit != 0 && !ignores_limit && !self.is_replaying()).then_some(limit.max(raised))
     }
 
     /// An estimate: the keys that may be evicted count as keys of the average size, with their share of the indexes.

@@ -100,6 +100,10 @@ pub struct Dataset {
     /// A command of the primary or of the append-only file has read the clock. Another replay would give another result,
     /// so the node rewrites the file.
     pub has_replayed_clock_reading: bool,
+    /// Whose commands are replayed from the primary or the append-only file.
+    pub author: squall_store::rdb::Author,
+    /// Whether the commands of a transaction are being executed.
+    pub is_in_transaction: bool,
     /// Changes since the last snapshot began. The node resets it.
     pub dirty: u64,
     pub propagation: Propagation,
@@ -194,6 +198,8 @@ impl Dataset {
             role: Role::Primary,
             loading: false,
             has_replayed_clock_reading: false,
+            author: Default::default(),
+            is_in_transaction: false,
             dirty: 0,
             propagation: Propagation::default(),
             observer: Observer::default(),

@@ -309,6 +309,16 @@ fn scripts_and_transactions_stop_growing_far_beyond_maxmemory() {
 }
 
 #[test]
+fn a_transaction_that_has_begun_is_finished_while_the_process_has_room() {
+    let mut server = server_with(&["CONFIG;SET;maxmemory;2mb"]);
+    server.world.engine.configure(|config| config.set_memory_limit(1 << 30));
+    server.run(["MULTI", "SETRANGE large 9000000 x"].map(String::from));
+    server.run((0..100).map(|n| format!("SETRANGE {n} 100000 x")));
+    assert!(!server.ask("EXEC").contains(OOM));
+    assert_eq!(server.ask("DBSIZE"), ":101\r\n");
+}
+
+#[test]
 fn a_replica_refuses_nothing() {
     let mut server = server_with(&["JSON.SET;j;$;[<1,:500>1]", "CONFIG;SET;maxmemory;1mb"]);
     server.world.session(server.client).peer = Peer::Primary;

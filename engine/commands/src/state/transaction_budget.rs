@@ -62,4 +62,8 @@ pub(crate) struct Ceiling(pub Option<usize>);
 
 impl Ceiling {
     pub const NONE: Ceiling = Ceiling(None);
+
+    pub fn at_least(self, bytes: usize) -> Ceiling {
+        Ceiling(self.0.map(|own| own.max(bytes)))
+    }
 }

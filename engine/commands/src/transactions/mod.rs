@@ -1,6 +1,7 @@
 //! The transactions family: MULTI queues commands, EXEC executes them without interruption, and WATCH makes
 //! EXEC fail if a key has changed.
 
+use squall_dataset::budgets::transaction_bytes_max;
 use squall_dataset::watches::WatchedKey;
 use squall_resp::{Output, OwnedArgs, Reply};
 use squall_store::budget::OverBudget;
@@ -118,8 +119,8 @@ fn exec(context: &mut Context<'_>) -> CommandResult {
     context.reply.array(transaction.queued.len());
     let Context { engine, session, reply, node, .. } = context;
     let reply_bytes = engine.data.new_budget().bytes_left() / session.frontend.transaction_parts();
-    engine.transaction_budget =
-        TransactionBudget::new(reply_bytes, engine.ceiling(transaction.queued_bytes()));
+    let ceiling = engine.ceiling(transaction.queued_bytes()).at_least(transaction_bytes_max(&engine.config));
+    engine.transaction_budget = TransactionBudget::new(reply_bytes, ceiling);
     run_queued(engine, session, reply.output(), *node, transaction.queued.into_iter());
     Ok(())
 }
@@ -148,7 +149,9 @@ pub(crate) fn run_queued(
         {
             Reply::new(output, session.protocol).error_bytes(&error.text());
         } else {
+            engine.data.is_in_transaction = true;
             engine.call(row, session, output, args, node);
+            engine.data.is_in_transaction = false;
             engine.charge_queued_reply(&call, session, output, start);
         }
         session.pending_replies.defer(&mut deferred);
