@@ -71,7 +71,8 @@ choices! {
         Disabled = "disabled",
         OnEmptyDb = "on-empty-db",
         SwapDb = "swapdb",
-        FlushBeforeLoad = "flush-before-load"
+        FlushBeforeLoad = "flush-before-load",
+        FlushDb = "flushdb"
     }
 
     /// Which clients may use a protected command.

@@ -48,6 +48,25 @@ impl Kind<bool> for YesNo {
     }
 }
 
+/// Whether statistics of slots are kept. Redis can also name some of them, and Squall then keeps all that it has.
+pub struct SlotStatistics;
+
+impl Kind<bool> for SlotStatistics {
+    const HAS_SEVERAL_WORDS: bool = true;
+
+    fn parse(&self, words: Words<'_>) -> Result<bool, String> {
+        words.iter().try_fold(false, |is_on, word| match &word.to_ascii_lowercase()[..] {
+            b"no" => Ok(is_on),
+            b"yes" | b"cpu" | b"net" | b"mem" => Ok(true),
+            _ => Err("argument(s) must be one of the following: no, yes, cpu, net, mem".into()),
+        })
+    }
+
+    fn show(&self, value: &bool) -> String {
+        YesNo.show(value)
+    }
+}
+
 /// An integer between two bounds. `clamp` limits accepted values to a narrower range.
 pub struct Integer {
     min: i64,

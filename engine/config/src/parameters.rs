@@ -472,7 +472,7 @@ parameters! {
     replica_keep_dataset: bool = true, "replica-keep-dataset", YesNo;
     /// Keep the role from REPLICAOF and FAILOVER through restarts, until `replicaof` is edited. Squall only.
     remember_role: bool = true, "remember-role", YesNo, Immutable;
-    /// `flush-before-load` drops a replica's data before a full sync. All other values keep it until the end.
+    /// `flush-before-load` and `flushdb` drop a replica's data before a full sync. All other values keep it until the end.
     repl_diskless_load: DisklessLoad = DisklessLoad::Disabled, "repl-diskless-load", OneOf;
     /// Refuse writes with fewer replicas than this within `min-replicas-max-lag`; 0 for never.
     min_replicas_to_write: u32 = 0, "min-replicas-to-write" ("min-slaves-to-write"), COUNT;
@@ -575,8 +575,8 @@ parameters! {
     /// Whether redirections name a node by `ip`, by `hostname`, or not at all (`unknown-endpoint`).
     cluster_preferred_endpoint_type: PreferredEndpoint = PreferredEndpoint::Ip,
         "cluster-preferred-endpoint-type", OneOf;
-    /// Report CPU time and traffic in CLUSTER SLOT-STATS, besides the number of keys.
-    cluster_slot_stats_enabled: bool = false, "cluster-slot-stats-enabled", YesNo;
+    /// Report CPU time and traffic in CLUSTER SLOT-STATS, besides the number of keys. `cpu`, `net` and `mem` count as `yes`.
+    cluster_slot_stats_enabled: bool = false, "cluster-slot-stats-enabled", SlotStatistics;
 
     // Access control.
     /// File of users, read at startup and by ACL LOAD, and written by ACL SAVE.

@@ -407,17 +407,17 @@ fn the_bytes_of_users_survive_config_rewrite() {
 
 #[test]
 fn maxmemory_may_be_a_share_of_the_memory_limit() {
-    let mut config = CONFIG_READER.text("redis.conf", b"maxmemory 75%").expect("a share");
+    let mut config = CONFIG_READER.text("redis.conf", b"maxmemory 75%\nappendonly no").expect("a share");
     assert!(config.maxmemory_fault().is_some());
     config.set_memory_limit(1000);
     assert_eq!((config.maxmemory_bytes, config.maxmemory_fault()), (750, None));
-    assert_eq!(rewrite(b"maxmemory 1gb\n", &config), b"maxmemory 75%\n");
+    assert_eq!(rewrite(b"maxmemory 1gb\nappendonly no\n", &config), b"maxmemory 75%\nappendonly no\n");
     for invalid in ["0%", "101%", "-1%", "7.5%", "%"] {
         assert!(config.set_all(&[(b"maxmemory", invalid.as_bytes())], false).is_err(), "{invalid}");
     }
     config.set_all(&[(b"maxmemory", b"750")], false).expect("bytes");
     config.set_memory_limit(2000);
-    assert_eq!(rewrite(b"maxmemory 75%\n", &config), b"maxmemory 750\n");
+    assert_eq!(rewrite(b"maxmemory 75%\nappendonly no\n", &config), b"maxmemory 750\nappendonly no\n");
     assert!(Config::default().set_all(&[(b"maxmemory", b"50%")], false).is_err(), "no limit is known");
 }
 
@@ -431,6 +431,13 @@ fn the_codecs_of_valkey_are_accepted_with_a_note() {
     for invalid in ["rdbcompression gzip", "repl-compression gzip"] {
         assert!(CONFIG_READER.text("valkey.conf", invalid.as_bytes()).is_err(), "{invalid}");
     }
+}
+
+#[test]
+fn the_newer_values_of_redis_are_accepted() {
+    let text = b"repl-diskless-load flushdb\ncluster-slot-stats-enabled cpu net";
+    let config = CONFIG_READER.text("redis.conf", text).expect("accepted");
+    assert_eq!(shown(&config, "repl-diskless-load cluster-slot-stats-enabled"), "flushdb yes");
 }
 
 /// A random value, which may be invalid for the parameter.
@@ -634,7 +641,7 @@ fn in_utf16(text: &str) -> Vec<u8> {
 
 #[test]
 fn configuration_files_may_have_any_unicode_encoding() {
-    let text = "# Zwischenspeicher für den Laden\r\nport 7000\r\nrequirepass grün\r\n";
+    let text = "# Zwischenspeicher für den Laden\r\nport 7000\r\nrequirepass grün\r\nappendonly yes\r\n";
     let marked = [b"\xef\xbb\xbf".as_slice(), text.as_bytes()].concat();
     for bytes in [text.as_bytes().to_vec(), marked, in_utf16(text)] {
         let config = CONFIG_READER.text("redis.conf", &bytes).expect("a configuration");
