@@ -6,7 +6,13 @@ use squall_store::rdb::Attachments;
 
 use crate::Engine;
 use crate::state::routing::WHOLE_DATABASES_NOTE;
+use crate::state::scripts::library::Libraries;
 use crate::state::shared::settings::Kind;
+
+/// Fails if a library of functions cannot be loaded. A replica asks this before it gives up its own dataset.
+pub fn check_libraries(attachments: &Attachments) -> Result<(), String> {
+    Libraries::default().replace_all(&attachments.functions)
+}
 
 impl Engine {
     /// Replaces the keys. The old ones are freed in slices. All watched keys count as changed.
@@ -22,6 +28,13 @@ impl Engine {
         self.adopt(&Attachments::default()).expect("there is no library that could be refused");
     }
 
+    /// Whether the server has keys, indexes or functions.
+    pub fn has_data(&self) -> bool {
+        !self.data.keyspace.is_empty()
+            || !self.data.indexes.is_empty()
+            || !self.scripts.libraries.by_name.is_empty()
+    }
+
     /// What has to travel with the keys.
     pub fn attachments(&self) -> Attachments {
         let migrations = self.slot_migration_notes.iter();
@@ -32,6 +45,7 @@ impl Engine {
             indexes: self.data.indexes.commands(),
             graphs: self.data.indexes.graphs(),
             site: self.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
+            author: self.data.author,
         }
     }
 
@@ -45,6 +59,7 @@ impl Engine {
         if !self.config.cluster_enabled {
             self.slot_migration_notes.remove(WHOLE_DATABASES_NOTE);
         }
+        self.data.author = attachments.author;
         self.shared.unapply(Kind::Library);
         self.scripts.libraries.replace_all(&attachments.functions)
     }

@@ -63,6 +63,7 @@ pub mod transactions;
 mod unblock;
 
 pub use admission::TOO_MANY_CLIENTS;
+pub use attachments::check_libraries;
 pub use context::{Command, Context};
 pub use dispatch::Dispatched;
 pub use engine::Engine;

@@ -162,3 +162,16 @@ fn the_last_member_takes_its_key_with_it() {
     assert_eq!(ask(&mut world, &["EXISTS", "j"]), ":0");
     assert_eq!(world.propagated(), "SELECT 0\nJSON.DEL j $");
 }
+
+#[test]
+fn a_replayed_delete_of_the_last_member_has_the_effect_that_its_author_gave_it() {
+    use squall_store::rdb::Author;
+    for (author, exists) in [(Author::Other, ":1"), (Author::Redis8, ":0")] {
+        let mut world = world();
+        let primary = world.connect();
+        world.session(primary).peer = squall_commands::session::Peer::Primary;
+        world.engine.data.author = author;
+        _ = world.send(primary, "JSON.DEL j $.*");
+        assert_eq!(ask(&mut world, &["EXISTS", "j"]), exists, "{author:?}");
+    }
+}

@@ -62,6 +62,21 @@ fn an_empty_primary_serves_a_former_redis_replica_no_sync_while_a_failover_may_c
 }
 
 #[test]
+fn a_replica_that_has_only_functions_keeps_them() {
+    let mut mesh = pair(&[]);
+    mesh.call(A, &["FLUSHALL"]);
+    mesh.call(
+        A,
+        &["FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('one', function() return 1 end)"],
+    );
+    mesh.run(seconds(1));
+    mesh.restart(A, &[]);
+    mesh.run(seconds(30));
+    assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
+    assert_eq!(mesh.info(B, "number_of_libraries"), "1");
+}
+
+#[test]
 fn whoever_does_not_want_the_guard_says_so() {
     let mut mesh = pair(&["--replica-keep-dataset", "no"]);
     mesh.restart(A, &[]);

@@ -312,6 +312,7 @@ fn what_a_file_says_about_itself_comes_back() {
         hash_seed: Some(0x0123_4567_89ab_cdef),
         attachments: Attachments {
             graphs: Default::default(),
+            author: squall_store::rdb::Author::Redis8,
             site: {
                 let mut fields = squall_store::rdb::LongFields::default();
                 fields.loaded = vec!["versions".into(), vec![7; 100_000].into()];

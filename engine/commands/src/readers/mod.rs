@@ -30,7 +30,7 @@ use squall_store::rdb::{Dialect, Feature, Features, VersionSeries};
 pub(crate) use self::command::COMMANDS;
 pub use self::large_key::LargeKey;
 pub use self::obstacles::Obstacle;
-pub use self::writes::Verdict;
+pub use self::writes::{Verdict, differs_at_valkey};
 
 /// The request whose reply [`Reader::of_hello`] reads. Any user may send it, also while the server loads or has no primary.
 pub const HELLO: [&[u8]; 2] = [b"HELLO", b"2"];
@@ -41,6 +41,9 @@ pub const DATABASES: [&[u8]; 4] = [b"CONFIG", b"GET", b"databases", b"cluster-da
 /// The newest release of Redis that has been compared with Squall. A later one is taken to understand the same.
 const NEWEST_REDIS: Version = Version(8, 10);
 
+/// The oldest release that has been compared with Squall. An earlier one cannot load its snapshots.
+const OLDEST_REDIS: Version = Version(7, 0);
+
 /// A release of Redis or Valkey, with its modules.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reader {
@@ -49,6 +52,8 @@ pub struct Reader {
     modules: Modules,
     /// How many databases it has, if it has said so.
     databases: Option<usize>,
+    /// Whether it has not said what it is, and may be a later release.
+    is_assumed: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -69,7 +74,12 @@ pub struct Greeting {
 impl Reader {
     /// The oldest Redis that reads this server's data at all.
     pub fn oldest_redis() -> Reader {
-        Reader::of_release(ServerRelease { product: Product::Redis, version: Version(7, 0) })
+        Reader::of_release(ServerRelease { product: Product::Redis, version: OLDEST_REDIS })
+    }
+
+    /// The last Redis without HELLO.
+    pub fn redis_5() -> Reader {
+        Reader::of_release(ServerRelease { product: Product::Redis, version: Version(5, 0) })
     }
 
     /// The oldest Redis that asks for a separate channel for its full sync.
@@ -100,7 +110,7 @@ impl Reader {
             probabilistic: has_modules,
             vector_sets: !is_valkey && version >= Version(8, 0),
         };
-        Reader { is_valkey, version, modules, databases: None }
+        Reader { is_valkey, version, modules, databases: None, is_assumed: false }
     }
 
     /// Reads the reply to [`HELLO`]. `None` for an error, and for a server of another make that only poses as Redis.
@@ -123,12 +133,21 @@ impl Reader {
             vector_sets: !is_valkey && has("vectorset"),
         };
         let is_replica = field(reply, "role").and_then(text) == Some("replica");
-        Some(Greeting { reader: Reader { is_valkey, version, modules, databases: None }, is_replica })
+        Some(Greeting {
+            reader: Reader { is_valkey, version, modules, databases: None, is_assumed: false },
+            is_replica,
+        })
     }
 
     /// Whether it says that it is Redis 8 or later. Squall says so too.
     pub fn claims_redis_8(self) -> bool {
         self.is_redis_since(Version(8, 0))
+    }
+
+    /// The same release, as the least that a server which has not answered can be.
+    #[must_use]
+    pub fn assumed(self) -> Reader {
+        Reader { is_assumed: true, ..self }
     }
 
     /// The same release, with the modules of `other`.
@@ -223,7 +242,8 @@ impl Reader {
 
 impl fmt::Display for Reader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", if self.is_valkey { "Valkey" } else { "Redis" }, self.version)
+        write!(f, "{} {}", if self.is_valkey { "Valkey" } else { "Redis" }, self.version)?;
+        f.write_str(if self.is_assumed { " (assumed unless compatible-with names the release)" } else { "" })
     }
 }
 

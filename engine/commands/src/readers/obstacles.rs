@@ -3,21 +3,27 @@
 use squall_config::Config;
 use squall_config::server_release::Version;
 
-use super::Reader;
+use super::{OLDEST_REDIS, Reader};
 use crate::Engine;
+
+/// The default of `databases` in Redis and Valkey.
+const DATABASES_DEFAULT: usize = 16;
 
 /// Something that a reader cannot load, or cannot be told.
 pub struct Obstacle {
     pub db: usize,
-    /// The key, or the name of a library.
+    /// The key, or the name of a library. It is empty if the obstacle concerns no single one.
     pub key: Vec<u8>,
     pub cause: String,
 }
 
 impl Reader {
     /// The libraries that this reader cannot load, and one key of each database that it does not have. A server ends if a full
-    /// sync brings it either.
+    /// sync brings it either. A release that is too old gives up its own data, and then fails to load any dataset.
     pub fn obstacles_beside_values(self, engine: &Engine) -> Vec<Obstacle> {
+        if let Some(cause) = self.objection_to_release() {
+            return vec![Obstacle { db: 0, key: Vec::new(), cause }];
+        }
         let libraries =
             engine.scripts.libraries.by_name.iter().filter(|(_, library)| library.uses_server_table);
         let of_libraries = libraries.filter_map(|(name, _)| {
@@ -36,8 +42,16 @@ impl Reader {
         if config.cluster_enabled && !self.is_valkey_since(Version(9, 0)) {
             return (db > 0).then(|| format!("{self} has only database 0 in a cluster"));
         }
-        let count = self.databases.filter(|count| db >= *count)?;
-        Some(format!("the databases of this {self} end at number {}", count - 1))
+        let default = if config.cluster_enabled { 1 } else { DATABASES_DEFAULT };
+        let count = self.databases.unwrap_or(default);
+        (db >= count).then(|| match self.databases {
+            Some(_) => format!("the databases of this {self} end at number {}", count - 1),
+            None => format!("this {self} has not told masteruser its number of databases with CONFIG GET"),
+        })
+    }
+
+    pub(super) fn objection_to_release(self) -> Option<String> {
+        (self.version < OLDEST_REDIS).then(|| format!("{self} is older than Redis {OLDEST_REDIS}"))
     }
 
     /// Only Valkey has `server` as another name for `redis` in Lua.

@@ -35,6 +35,9 @@ pub enum Verdict {
 
 impl Reader {
     pub fn judge(self, args: Args<'_>) -> Verdict {
+        if let Some(cause) = self.objection_to_release() {
+            return Verdict::Fails { key: None, cause };
+        }
         let CommandLookup::Row(row) = CommandTable::shared().find(args) else { return Verdict::Applies };
         if !row.command.accepts(args.len()) {
             return Verdict::Applies;
@@ -116,6 +119,10 @@ impl Reader {
                 find(3, &["NAN", "-NAN", "COUNTNAN", "COUNTALL"])?;
                 self.objection_to(Feature::NanSamples)
             }
+            // Valkey's module is another implementation. It lacks JSON.MERGE, and gives several commands other effects.
+            _ if name.starts_with("json.") && self.is_valkey && name != "json.set" => {
+                Some(format!("the JSON module of {self} may differ on {}", name.to_ascii_uppercase()))
+            }
             _ if name.starts_with("json.") && !self.is_redis_since(NEWEST_REDIS) => {
                 newer_part_of_json_write(name, args)
                     .map(|part| format!("the JSON module of {self} may differ on {part}"))
@@ -151,6 +158,11 @@ impl Reader {
             _ => false,
         }
     }
+}
+
+/// Whether a command that Valkey has replicated may have had another effect there than it would have here.
+pub fn differs_at_valkey(args: Args<'_>) -> bool {
+    is_one_of(args.at(0), &["JSON.ARRTRIM", "JSON.CLEAR", "JSON.NUMMULTBY"])
 }
 
 /// The feature of values that a command belongs to, if any.

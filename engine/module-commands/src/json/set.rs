@@ -5,6 +5,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_resp::one_of;
 use squall_store::document::path::{Missing, Path};
 use squall_store::document::{Document, Number, Precision, View};
+use squall_store::rdb::Author;
 use squall_store::{Collection, LazyFreeQueue};
 
 use super::edit::{Editor, change_each, check_depth, edit, outermost, remove_each, value_at};
@@ -286,7 +287,8 @@ pub(super) fn del(context: &mut DataContext<'_>) -> CommandResult {
     })?;
     let (deleted, is_emptied) = deleted.unwrap_or_default();
     // Before Redis 8 the empty object stays, and later commands of a log may rely on that.
-    if deleted > 0 && is_emptied && !context.data.is_replaying() {
+    let keeps_empty_object = context.data.is_replaying() && context.data.author != Author::Redis8;
+    if deleted > 0 && is_emptied && !keeps_empty_object {
         context.data.delete(db, key);
         context.data.propagation.replace(&[context.arg(0), key, b"$"]);
     }

@@ -92,7 +92,10 @@ pub(super) enum Verdict {
 
 /// Whether this replica would refuse another dataset.
 pub(super) fn is_guarded(engine: &Engine, consent: Consent) -> bool {
-    !engine.data.keyspace.is_empty() && engine.config.replica_keep_dataset && consent != Consent::Any
+    // In a cluster, even a node that has never had a slot has the indexes and functions of the others.
+    let has_data =
+        if engine.config.cluster_enabled { !engine.data.keyspace.is_empty() } else { engine.has_data() };
+    has_data && engine.config.replica_keep_dataset && consent != Consent::Any
 }
 
 impl Guard {
@@ -130,6 +133,12 @@ impl Guard {
             // An empty one with this replica's replication id has not restarted: its keys were deleted.
             _ if read.keys > 0 || held.history == Some(position.id) => Verdict::Accepted,
             _ if !is_complete => Verdict::Undecided,
+            _ if held.keys == 0
+                && !(read.aux.attachments.functions.is_empty()
+                    && read.aux.attachments.indexes.is_empty()) =>
+            {
+                Verdict::Accepted
+            }
             _ => Verdict::Refused(held.refusal("it has no key, and a history of its own")),
         }
     }

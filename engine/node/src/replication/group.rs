@@ -31,10 +31,7 @@ impl Replication {
             // Empty members share one id, so they can continue each other's history without a full sync. A
             // member with data needs an id of its own: at the same position, the others would count as having
             // that data.
-            let is_empty = engine.data.keyspace.is_empty()
-                && engine.data.indexes.is_empty()
-                && engine.attachments().functions.is_empty();
-            let id = if is_empty { ReplId::from_random(NO_HISTORY) } else { fresh_id(engine) };
+            let id = if engine.has_data() { fresh_id(engine) } else { ReplId::from_random(NO_HISTORY) };
             self.primary.restore(Position { id, offset: ReplOffset(0) });
         }
         if engine.data.role == Role::Primary && self.has_led {

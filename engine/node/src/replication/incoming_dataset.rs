@@ -101,10 +101,12 @@ impl IncomingDataset {
         Ok(())
     }
 
-    /// Ends the transfer. Fails if the RDB file is truncated.
+    /// Ends the transfer. Fails if the RDB file is truncated, or has a library that cannot be loaded.
     fn finish(self) -> Result<ReceivedDataset, Unfit> {
         let IncomingDataset { position, keyspace, loader, loaded, replaces_nothing: made_room, .. } = self;
         let loaded = loaded.ok_or_else(|| Unfit::Damaged(loader.truncated().to_string()))?;
+        // A replica without one of its primary's libraries would fail that library's calls after a failover.
+        squall_commands::check_libraries(&loaded.aux.attachments).map_err(Unfit::Damaged)?;
         Ok(ReceivedDataset { position, keyspace, loaded, made_room })
     }
 }
@@ -127,7 +129,13 @@ impl PrimaryLink {
                 self.refuse_dataset(engine, effects, reason);
                 false
             }
-            Ok(()) => makes_room && engine.config.repl_diskless_load == DisklessLoad::FlushBeforeLoad,
+            Ok(()) => {
+                makes_room
+                    && matches!(
+                        engine.config.repl_diskless_load,
+                        DisklessLoad::FlushBeforeLoad | DisklessLoad::FlushDb
+                    )
+            }
         }
     }
 

@@ -14,10 +14,12 @@ use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use squall_clock::Mono;
+use squall_commands::readers::differs_at_valkey;
 use squall_commands::table::CommandLookup;
 use squall_commands::{Engine, LogLevel, NodeControl, Session};
 use squall_replication::Position;
 use squall_resp::{Args, Limits, Output, Parsed, RequestParser, long_input};
+use squall_store::rdb::Author;
 
 use super::group::record_in;
 use super::primary_link::PrimaryLink;
@@ -277,6 +279,9 @@ impl StreamApplier {
         rest: &[u8],
     ) -> Result<(), String> {
         let args = self.parser.args(rest);
+        if engine.data.author == Author::Valkey && differs_at_valkey(args) {
+            return Err(format!("its command '{}' may have another effect here", args.at(0).escape_ascii()));
+        }
         if engine.replay(&mut self.session, &mut self.discarded_output, args, control) {
             return Ok(());
         }

@@ -298,7 +298,7 @@ impl Replication {
             engine.free_step(usize::MAX);
         }
         if let Err(reason) = engine.adopt(&loaded.aux.attachments) {
-            effects.warning(format!("a library of functions cannot be loaded and is left out: {reason}"));
+            effects.warning(format!("a part of the primary's dataset cannot be used: {reason}"));
         }
         // The journal's offsets belong to the old history, and would give a later rewind the wrong keys.
         engine.data.observer.journal.forget_history();

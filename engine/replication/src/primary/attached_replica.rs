@@ -49,8 +49,6 @@ pub(super) struct AttachedReplica {
     pub(super) throttle: Option<Throttle>,
     /// Set if the server reads the stream before the replica gets it.
     pub(super) screen: Option<Screen>,
-    /// Whether its acknowledgements mean that it has the writes.
-    pub(super) is_counted: bool,
 }
 
 /// What a replica has announced with `REPLCONF capa`.
@@ -123,7 +121,6 @@ impl AttachedReplica {
             buffered_until: ReplOffset(0),
             throttle: None,
             screen: None,
-            is_counted: true,
         }
     }
 

@@ -530,15 +530,13 @@ impl Primary {
     /// The addresses of the replicas that have applied the whole stream.
     pub fn caught_up_replicas(&self) -> impl Iterator<Item = &Address> {
         let end = self.history.offset;
-        self.counted_replicas()
-            .filter(move |replica| replica.has_applied(end))
-            .map(|replica| &replica.address)
+        self.replicas.values().filter(move |replica| replica.has_applied(end)).map(|replica| &replica.address)
     }
 
     /// How many replicas have applied everything before `offset`: the reply to WAIT. What was merely sent
     /// does not count, because it is lost with the connection.
     pub fn count_acknowledged(&self, offset: ReplOffset) -> usize {
-        self.counted_replicas().filter(|replica| replica.has_applied(offset)).count()
+        self.replicas.values().filter(|replica| replica.has_applied(offset)).count()
     }
 
     /// How many replicas have everything before `offset` on disk: the reply to WAITAOF. A replica that has
@@ -548,7 +546,7 @@ impl Primary {
         let has_it = |replica: &&AttachedReplica| {
             replica.is_online() && replica.durable_offset.is_some_and(|end| end >= offset)
         };
-        self.counted_replicas().filter(has_it).count()
+        self.replicas.values().filter(has_it).count()
     }
 
     /// How many replicas have sent an acknowledgement within `lag_max` (`min-replicas-max-lag`).
@@ -558,7 +556,7 @@ impl Primary {
         let is_good = |replica: &&AttachedReplica| {
             replica.has_applied(ReplOffset(0)) && replica.since_acknowledgement(now) <= lag_max
         };
-        self.counted_replicas().filter(is_good).count()
+        self.replicas.values().filter(is_good).count()
     }
 
     /// The synchronisations since the last call.
@@ -572,10 +570,6 @@ impl Primary {
     }
 
     // --- Internal ---
-
-    fn counted_replicas(&self) -> impl Iterator<Item = &AttachedReplica> {
-        self.replicas.values().filter(|replica| replica.is_counted)
-    }
 
     fn start_backlog(&mut self) {
         self.lag_tracker = LagTracker::default();

@@ -111,13 +111,6 @@ impl Primary {
         }
     }
 
-    /// Leaves the replica out of WAIT, WAITAOF and `min-replicas-to-write`, because it may have skipped a write.
-    pub fn stop_counting(&mut self, key: ReplicaKey) {
-        if let Some(replica) = self.replicas.get_mut(&key) {
-            replica.is_counted = false;
-        }
-    }
-
     /// How far a replica has been sent the stream. `None` while it does not read the stream.
     pub fn sent_up_to(&self, key: ReplicaKey) -> Option<ReplOffset> {
         match self.replicas.get(&key)?.phase {

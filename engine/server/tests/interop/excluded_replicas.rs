@@ -29,12 +29,10 @@ fn a_replica_waits_with_its_data_until_the_key_that_it_cannot_load_is_gone() {
     primary.client().done(&WRITE_FOR_NEWER_SERVERS);
     assert_eq!(acknowledgements(&primary, "100"), 0);
     let cause = "Redis 7.0 has no hash fields that expire";
-    let exclusion =
-        format!("ip=127.0.0.1,port={},state=lacks_key,db=0,key=session,cause={cause}", replica.port());
+    let exclusion = format!("ip=127.0.0.1,port={},state=lacks_key,db=0,cause={cause}", replica.port());
     assert_eq!(primary.info("excluded_replica0"), exclusion);
-    eventually("the log names the key", || {
-        primary.log_text().contains(&format!("\"session\" in database 0: {cause}"))
-    });
+    eventually("the log names the cause", || primary.log_text().contains(&format!("database 0: {cause}")));
+    assert!(!primary.log_text().contains("session"), "the name of a key may be a secret");
     let status =
         run(path_text(&Program::Squall.path()), &["status", &format!("127.0.0.1:{}", primary.port())], b"");
     assert!(String::from_utf8_lossy(&status.stdout).contains(cause), "{status:?}");
@@ -47,10 +45,10 @@ fn a_replica_waits_with_its_data_until_the_key_that_it_cannot_load_is_gone() {
     assert_eq!(primary.client().info("excluded_replica0"), None);
 }
 
-/// The replica has a password that the primary does not know, so it may be a release that understands everything.
+/// The replica has a password that the primary does not know, so it may be the oldest release with its handshake.
 #[test]
 #[ignore = "needs redis-server"]
-fn a_replica_that_does_not_say_what_it_is_counts_until_a_write_is_in_doubt() {
+fn a_replica_that_does_not_say_what_it_is_gets_no_doubtful_write() {
     Program::Redis.require();
     let primary = Server::squall(&[]);
     let port = primary.port().to_string();
@@ -65,17 +63,17 @@ fn a_replica_that_does_not_say_what_it_is_counts_until_a_write_is_in_doubt() {
 
     client.done(&WRITE_FOR_NEWER_SERVERS);
     assert_eq!(client.integer(&["WAIT", "1", "100"]), 0);
-    assert!(primary.info("excluded_replica0").contains("state=may_lack_key,db=0,key=session,"));
+    assert!(primary.info("excluded_replica0").contains("cause=Redis 7.0 (assumed unless compatible-with"));
+    assert_eq!(operator.integer(&["EXISTS", "session"]), 0);
     eventually(
         "writes are refused",
         || matches!(client.ask(&["INCR", "writes"]), Value::Error(error) if error.starts_with("NOREPLICAS")),
     );
 
-    client.done(&["CONFIG", "SET", "min-replicas-to-write", "0", "compatible-with", "redis-7.0"]);
+    client.done(&["CONFIG", "SET", "min-replicas-to-write", "0"]);
     client.done(&["DEL", "session"]);
-    client.done(&["CLIENT", "KILL", "TYPE", "replica"]);
     assert_eq!(acknowledgements(&primary, "0"), 1);
-    assert_eq!(primary.info("sync_full"), "2", "only a full sync shows that it has everything");
+    assert_eq!(operator.text(&["GET", "writes"]), primary.client().text(&["GET", "writes"]));
 }
 
 /// Redis would end if it got this library in a full sync.
@@ -91,7 +89,10 @@ fn a_replica_gets_no_dataset_with_a_library_that_it_cannot_load() {
     let mut replica =
         Server::start(Program::Redis, &["--replicaof", "127.0.0.1", &primary.port().to_string()]);
     eventually("the replica waits", || {
-        primary.client().info("excluded_replica0").is_some_and(|text| text.contains("key=valkeys,"))
+        primary
+            .client()
+            .info("excluded_replica0")
+            .is_some_and(|text| text.contains("no Lua table named server"))
     });
 
     primary.client().done(&["FUNCTION", "DELETE", "valkeys"]);
@@ -130,7 +131,7 @@ fn a_replica_in_a_cluster_gets_no_write_to_a_database_that_it_lacks() {
     client.done(&["SELECT", "1"]);
     client.done(&["SET", "key", "of 1"]);
     assert_eq!(client.integer(&["WAIT", "1", "100"]), 0);
-    eventually("INFO names the key", || primary.info("excluded_replica0").contains("db=1,key=key,"));
+    eventually("INFO names the database", || primary.info("excluded_replica0").contains("db=1,"));
     let mut reader = replica.client();
     reader.done(&["READONLY"]);
     assert_eq!(reader.text(&["GET", "key"]).as_deref(), Some("of 0"));
@@ -140,14 +141,22 @@ fn a_replica_in_a_cluster_gets_no_write_to_a_database_that_it_lacks() {
 #[ignore = "needs redis-server"]
 fn a_replica_gets_no_write_beyond_its_number_of_databases() {
     Program::Redis.require();
-    let primary = Server::squall(&["--databases", "32"]);
-    let replica = Server::start(Program::Redis, &[]);
-    follow(&replica, &primary);
-    let mut client = primary.client();
-    for (db, acknowledging, timeout_ms) in [("15", 1, "0"), ("16", 0, "100")] {
-        client.done(&["SELECT", db]);
-        client.done(&["SET", "key", db]);
-        assert_eq!(client.integer(&["WAIT", "1", timeout_ms]), acknowledging, "database {db}");
+    // The second user has only the rights that Redis documents for replication, so it cannot ask for the number.
+    for rights in ["+@all", "+psync +replconf +ping"] {
+        let user = format!("--user copy on >secret {rights}");
+        let login = [&user, "--masteruser", "copy", "--masterauth", "secret"];
+        let primary = Server::squall(&[&["--databases", "32"], &login[..]].concat());
+        let replica = Server::start(Program::Redis, &login[1..]);
+        let rules: Vec<&str> = user.split(' ').skip(1).collect();
+        replica.client().done(&[&["ACL", "SETUSER"], &rules[..]].concat());
+        follow(&replica, &primary);
+        let mut client = primary.client();
+        for (db, acknowledging, timeout_ms) in [("15", 1, "0"), ("16", 0, "100")] {
+            client.done(&["SELECT", db]);
+            client.done(&["SET", "key", db]);
+            assert_eq!(client.integer(&["WAIT", "1", timeout_ms]), acknowledging, "{rights}, database {db}");
+        }
+        assert_eq!(replica.client().done(&["ACL", "LOG"]), Value::Array(Vec::new()), "{rights}");
     }
 }
 

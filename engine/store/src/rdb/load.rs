@@ -177,7 +177,10 @@ impl Loader {
         }
         input.advance(consumed);
         match error {
-            None => Ok(Loading::Done(std::mem::take(&mut self.loaded))),
+            None => {
+                self.loaded.aux.settle_author();
+                Ok(Loading::Done(std::mem::take(&mut self.loaded)))
+            }
             Some(ReadError::NeedBytes(bytes)) => {
                 self.bytes_needed = bytes;
                 self.unfinished_key = self.key_at(input);

@@ -52,7 +52,22 @@ pub struct Attachments {
     pub graphs: Graphs,
     /// What a site keeps beside its keys. Only Squall writes these fields.
     pub site: LongFields,
+    pub author: Author,
 }
+
+/// The server whose commands follow a snapshot, in a log or in the replication stream. A few commands have different
+/// effects in different servers, and a replay has to give them their author's. Squall writes only forms on which all agree,
+/// so its snapshots name the author of the dataset that it has loaded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Author {
+    /// Squall, or Redis before 8.
+    #[default]
+    Other,
+    Redis8,
+    Valkey,
+}
+
+const AUTHORS: [(Author, &[u8]); 2] = [(Author::Redis8, b"redis-8"), (Author::Valkey, b"valkey")];
 
 /// A position in the replication stream.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -95,6 +110,9 @@ impl Aux {
         for command in &self.attachments.indexes {
             put_aux(out, b"squall-index", &joined(command));
         }
+        if let Some((_, name)) = AUTHORS.iter().find(|(author, _)| *author == self.attachments.author) {
+            put_aux(out, b"squall-author", name);
+        }
         put_aux(out, b"aof-base", if self.aof_base { b"1" } else { b"0" });
     }
 
@@ -113,7 +131,12 @@ impl Aux {
         let text = || String::from_utf8_lossy(value).into_owned();
         let number = || parse_i64(value).and_then(|n| u64::try_from(n).ok());
         match name {
-            b"redis-ver" | b"valkey-ver" => self.server_version = text(),
+            b"redis-ver" => self.server_version = text(),
+            b"valkey-ver" => (self.server_version, self.attachments.author) = (text(), Author::Valkey),
+            b"squall-author" => {
+                let found = AUTHORS.iter().find(|(_, name)| *name == value);
+                self.attachments.author = found.map_or(Author::Other, |(author, _)| *author);
+            }
             b"ctime" => self.created_s = number().unwrap_or(0),
             b"used-mem" => self.used_memory_bytes = number().unwrap_or(0),
             b"aof-base" | b"aof-preamble" => self.aof_base = value == b"1",
@@ -130,6 +153,14 @@ impl Aux {
             b"squall-lineage" => self.dataset_id = Some(text()),
             b"squall-hash-seed" => self.hash_seed = u64::from_str_radix(&text(), 16).ok(),
             _ => {}
+        }
+    }
+
+    /// To be called after the last field. Squall names a version of Redis too, which only its own fields reveal.
+    pub(super) fn settle_author(&mut self) {
+        let major = self.server_version.split('.').next().and_then(|major| major.parse::<u32>().ok());
+        if !self.is_written_by_squall() && self.attachments.author == Author::Other && major >= Some(8) {
+            self.attachments.author = Author::Redis8;
         }
     }
 

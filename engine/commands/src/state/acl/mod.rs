@@ -282,7 +282,7 @@ impl Acl {
         session.user == own.as_bytes() || self.may_run(session, &[b"group", b"add", b"member:1"])
     }
 
-    pub(crate) fn may_run(&self, session: &Session, words: &[&[u8]]) -> bool {
+    pub fn may_run(&self, session: &Session, words: &[&[u8]]) -> bool {
         self.may_execute(session, OwnedArgs::from_slices(words).as_args()) == Some(true)
     }
 

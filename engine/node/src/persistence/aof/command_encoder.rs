@@ -103,7 +103,7 @@ fn put_position(id: &str, offset: Option<u64>, commands: &mut BytesMut) {
 /// Writes the commands that restore functions, indexes and slot migrations. The records of a consensus group
 /// are left out because `group.conf` has them. A site never writes a base as commands.
 fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
-    let Attachments { functions, slot_migrations, group_records: _, site: _, indexes, graphs: _ } =
+    let Attachments { functions, slot_migrations, group_records: _, site: _, indexes, graphs: _, author: _ } =
         attachments;
     for code in functions {
         put(commands, &[b"FUNCTION", b"LOAD", code]);
@@ -136,6 +136,7 @@ mod tests {
             group_records: Vec::new(),
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec()]],
             graphs: Default::default(),
+            author: Default::default(),
         };
         let aux = Aux { attachments, ..Aux::default() };
         let mut encoder = CommandEncoder::beginning(Keyspace::new(1, 0, Partitioning::ByHash), &aux);

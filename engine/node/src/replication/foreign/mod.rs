@@ -14,9 +14,8 @@
 //!
 //! # A replica that does not answer
 //!
-//! It may be a tool, or be behind a firewall, and understand everything. So it is sent everything. But from the first write that
-//! the oldest such server would skip, it is not counted until its next full sync. An operator who knows better names it with
-//! `compatible-with`.
+//! It is taken for the oldest release that has its handshake, without modules, unless `compatible-with` names it. A doubt
+//! about what it has applied would have to outlast restarts and failovers, so it is never sent anything doubtful.
 
 mod question;
 mod screen;
@@ -29,7 +28,7 @@ use squall_commands::administration::info::InfoFields;
 use squall_commands::readers::{Obstacle, Reader, configured_dialect};
 use squall_commands::{Engine, Session};
 use squall_replication::{DatasetFormat, ReplicaKey, SyncRequest};
-use squall_store::rdb::{Dialect, Feature, Features, UnreadableKey};
+use squall_store::rdb::{Dialect, UnreadableKey};
 
 use self::question::Question;
 use self::screen::StreamReader;
@@ -45,8 +44,6 @@ const PAUSE_BYTES_PER_SECOND: u64 = 10 << 20;
 const EXCLUSIONS_MAX: usize = 100;
 /// An exclusion is shown in INFO for this long after its replica has gone.
 const SHOWN_AFTER_LEAVING: Nanos = Nanos::from_secs(60);
-/// How many bytes of a key the log and INFO show.
-const KEY_BYTES_SHOWN_MAX: usize = 200;
 
 #[derive(Default)]
 pub(super) struct ForeignReplicas {
@@ -79,36 +76,25 @@ enum Stage {
 #[derive(Clone, Copy)]
 struct Identity {
     reader: Reader,
-    /// False if the replica may understand more than `reader` does.
-    is_certain: bool,
     dialect: Dialect,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 struct Format {
     dialect: Dialect,
-    /// Whether a key that needs what the dialect lacks aborts the transfer.
-    is_certain: bool,
+    /// Whether a key that needs what the dialect lacks aborts the transfer. Squall reads every key.
+    is_foreign: bool,
 }
 
 /// Why a replica does not count.
 struct Exclusion {
     obstacle: Obstacle,
-    kind: ExclusionKind,
     /// The next full sync begins no earlier.
     retry_at: Mono,
     /// When the replica was last connected.
     last_seen: Mono,
     /// Whether the replica has had a full sync since, so that only `retry_at` and `last_seen` still matter.
     is_over: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ExclusionKind {
-    /// It cannot apply a write or load a key, and was not sent that.
-    Lack,
-    /// It has been sent a write that it may have skipped.
-    Doubt,
 }
 
 impl ForeignReplicas {
@@ -137,13 +123,7 @@ impl ForeignReplicas {
     }
 
     /// Records why a replica does not count, and returns the text for the log.
-    fn exclude(
-        &mut self,
-        engine: &Engine,
-        address: &Address,
-        kind: ExclusionKind,
-        obstacle: Obstacle,
-    ) -> String {
+    fn exclude(&mut self, engine: &Engine, address: &Address, obstacle: Obstacle) -> String {
         let now = engine.data.now.mono;
         let is_repeated = self.exclusions.contains_key(address);
         let seconds = engine.data.keyspace.memory_bytes() as u64 / PAUSE_BYTES_PER_SECOND;
@@ -153,18 +133,18 @@ impl ForeignReplicas {
             let oldest = oldest.map(|(address, _)| address.clone()).expect("there are many");
             self.exclusions.remove(&oldest);
         }
-        let text =
-            format!("the key \"{}\" in database {}: {}", shown(&obstacle.key), obstacle.db, obstacle.cause);
+        // The key stays out of the log and INFO, because names such as those of sessions can be secrets.
+        let text = format!("database {}: {}", obstacle.db, obstacle.cause);
         self.exclusions
-            .insert(address.clone(), Exclusion { obstacle, kind, retry_at, last_seen: now, is_over: false });
+            .insert(address.clone(), Exclusion { obstacle, retry_at, last_seen: now, is_over: false });
         text
     }
 
     /// Excludes a replica that cannot load the dataset, and returns the reason for the log.
     fn withhold_dataset(&mut self, engine: &Engine, address: &Address, obstacle: Obstacle) -> String {
-        let what = self.exclude(engine, address, ExclusionKind::Lack, obstacle);
+        let what = self.exclude(engine, address, obstacle);
         format!(
-            "it cannot load {what}. It gets no dataset until such keys are gone, which COMPATIBILITY lists"
+            "it cannot load {what}. It keeps its data, and gets no dataset while that is so. COMPATIBILITY lists the keys"
         )
     }
 
@@ -176,10 +156,8 @@ impl ForeignReplicas {
         };
         for (number, (address, exclusion)) in self.exclusions.iter().filter(is_shown).enumerate() {
             let Address { host, port } = address;
-            let Obstacle { db, key, cause } = &exclusion.obstacle;
-            let state = if exclusion.kind == ExclusionKind::Doubt { "may_lack_key" } else { "lacks_key" };
-            let value =
-                format!("ip={host},port={port},state={state},db={db},key={},cause={cause}", shown(key));
+            let Obstacle { db, cause, .. } = &exclusion.obstacle;
+            let value = format!("ip={host},port={port},state=lacks_key,db={db},cause={cause}");
             fields.add(&format!("excluded_replica{number}"), value);
         }
     }
@@ -206,7 +184,7 @@ impl Replication {
         }
         self.forget_foreign_replica(engine, effects, key);
         let address = introduction.address.clone();
-        let lacks_key = self.foreign.exclusion_of(&address).is_some_and(|it| it.kind == ExclusionKind::Lack);
+        let lacks_key = self.foreign.exclusion_of(&address).is_some();
         let question = Question::ask(engine, effects, session, introduction);
         self.primary.set_format(key, None);
         self.primary.set_screened(key, true);
@@ -221,7 +199,7 @@ impl Replication {
     }
 
     fn admit_squall(&mut self, key: ReplicaKey) {
-        let format = self.foreign.number_of(Format { dialect: Dialect::COMMON, is_certain: false });
+        let format = self.foreign.number_of(Format { dialect: Dialect::COMMON, is_foreign: false });
         self.primary.set_format(key, Some(format));
         self.primary.set_screened(key, false);
     }
@@ -269,9 +247,8 @@ impl Replication {
                     if sent.is_none() && self.must_wait(engine, effects, key, identity) {
                         return Some(now + REVIEW_PERIOD);
                     }
-                    let format = self
-                        .foreign
-                        .number_of(Format { dialect: identity.dialect, is_certain: identity.is_certain });
+                    let format =
+                        self.foreign.number_of(Format { dialect: identity.dialect, is_foreign: true });
                     self.primary.set_format(key, Some(format));
                     self.foreign.replicas.get_mut(&key)?.stage = Stage::Admitted(identity);
                 }
@@ -286,7 +263,7 @@ impl Replication {
                     }
                     let reader = StreamReader::starting_at(sent?, self.selected_database(engine));
                     self.foreign.replicas.get_mut(&key)?.stage = Stage::Streaming(identity, Box::new(reader));
-                    self.begin_stream(engine, effects, key, identity);
+                    self.begin_stream(engine, effects, key);
                 }
                 Stage::Streaming(..) => return self.screen_stream(engine, effects, key).then_some(now),
             }
@@ -303,10 +280,8 @@ impl Replication {
     ) -> bool {
         let address = self.foreign.replicas[&key].address.clone();
         if let Some(obstacle) = identity.obstacle(engine) {
-            let is_known = self
-                .foreign
-                .exclusion_of(&address)
-                .is_some_and(|it| it.obstacle.cause == obstacle.cause && !it.obstacle.key.is_empty());
+            let is_known =
+                self.foreign.exclusion_of(&address).is_some_and(|it| it.obstacle.cause == obstacle.cause);
             if !is_known {
                 let reason = self.foreign.withhold_dataset(engine, &address, obstacle);
                 effects.warning(format!("replica {address} waits: {reason}"));
@@ -317,11 +292,11 @@ impl Replication {
         let entry = engine.data.keyspace.db(exclusion.obstacle.db).lookup(&exclusion.obstacle.key);
         let is_unreadable =
             entry.is_some_and(|entry| identity.dialect.lacks.first_needed_by(entry).is_some());
-        identity.is_certain && (is_unreadable || engine.data.now.mono < exclusion.retry_at)
+        is_unreadable || engine.data.now.mono < exclusion.retry_at
     }
 
     /// Settles the exclusion of a replica that begins to read the stream.
-    fn begin_stream(&mut self, engine: &Engine, effects: &mut Effects, key: ReplicaKey, identity: Identity) {
+    fn begin_stream(&mut self, engine: &Engine, effects: &mut Effects, key: ReplicaKey) {
         let replica = &self.foreign.replicas[&key];
         let Some(exclusion) = self.foreign.exclusions.get_mut(&replica.address).filter(|it| !it.is_over)
         else {
@@ -330,13 +305,9 @@ impl Replication {
         if replica.needs_dataset {
             exclusion.is_over = true;
             effects.notice(format!("replica {} has all keys again, and counts", replica.address));
-        } else if identity.is_certain {
-            // Only a dataset can show what it has made of the doubtful write.
-            exclusion.kind = ExclusionKind::Lack;
-            self.primary.disconnect(key, "it may have skipped a write, so it needs a full sync");
-            self.forget_foreign_replica(engine, effects, key);
         } else {
-            self.primary.stop_counting(key);
+            self.primary.disconnect(key, "it lacks a write, so it needs a full sync");
+            self.forget_foreign_replica(engine, effects, key);
         }
     }
 
@@ -345,7 +316,7 @@ impl Replication {
         let Some(UnreadableKey { db, key, feature }) = engine.data.keyspace.unreadable_key() else {
             return false;
         };
-        if !self.foreign.format(format).is_some_and(|format| format.is_certain) {
+        if !self.foreign.format(format).is_some_and(|format| format.is_foreign) {
             return false;
         }
         for receiver in self.primary.receiving_replicas().collect::<Vec<_>>() {
@@ -366,25 +337,11 @@ impl Replication {
 
 impl Identity {
     fn known(reader: Reader) -> Identity {
-        Identity { reader, is_certain: true, dialect: reader.dialect() }
+        Identity { reader, dialect: reader.dialect() }
     }
 
-    /// A library or a database that the replica is certain not to load.
+    /// What keeps the replica from loading the dataset, apart from the values of keys.
     fn obstacle(self, engine: &Engine) -> Option<Obstacle> {
-        self.reader.obstacles_beside_values(engine).into_iter().next().filter(|_| self.is_certain)
+        self.reader.obstacles_beside_values(engine).into_iter().next()
     }
-
-    /// A replica that understands at least what `reader` does. Its dataset has every key.
-    fn at_least(reader: Reader, dialect: Dialect) -> Identity {
-        let lacks: Features =
-            dialect.lacks.iter().filter(|feature| *feature == Feature::ConsumerActivity).collect();
-        Identity { reader, is_certain: false, dialect: Dialect { lacks, ..dialect } }
-    }
-}
-
-/// A key as the log and INFO show it. Commas and equals signs would divide the fields of INFO.
-fn shown(key: &[u8]) -> String {
-    let text = key[..key.len().min(KEY_BYTES_SHOWN_MAX)].escape_ascii().to_string();
-    let rest = if key.len() > KEY_BYTES_SHOWN_MAX { "..." } else { "" };
-    text.replace(',', "\\x2c").replace('=', "\\x3d") + rest
 }

@@ -7,10 +7,11 @@ use std::net::IpAddr;
 use bytes::BytesMut;
 use squall_base::{Address, host_of};
 use squall_clock::{Mono, Nanos};
-use squall_commands::readers::{DATABASES, HELLO, Reader, configured_dialect};
+use squall_commands::readers::{DATABASES, HELLO, Reader};
 use squall_commands::{Engine, Session};
 use squall_replication::{Introduction, ReplicaKey};
 use squall_resp::Value;
+use squall_store::rdb::Dialect;
 
 use super::{Identity, Stage};
 use crate::effect::{Effects, LinkId};
@@ -48,9 +49,14 @@ impl Question {
         let may_log_in = session.user == user.as_bytes();
         let mut link =
             PeerLink::connect(engine, effects, Purpose::Replica { may_log_in }, Address::new(host, port));
-        link.command(effects, DATABASES.into_iter());
+        // The replica most likely gives that user the same rights as this server does. A refused command would get an
+        // entry in its ACL LOG, which can raise an alert.
+        let asks_for_databases = !may_log_in || engine.acl.may_run(session, &DATABASES);
+        if asks_for_databases {
+            link.command(effects, DATABASES.into_iter());
+        }
         link.command(effects, HELLO.into_iter());
-        link.expect_replies(2, engine.data.now.mono);
+        link.expect_replies(1 + usize::from(asks_for_databases), engine.data.now.mono);
         Question { introduction, link: Some(link), databases: Value::Null }
     }
 
@@ -135,7 +141,7 @@ impl Replication {
         question.close(effects);
         let Introduction { address, version, has_rdb_channel, .. } = &question.introduction;
         let announced = version.as_deref().and_then(Reader::valkey);
-        let mut identity = match (answer.and_then(|reply| reader_in(&reply)), announced) {
+        let mut identity = match (answer.and_then(|reply| reader_in(engine, &reply)), announced) {
             // The first builds of Squall could not rewind. No other server names a version and claims to be Redis 8.
             (Ok(reader), Some(_)) if reader.claims_redis_8() => {
                 self.foreign.replicas.remove(&key);
@@ -146,31 +152,31 @@ impl Replication {
             (Ok(reader), None) => Identity::known(reader),
             (Err(reason), _) => {
                 let identity = assume(engine, announced, *has_rdb_channel);
-                let advice = match identity.is_certain {
-                    true => "as compatible-with says",
-                    false => {
-                        "or later. Name it with compatible-with, or let it answer HELLO with masteruser and masterauth"
-                    }
-                };
-                let reader = identity.reader;
-                effects.warning(format!("replica {address} cannot be asked what it is ({reason}). It is taken for {reader}, {advice}"));
+                effects.warning(format!(
+                    "replica {address} cannot be asked what it is ({reason}). Let it answer HELLO with masteruser and \
+                     masterauth, or name it with compatible-with"
+                ));
                 identity
             }
         };
         identity.reader =
             identity.reader.with_databases_in(&question.databases, engine.config.cluster_enabled);
-        if identity.is_certain {
-            effects.notice(format!("replica {address} gets the forms and commands of {}", identity.reader));
-        }
+        effects.notice(format!("replica {address} gets the forms and commands of {}", identity.reader));
         replica.stage = Stage::Held(identity);
     }
 }
 
-fn reader_in(reply: &Value) -> Result<Reader, String> {
+fn reader_in(engine: &Engine, reply: &Value) -> Result<Reader, String> {
     match (Reader::of_hello(reply), reply) {
         (Some(greeting), _) if greeting.is_replica => Ok(greeting.reader),
         // Where ports are mapped, the announced one may lead to any server of that machine, even to this one.
         (Some(_), _) => Err("a primary answers at its port".to_owned()),
+        // HELLO may also have been renamed, which the operator can say by naming the release.
+        (None, Value::Error(error))
+            if error.starts_with("ERR unknown command") && Reader::named_in(&engine.config).is_none() =>
+        {
+            Ok(Reader::redis_5().assumed())
+        }
         (None, Value::Error(error)) => Err(format!("{:.80}", error.escape_default().to_string())),
         (None, _) => Err("it is neither Redis nor Valkey".to_owned()),
     }
@@ -181,10 +187,12 @@ fn assume(engine: &Engine, announced: Option<Reader>, has_rdb_channel: bool) -> 
     match (Reader::named_in(&engine.config), announced) {
         (Some(named), None) => Identity::known(named),
         (Some(named), Some(valkey)) if named == valkey => Identity::known(valkey),
-        (_, Some(valkey)) => Identity::at_least(valkey, valkey.dialect()),
+        (_, Some(valkey)) => Identity::known(valkey.assumed()),
         (None, None) => {
             let oldest = if has_rdb_channel { Reader::oldest_redis_8() } else { Reader::oldest_redis() };
-            Identity::at_least(oldest, configured_dialect(&engine.config))
+            // Later releases need another form of three rare lengths, which only the operator can know.
+            let pads_listpacks = engine.config.rdb_listpack_padding;
+            Identity { reader: oldest.assumed(), dialect: Dialect { pads_listpacks, ..oldest.dialect() } }
         }
     }
 }

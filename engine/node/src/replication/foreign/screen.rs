@@ -7,7 +7,7 @@ use squall_commands::{Engine, database_selected_by};
 use squall_replication::{ReplOffset, ReplicaKey};
 use squall_resp::{Limits, Parsed, RequestParser};
 
-use super::{ExclusionKind, Stage};
+use super::Stage;
 use crate::effect::Effects;
 use crate::replication::Replication;
 use crate::slice;
@@ -25,14 +25,12 @@ pub(super) struct StreamReader {
     /// The database that is selected at `parsed`. Before the first SELECT, it is the one at the end of the stream.
     db: usize,
     is_in_transaction: bool,
-    /// Whether the replica has been sent a write that it may have skipped.
-    is_doubted: bool,
 }
 
 impl StreamReader {
     pub fn starting_at(offset: ReplOffset, db: usize) -> StreamReader {
         let (parser, input) = (RequestParser::new(), BytesMut::new());
-        StreamReader { parser, input, parsed: offset, db, is_in_transaction: false, is_doubted: false }
+        StreamReader { parser, input, parsed: offset, db, is_in_transaction: false }
     }
 
     fn end(&self) -> ReplOffset {
@@ -80,23 +78,22 @@ impl Replication {
                     None => identity.reader.judge(args),
                 };
             match verdict {
-                Verdict::Dispensable if identity.is_certain && consumed >= PADDING_BYTES_MIN => {
+                Verdict::Dispensable if consumed >= PADDING_BYTES_MIN => {
                     self.primary.substitute(key, stream.parsed, padding_of(consumed));
                 }
                 // An unknown command makes the replica skip its whole transaction.
-                Verdict::Dispensable if stream.is_in_transaction && !stream.is_doubted => {
+                Verdict::Dispensable if stream.is_in_transaction => {
                     let cause = format!("{} has no command {}", identity.reader, name.escape_ascii());
                     failure = Some(Obstacle { db: stream.db, key: Vec::new(), cause });
                 }
-                Verdict::Fails { key, cause } if !stream.is_doubted => {
+                Verdict::Fails { key, cause } => {
                     failure = Some(Obstacle { db: stream.db, key: key.unwrap_or_default(), cause });
                 }
-                Verdict::Applies | Verdict::Dispensable | Verdict::Fails { .. } => {}
+                Verdict::Applies | Verdict::Dispensable => {}
             }
-            if failure.is_some() && identity.is_certain {
+            if failure.is_some() {
                 break;
             }
-            stream.is_doubted |= failure.is_some();
             stream.input.advance(consumed);
             stream.parsed.0 += consumed as u64;
             if !stream.is_in_transaction {
@@ -109,19 +106,10 @@ impl Replication {
         let has_more = stream.end() < stream_end;
         let Some(obstacle) = failure else { return has_more };
         let address = replica.address.clone();
-        if identity.is_certain {
-            let what = self.foreign.exclude(engine, &address, ExclusionKind::Lack, obstacle);
-            self.primary.disconnect(key, &format!("it cannot apply a write to {what}. It needs a full sync"));
-            self.forget_foreign_replica(engine, effects, key);
-            return false;
-        }
-        let what = self.foreign.exclude(engine, &address, ExclusionKind::Doubt, obstacle);
-        effects.warning(format!(
-            "replica {address} may skip a write to {what}. WAIT and min-replicas-to-write leave it out until its next full \
-             sync. If it is a later release, name it with compatible-with, and send CLIENT KILL TYPE replica"
-        ));
-        self.primary.stop_counting(key);
-        has_more
+        let what = self.foreign.exclude(engine, &address, obstacle);
+        self.primary.disconnect(key, &format!("it cannot apply a write to {what}. It needs a full sync"));
+        self.forget_foreign_replica(engine, effects, key);
+        false
     }
 }
 

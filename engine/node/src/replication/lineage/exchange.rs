@@ -58,7 +58,7 @@ impl Replication {
     fn question_of_replica(&self, engine: &Engine) -> Option<Report> {
         let link = self.upstream.link().filter(|_| is_plain(engine))?;
         let abandoned = self.decisions.abandoned_data;
-        let has_nothing_to_keep = engine.data.keyspace.is_empty()
+        let has_nothing_to_keep = !engine.has_data()
             || !engine.config.replica_keep_dataset
             || abandoned == Some(Abandoned::Dataset);
         // Files with writes that this server has given up once are no reason to refuse their dataset.

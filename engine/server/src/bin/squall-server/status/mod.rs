@@ -296,11 +296,9 @@ impl Page {
 
     fn excluded_replicas(&mut self, info: Info<'_>) {
         for replica in info.numbered("excluded_replica") {
-            let [ip, port, state, db, key, cause] =
-                ["ip", "port", "state", "db", "key", "cause"].map(|name| part_of(replica, name));
-            let lacks = if state == "lacks_key" { "lacks" } else { "may lack" };
+            let [ip, port, db, cause] = ["ip", "port", "db", "cause"].map(|name| part_of(replica, name));
             self.fault(format!(
-                "the replica {ip}:{port} does not count, because it {lacks} the key \"{key}\" in database {db}: {cause}"
+                "the replica {ip}:{port} does not count, because it lacks data of database {db}: {cause}"
             ));
         }
     }
