@@ -32,6 +32,8 @@ pub(crate) struct Session {
     pub channels: BTreeSet<Vec<u8>>,
     pub patterns: BTreeSet<Vec<u8>>,
     pub last_command: String,
+    /// The client has sent ACL LOAD, and its further requests wait until the file has been read.
+    pub awaits_users: bool,
 }
 
 impl Clients {
@@ -54,6 +56,7 @@ impl Clients {
             channels: BTreeSet::new(),
             patterns: BTreeSet::new(),
             last_command: String::new(),
+            awaits_users: false,
         };
         self.sessions.insert(id, session);
     }
@@ -62,6 +65,16 @@ impl Clients {
 impl Session {
     pub fn subscriptions(&self) -> usize {
         self.channels.len() + self.patterns.len()
+    }
+
+    /// Whether the session's user still exists, is switched on, and may have its subscriptions.
+    pub fn may_stay(&self, users: &Users) -> bool {
+        let Some(name) = &self.user else { return true };
+        users.get(name).is_some_and(|user| {
+            user.is_enabled()
+                && self.channels.iter().all(|channel| user.may_use_channel(channel, false))
+                && self.patterns.iter().all(|pattern| user.may_use_channel(pattern, true))
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The commands and subcommands of a sentinel, with their ACL categories and their numbers of arguments.
 //!
 //! A request is executed only if it has a row here, so no command can escape a rule such as `-@dangerous`.
+//! A command is closed to other machines without a password, unless its row is `public`.
 
 use self::Category::{Admin, Connection, Dangerous, Fast, PubSub, Slow};
 
@@ -35,6 +36,8 @@ pub(crate) struct Row {
     /// The name as ACL rules write it, such as `ping` or `client|kill`.
     pub name: &'static str,
     pub categories: &'static [Category],
+    /// Whether clients of other machines may send it without a password.
+    pub is_public: bool,
     /// The fewest and the most arguments after the name.
     arguments_min: usize,
     arguments_max: usize,
@@ -73,7 +76,17 @@ const fn row(
     arguments_max: usize,
     categories: &'static [Category],
 ) -> Row {
-    Row { name, categories, arguments_min, arguments_max }
+    Row { name, categories, is_public: false, arguments_min, arguments_max }
+}
+
+/// The row of a command that client libraries, monitoring or other sentinels need.
+const fn public(
+    name: &'static str,
+    arguments_min: usize,
+    arguments_max: usize,
+    categories: &'static [Category],
+) -> Row {
+    Row { is_public: true, ..row(name, arguments_min, arguments_max, categories) }
 }
 
 const ANY: usize = usize::MAX;
@@ -85,63 +98,64 @@ const SLOW_CONNECTION: &[Category] = &[Connection, Slow];
 const SUBSCRIPTION: &[Category] = &[PubSub, Slow];
 
 pub(crate) const ROWS: &[Row] = &[
-    row("acl", 1, ANY, &[Slow]),
-    row("acl|whoami", 0, 0, &[Slow]),
-    row("auth", 1, ANY, FAST_CONNECTION),
-    row("client", 1, ANY, &[Slow]),
-    row("client|getname", 0, 0, SLOW_CONNECTION),
-    row("client|id", 0, 0, SLOW_CONNECTION),
-    row("client|info", 0, 0, SLOW_CONNECTION),
+    public("acl", 1, ANY, &[Slow]),
+    row("acl|load", 0, 0, ADMINISTRATION),
+    public("acl|whoami", 0, 0, &[Slow]),
+    public("auth", 1, ANY, FAST_CONNECTION),
+    public("client", 1, ANY, &[Slow]),
+    public("client|getname", 0, 0, SLOW_CONNECTION),
+    public("client|id", 0, 0, SLOW_CONNECTION),
+    public("client|info", 0, 0, SLOW_CONNECTION),
     row("client|kill", 1, ANY, CLIENT_ADMINISTRATION),
     row("client|list", 0, ANY, CLIENT_ADMINISTRATION),
     row("client|no-evict", 1, 1, CLIENT_ADMINISTRATION),
-    row("client|no-touch", 1, 1, SLOW_CONNECTION),
-    row("client|setinfo", 2, 2, SLOW_CONNECTION),
-    row("client|setname", 1, 1, SLOW_CONNECTION),
-    row("command", 0, 0, SLOW_CONNECTION),
-    row("command|count", 0, 0, SLOW_CONNECTION),
-    row("command|docs", 0, ANY, SLOW_CONNECTION),
-    row("command|getkeys", 1, ANY, SLOW_CONNECTION),
-    row("command|getkeysandflags", 1, ANY, SLOW_CONNECTION),
-    row("command|help", 0, 0, SLOW_CONNECTION),
-    row("command|info", 0, ANY, SLOW_CONNECTION),
-    row("command|list", 0, ANY, SLOW_CONNECTION),
-    row("hello", 0, ANY, FAST_CONNECTION),
-    row("info", 0, ANY, &[Dangerous, Slow]),
-    row("ping", 0, ANY, FAST_CONNECTION),
-    row("psubscribe", 1, ANY, SUBSCRIPTION),
-    row("publish", 2, 2, &[Fast, PubSub]),
-    row("punsubscribe", 0, ANY, SUBSCRIPTION),
-    row("quit", 0, ANY, FAST_CONNECTION),
-    row("reset", 0, ANY, FAST_CONNECTION),
-    row("role", 0, 0, &[Admin, Dangerous, Fast]),
-    row("sentinel", 1, ANY, ADMINISTRATION),
-    row("sentinel|ckquorum", 1, 1, ADMINISTRATION),
+    public("client|no-touch", 1, 1, SLOW_CONNECTION),
+    public("client|setinfo", 2, 2, SLOW_CONNECTION),
+    public("client|setname", 1, 1, SLOW_CONNECTION),
+    public("command", 0, 0, SLOW_CONNECTION),
+    public("command|count", 0, 0, SLOW_CONNECTION),
+    public("command|docs", 0, ANY, SLOW_CONNECTION),
+    public("command|getkeys", 1, ANY, SLOW_CONNECTION),
+    public("command|getkeysandflags", 1, ANY, SLOW_CONNECTION),
+    public("command|help", 0, 0, SLOW_CONNECTION),
+    public("command|info", 0, ANY, SLOW_CONNECTION),
+    public("command|list", 0, ANY, SLOW_CONNECTION),
+    public("hello", 0, ANY, FAST_CONNECTION),
+    public("info", 0, ANY, &[Dangerous, Slow]),
+    public("ping", 0, ANY, FAST_CONNECTION),
+    public("psubscribe", 1, ANY, SUBSCRIPTION),
+    public("publish", 2, 2, &[Fast, PubSub]),
+    public("punsubscribe", 0, ANY, SUBSCRIPTION),
+    public("quit", 0, ANY, FAST_CONNECTION),
+    public("reset", 0, ANY, FAST_CONNECTION),
+    public("role", 0, 0, &[Admin, Dangerous, Fast]),
+    public("sentinel", 1, ANY, ADMINISTRATION),
+    public("sentinel|ckquorum", 1, 1, ADMINISTRATION),
     row("sentinel|config", 2, ANY, ADMINISTRATION),
     row("sentinel|debug", 0, ANY, ADMINISTRATION),
     row("sentinel|failover", 1, 2, ADMINISTRATION),
     row("sentinel|flushconfig", 0, 0, ADMINISTRATION),
-    row("sentinel|get-master-addr-by-name", 1, 1, ADMINISTRATION),
-    row("sentinel|get-primary-addr-by-name", 1, 1, ADMINISTRATION),
-    row("sentinel|help", 0, 0, ADMINISTRATION),
+    public("sentinel|get-master-addr-by-name", 1, 1, ADMINISTRATION),
+    public("sentinel|get-primary-addr-by-name", 1, 1, ADMINISTRATION),
+    public("sentinel|help", 0, 0, ADMINISTRATION),
     row("sentinel|info-cache", 1, ANY, ADMINISTRATION),
-    row("sentinel|is-master-down-by-addr", 4, 4, ADMINISTRATION),
-    row("sentinel|is-primary-down-by-addr", 4, 4, ADMINISTRATION),
-    row("sentinel|master", 1, 1, ADMINISTRATION),
-    row("sentinel|masters", 0, 0, ADMINISTRATION),
+    public("sentinel|is-master-down-by-addr", 4, 4, ADMINISTRATION),
+    public("sentinel|is-primary-down-by-addr", 4, 4, ADMINISTRATION),
+    public("sentinel|master", 1, 1, ADMINISTRATION),
+    public("sentinel|masters", 0, 0, ADMINISTRATION),
     row("sentinel|monitor", 4, 4, ADMINISTRATION),
-    row("sentinel|myid", 0, 0, ADMINISTRATION),
+    public("sentinel|myid", 0, 0, ADMINISTRATION),
     row("sentinel|pending-scripts", 0, 0, ADMINISTRATION),
-    row("sentinel|primaries", 0, 0, ADMINISTRATION),
-    row("sentinel|primary", 1, 1, ADMINISTRATION),
+    public("sentinel|primaries", 0, 0, ADMINISTRATION),
+    public("sentinel|primary", 1, 1, ADMINISTRATION),
     row("sentinel|remove", 1, 1, ADMINISTRATION),
-    row("sentinel|replicas", 1, 1, ADMINISTRATION),
+    public("sentinel|replicas", 1, 1, ADMINISTRATION),
     row("sentinel|reset", 1, 1, ADMINISTRATION),
-    row("sentinel|sentinels", 1, 1, ADMINISTRATION),
+    public("sentinel|sentinels", 1, 1, ADMINISTRATION),
     row("sentinel|set", 3, ANY, ADMINISTRATION),
     row("sentinel|simulate-failure", 0, ANY, ADMINISTRATION),
-    row("sentinel|slaves", 1, 1, ADMINISTRATION),
+    public("sentinel|slaves", 1, 1, ADMINISTRATION),
     row("shutdown", 0, ANY, ADMINISTRATION),
-    row("subscribe", 1, ANY, SUBSCRIPTION),
-    row("unsubscribe", 0, ANY, SUBSCRIPTION),
+    public("subscribe", 1, ANY, SUBSCRIPTION),
+    public("unsubscribe", 0, ANY, SUBSCRIPTION),
 ];

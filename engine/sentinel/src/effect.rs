@@ -32,6 +32,10 @@ pub enum Effect {
     WriteConfig {
         text: Bytes,
     },
+    /// Read `aclfile` for this client's ACL LOAD, then report `users_read`.
+    ReadUsers {
+        connection: ConnectionId,
+    },
     /// Run a program, then report `script_ended`.
     RunScript {
         script: ScriptId,
@@ -45,6 +49,10 @@ pub enum Effect {
     Log {
         level: LogLevel,
         message: String,
+    },
+    /// Leave out the lines of the log below this level from now on.
+    SetLogLevel {
+        level: LogLevel,
     },
     /// End the process.
     Exit {

@@ -54,5 +54,6 @@ mod votes;
 
 pub use config::{ConfigError, SentinelConfig, is_sentinel_line};
 pub use effect::{ConnectionId, Effect, ScriptEnd, ScriptId};
-pub use options::{Options, Timings};
+pub use options::{Options, RemoteAccess, Timings};
 pub use sentinel::Sentinel;
+pub use users::check_user_lines;

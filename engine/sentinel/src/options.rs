@@ -1,6 +1,18 @@
 //! What a sentinel is started with besides its file, and its periods.
 
+use squall_base::LogLevel;
 use squall_clock::Nanos;
+
+/// What a client on another machine may do without a password.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RemoteAccess {
+    /// `protected-mode yes`: while the user `default` has no password, such a client cannot connect.
+    Denied,
+    /// The default: it may look up primaries, subscribe to events, and send what sentinels send each other.
+    LookUp,
+    /// `protected-mode no`: it may also administer this sentinel.
+    Full,
+}
 
 /// What the driver knows from the general part of the configuration.
 #[derive(Clone, Debug)]
@@ -13,9 +25,17 @@ pub struct Options {
     pub password: String,
     /// The words of the `user` lines: a name and its rules.
     pub users: Vec<Vec<Vec<u8>>>,
-    /// Refuse clients from other machines while there is no password.
-    pub protected_mode: bool,
+    /// Whether the users come from an `aclfile`, which ACL LOAD reads again.
+    pub has_acl_file: bool,
+    /// `acl-pubsub-default`: whether a user without rules about channels may use all of them.
+    pub all_channels: bool,
+    pub remote_access: RemoteAccess,
+    /// The `rename-command` lines, in lower case: a name, and the new one, which is empty for a disabled command.
+    pub renamed_commands: Vec<(String, String)>,
     pub clients_max: usize,
+    /// `timeout`: how long a client without subscriptions may be idle.
+    pub idle_max: Option<Nanos>,
+    pub log_level: LogLevel,
     /// Path of the configuration file, for INFO.
     pub config_file: String,
     pub process_id: u32,
@@ -32,8 +52,13 @@ impl Default for Options {
             tls: false,
             password: String::new(),
             users: Vec::new(),
-            protected_mode: false,
+            has_acl_file: false,
+            all_channels: false,
+            remote_access: RemoteAccess::LookUp,
+            renamed_commands: Vec::new(),
             clients_max: 10_000,
+            idle_max: None,
+            log_level: LogLevel::Notice,
             config_file: String::new(),
             process_id: 0,
             commit: None,

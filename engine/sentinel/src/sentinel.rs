@@ -31,6 +31,8 @@ pub struct Sentinel {
     pub(crate) peers: Peers,
     /// The configuration file as it was written last.
     file: Bytes,
+    /// The settings that other files hold.
+    included: Vec<Vec<String>>,
     last_tick: Mono,
     /// The wall clock at the last tick.
     last_tick_unix_us: u64,
@@ -41,7 +43,7 @@ impl Sentinel {
     /// A sentinel with the memory that its file holds. An error if a `user` line is not valid.
     pub fn new(options: Options, mut config: SentinelConfig, now: Now) -> Result<Sentinel, String> {
         epoch::forget_impossible_epochs(&mut config);
-        let users = Users::new(&options.password, &options.users)?;
+        let users = Users::new(&options.password, &options.users, options.all_channels)?;
         let mut rng = ChaCha8Rng::from_seed(options.seed);
         let is_named = config.my_id.is_some();
         let my_id = config.my_id.unwrap_or_else(|| random_id(&mut rng));
@@ -72,6 +74,7 @@ impl Sentinel {
             replica_sets,
             peers,
             file,
+            included: config.included,
             last_tick: now.mono,
             last_tick_unix_us: now.unix_us,
             next_tick: now.mono,
@@ -197,6 +200,18 @@ impl Sentinel {
         self.end_turn();
     }
 
+    /// `aclfile` was read, or could not be: at the start, or for the ACL LOAD of a client. Returns why the users stay as
+    /// they were, if they do. Afterwards, `data` has to be called with what is left of that client's input.
+    pub fn users_read(
+        &mut self,
+        client: Option<ConnectionId>,
+        lines: Result<Vec<Vec<Vec<u8>>>, String>,
+        now: Now,
+    ) -> Result<(), String> {
+        self.core.now = now;
+        self.replace_users(client, lines)
+    }
+
     pub fn script_ended(&mut self, script: ScriptId, end: ScriptEnd, now: Now) {
         self.core.now = now;
         self.core.script_ended(script, end);
@@ -230,6 +245,11 @@ impl Sentinel {
         self.core.clients.sessions.get(&connection).is_some_and(|session| session.user.is_none())
     }
 
+    /// Whether the requests of this client wait for `users_read`.
+    pub fn is_waiting(&self, connection: ConnectionId) -> bool {
+        self.core.clients.sessions.get(&connection).is_some_and(|session| session.awaits_users)
+    }
+
     /// The address that clients are told for a replica set.
     pub fn primary_of(&self, replica_set: &str) -> Option<(String, u16)> {
         let replica_set = self.replica_sets.get(replica_set)?;
@@ -256,6 +276,7 @@ impl Sentinel {
             }
         }
         self.core.advance_scripts();
+        self.disconnect_idle_clients();
     }
 
     /// If this process did not run for a while, silence of others proves nothing: it only watches for some time.
@@ -375,7 +396,7 @@ impl Sentinel {
     /// Writes the configuration file if something in it has changed.
     fn end_turn(&mut self) {
         if self.core.begins_write() {
-            self.file = rewritten(&self.file, &self.core, &self.replica_sets, &self.peers);
+            self.file = rewritten(&self.file, &self.included, &self.core, &self.replica_sets, &self.peers);
             self.core.push(Effect::WriteConfig { text: self.file.clone() });
         }
     }

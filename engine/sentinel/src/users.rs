@@ -1,8 +1,9 @@
-//! Users of this sentinel: `requirepass` and `user` lines. Rules about keys mean nothing here, since there are none.
+//! Users of this sentinel: `requirepass`, and the `user` lines of its file or of `aclfile`. Rules about keys and databases
+//! restrict nothing here, since there are none.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use squall_base::password_hash;
+use squall_base::{glob_match, password_hash};
 
 use crate::command_table::{Category, ROWS, Row};
 
@@ -14,6 +15,13 @@ pub(crate) struct User {
     passwords: Vec<String>,
     /// The names of the commands and subcommands that the user may execute.
     commands: BTreeSet<&'static str>,
+    /// The patterns of the channels that the user may subscribe and publish to.
+    channels: Vec<Vec<u8>>,
+}
+
+/// Whether a sentinel can apply all rules of these `user` lines.
+pub fn check_user_lines(lines: &[Vec<Vec<u8>>]) -> Result<(), String> {
+    Users::new("", lines, false).map(drop)
 }
 
 pub(crate) struct Users(BTreeMap<Vec<u8>, User>);
@@ -25,15 +33,22 @@ impl User {
             needs_no_password: true,
             passwords: Vec::new(),
             commands: ROWS.iter().map(|row| row.name).collect(),
+            channels: vec![b"*".to_vec()],
         }
     }
 
-    fn without_permissions() -> User {
-        User { is_enabled: false, needs_no_password: false, passwords: Vec::new(), commands: BTreeSet::new() }
+    fn without_permissions(all_channels: bool) -> User {
+        User {
+            is_enabled: false,
+            needs_no_password: false,
+            passwords: Vec::new(),
+            commands: BTreeSet::new(),
+            channels: Vec::from_iter(all_channels.then(|| b"*".to_vec())),
+        }
     }
 
-    fn apply(&mut self, bytes: &[u8]) -> Result<(), String> {
-        let rule = &*String::from_utf8_lossy(bytes);
+    fn apply(&mut self, bytes: &[u8], all_channels: bool) -> Result<(), String> {
+        let rule = &*String::from_utf8_lossy(bytes).to_ascii_lowercase();
         let (mark, rest) = rule.split_at(rule.chars().next().map_or(0, char::len_utf8));
         match (rule, mark) {
             ("on", _) => self.is_enabled = true,
@@ -46,22 +61,31 @@ impl User {
                 self.needs_no_password = false;
                 self.passwords.clear();
             }
-            ("reset", _) => *self = User::without_permissions(),
+            ("reset", _) => *self = User::without_permissions(all_channels),
             ("allcommands", _) => self.set_commands("@all", true),
             ("nocommands", _) => self.set_commands("@all", false),
-            (
-                "allkeys" | "resetkeys" | "allchannels" | "resetchannels" | "sanitize-payload"
-                | "clearselectors",
-                _,
-            )
-            | ("skip-sanitize-payload", _)
-            | (_, "~" | "%" | "&") => {}
+            ("allchannels", _) => self.channels.push(b"*".to_vec()),
+            ("resetchannels", _) => self.channels.clear(),
+            ("allkeys" | "resetkeys" | "alldbs" | "clearselectors", _)
+            | ("sanitize-payload" | "skip-sanitize-payload", _)
+            | (_, "~" | "%") => {}
+            (_, "&") => self.channels.push(bytes[1..].to_vec()),
             (_, ">") => self.add_password(password_hash(&bytes[1..])),
-            (_, "#") if rest.len() == 64 => self.add_password(rest.to_ascii_lowercase()),
+            (_, "<") => self.remove_password(&password_hash(&bytes[1..])),
+            (_, "#") if rest.len() == 64 => self.add_password(rest.to_owned()),
+            (_, "!") => self.remove_password(rest),
+            // A misspelled `-sentinel|remove` would leave that subcommand allowed.
+            (_, "+" | "-") if rest.starts_with("sentinel|") && Row::named(rest).is_none() => {
+                return Err(format!("'{rule}' names no subcommand of SENTINEL"));
+            }
             (_, "+" | "-") => self.set_commands(rest, mark == "+"),
-            _ => return Err(format!("'{rule}' is no rule that a sentinel knows")),
+            _ => return Err(format!("'{rule}' is no rule that a sentinel can apply")),
         }
         Ok(())
+    }
+
+    fn remove_password(&mut self, hash: &str) {
+        self.passwords.retain(|known| known != hash);
     }
 
     fn add_password(&mut self, hash: String) {
@@ -72,7 +96,6 @@ impl User {
     /// Allows or forbids a category, a command with all its subcommands, or one subcommand. Commands and categories
     /// that only servers have change nothing.
     fn set_commands(&mut self, name: &str, is_allowed: bool) {
-        let name = name.to_ascii_lowercase();
         let is_named = |row: &&Row| match name.strip_prefix('@') {
             Some("all") => true,
             Some(category) => Category::named(category).is_some_and(|named| row.categories.contains(&named)),
@@ -90,10 +113,25 @@ impl User {
     pub fn may_execute(&self, row: &Row) -> bool {
         self.commands.contains(row.name)
     }
+
+    /// As at a server, a subscription to a pattern needs a rule with exactly this pattern.
+    pub fn may_use_channel(&self, channel: &[u8], is_pattern: bool) -> bool {
+        self.channels.iter().any(|known| {
+            known == b"*" || if is_pattern { known == channel } else { glob_match(known, channel) }
+        })
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled
+    }
+
+    pub fn needs_no_password(&self) -> bool {
+        self.needs_no_password
+    }
 }
 
 impl Users {
-    pub fn new(password: &str, lines: &[Vec<Vec<u8>>]) -> Result<Users, String> {
+    pub fn new(password: &str, lines: &[Vec<Vec<u8>>], all_channels: bool) -> Result<Users, String> {
         let mut default = User::unrestricted();
         if !password.is_empty() {
             default.add_password(password_hash(password.as_bytes()));
@@ -101,8 +139,8 @@ impl Users {
         let mut users = BTreeMap::from([(b"default".to_vec(), default)]);
         for line in lines {
             let (name, rules) = line.split_first().ok_or("a user needs a name")?;
-            let mut user = User::without_permissions();
-            let applied = rules.iter().try_for_each(|rule| user.apply(rule));
+            let mut user = User::without_permissions(all_channels);
+            let applied = rules.iter().try_for_each(|rule| user.apply(rule, all_channels));
             applied.map_err(|error| format!("user {}: {error}", String::from_utf8_lossy(name)))?;
             users.insert(name.to_owned(), user);
         }
@@ -136,12 +174,12 @@ mod tests {
     fn a_user_may_be_limited_to_some_commands() {
         let line = |text: &[u8]| [text.split(|byte| *byte == b' ').map(<[u8]>::to_vec).collect()];
         let lines = line(b"app on >secret ~* &* -@all +@connection +sentinel|get-master-addr-by-name");
-        let users = Users::new("", &lines).expect("the rules are known");
+        let users = Users::new("", &lines, false).expect("the rules are known");
         let user = users.get(b"app").expect("it was added");
         let may_execute = |name| user.may_execute(Row::named(name).expect("a sentinel has it"));
         assert!(may_execute("ping") && may_execute("sentinel|get-master-addr-by-name"));
         assert!(!may_execute("sentinel|failover") && !may_execute("shutdown"));
         assert!(users.credentials_match(b"app", b"secret") && !users.credentials_match(b"app", b"other"));
-        assert!(Users::new("", &line(b"app ?")).is_err());
+        assert!(check_user_lines(&line(b"app ?")).is_err());
     }
 }

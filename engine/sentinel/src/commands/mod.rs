@@ -1,15 +1,16 @@
 //! Commands of clients, and of other sentinels, which are clients as well.
 //!
-//! `session`: HELLO, AUTH, CLIENT, subscriptions; `sentinel_command`: SENTINEL; `status`: what it shows of servers and
-//! sentinels; `info`: INFO.
+//! `access`: who may connect, and who may send what; `session`: HELLO, AUTH, CLIENT, subscriptions; `sentinel_command`:
+//! SENTINEL; `status`: what it shows of servers and sentinels; `info`: INFO.
 
+mod access;
 mod info;
 mod sentinel_command;
 mod session;
 mod status;
 
 use bytes::BytesMut;
-use squall_base::{LogLevel, is_local};
+use squall_base::LogLevel;
 use squall_resp::{Limits, Output, Parsed, Protocol, Reply};
 
 use crate::clients::bytes_of;
@@ -20,9 +21,6 @@ use crate::sentinel::Sentinel;
 
 /// Version of Redis whose Sentinel this one resembles. Clients decide by it what they may use.
 const REDIS_VERSION: &str = "8.10.2";
-
-const PROTECTED: &str = "DENIED Sentinel is running in protected mode: only clients of this machine may connect, because \
-                         there is no password. Set 'requirepass', or 'protected-mode no', in its configuration file.";
 
 /// One request, and where its reply goes.
 pub(super) struct Call<'a> {
@@ -37,26 +35,15 @@ pub(super) struct Call<'a> {
 type Outcome = Result<(), String>;
 
 impl Sentinel {
-    pub(crate) fn client_opened(&mut self, connection: ConnectionId, peer: &str, local: &str) {
-        let clients = &mut self.core.clients;
-        let is_full = clients.sessions.len() >= self.core.options.clients_max;
-        clients.open(connection, peer.to_owned(), local.to_owned(), self.core.now.mono);
-        let is_protected = self.core.options.protected_mode && clients.users.default_needs_no_password();
-        let reason = match (is_full, is_protected && !is_local(peer)) {
-            (true, _) => "ERR max number of clients reached",
-            (_, true) => PROTECTED,
-            _ => return,
-        };
-        self.core.send(connection, format!("-{reason}\r\n").into_bytes().into(), false);
-        self.disconnect(connection);
-    }
-
     pub(crate) fn requests_arrived(&mut self, connection: ConnectionId, input: &mut BytesMut) {
         loop {
             let Some(session) = self.core.clients.sessions.get_mut(&connection) else {
                 input.clear();
                 return;
             };
+            if session.awaits_users {
+                return;
+            }
             let limits = if session.user.is_some() { Limits::default() } else { Limits::unauthenticated() };
             let consumed = match session.parser.parse(input, &limits) {
                 Ok(Parsed::Incomplete) => return,
@@ -86,7 +73,7 @@ impl Sentinel {
     fn execute(&mut self, client: ConnectionId, bytes: &[Vec<u8>]) {
         let texts: Vec<_> = bytes.iter().map(|word| String::from_utf8_lossy(word)).collect();
         let words: Vec<&str> = texts.iter().map(AsRef::as_ref).collect();
-        let row = find_row(&words);
+        let row = find_row(&words, &self.core.options.renamed_commands);
         let name = row.as_ref().map_or("NULL", |row| row.name);
         self.core.clients.commands += 1;
         let now = self.core.now.mono;
@@ -94,11 +81,10 @@ impl Sentinel {
         session.active_at = now;
         name.clone_into(&mut session.last_command);
         let protocol = session.protocol;
-        let user = session.user.clone();
         // Only a vote has to be on disk before the answer leaves.
         let is_vote = matches!(name, "sentinel|is-master-down-by-addr" | "sentinel|is-primary-down-by-addr");
         let mut output = Output::new();
-        let allowed = self.admit(user.as_deref(), row);
+        let allowed = self.admit(client, row, bytes);
         let call = Call { client, words: &words, bytes, reply: Reply::new(&mut output, protocol) };
         let outcome = allowed.and_then(|row| self.dispatch(row, call));
         if let Err(message) = outcome {
@@ -111,22 +97,6 @@ impl Sentinel {
         if name == "quit" {
             self.disconnect(client);
         }
-    }
-
-    /// Returns the row of a request that the user may execute. A client that has not logged in does not even learn
-    /// which commands exist.
-    fn admit(&self, user: Option<&[u8]>, row: Result<&'static Row, String>) -> Result<&'static Row, String> {
-        if row.as_ref().is_ok_and(|row| ["auth", "hello", "quit", "reset"].contains(&row.name)) {
-            return row;
-        }
-        let Some(user) = user else { return Err("NOAUTH Authentication required.".to_owned()) };
-        let row = row?;
-        let rules = self.core.clients.users.get(user);
-        if rules.is_some_and(|rules| rules.may_execute(row)) {
-            return Ok(row);
-        }
-        let user = String::from_utf8_lossy(user);
-        Err(format!("NOPERM User {user} has no permissions to run the '{}' command", row.name))
     }
 
     fn dispatch(&mut self, row: &Row, mut call: Call<'_>) -> Outcome {
@@ -153,6 +123,7 @@ impl Sentinel {
             "auth" => self.auth(call),
             "hello" => self.hello(call),
             "client" => self.client_command(subcommand, call),
+            "acl" if subcommand == "load" => self.acl_load(call),
             "acl" if subcommand == "whoami" => {
                 let user = self.core.clients.sessions[&call.client].user.clone();
                 call.reply.bulk(user.as_deref().unwrap_or(b"default"));
@@ -218,12 +189,26 @@ impl Sentinel {
 }
 
 /// The row of the request's command or subcommand. The error is the reply to a request that has none.
-fn find_row(words: &[&str]) -> Result<&'static Row, String> {
-    let command = Row::named(&words[0].to_ascii_lowercase()).filter(|row| row.subcommand().is_empty());
+fn find_row(words: &[&str], renamed: &[(String, String)]) -> Result<&'static Row, String> {
+    let name = words[0].to_ascii_lowercase();
+    let command =
+        original_name(&name, renamed).and_then(Row::named).filter(|row| row.subcommand().is_empty());
     let command = command.ok_or_else(|| unknown_command(words))?;
     let Some(subcommand) = words.get(1).filter(|_| command.has_subcommands()) else { return Ok(command) };
     let name = format!("{}|{}", command.name, subcommand.to_ascii_lowercase());
     Row::named(&name).ok_or_else(|| unknown_subcommand(words))
+}
+
+/// The name that a command had before the `rename-command` lines. `None` if they have taken this name away.
+fn original_name<'a>(mut name: &'a str, renamed: &'a [(String, String)]) -> Option<&'a str> {
+    for (former, new) in renamed.iter().rev() {
+        if new == name && !new.is_empty() {
+            name = former;
+        } else if former == name {
+            return None;
+        }
+    }
+    Some(name)
 }
 
 /// The options of a server's SHUTDOWN, none of which means anything here.

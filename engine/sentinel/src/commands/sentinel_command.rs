@@ -6,12 +6,21 @@ use super::status::{primary_fields, replica_fields, sentinel_fields, write_field
 use super::{Call, Outcome};
 use crate::config::{ReplicaSetConfig, SetError, Settings, is_replica_set_name};
 use crate::core::Crash;
+use crate::effect::Effect;
 use crate::failover::FailoverKind;
 use crate::replica_set::ReplicaSet;
 use crate::scripts::ScriptState;
 use crate::sentinel::Sentinel;
 
 const NO_REPLICA_SET: &str = "ERR No such master with that name";
+
+const LOG_LEVELS: [(&str, LogLevel); 5] = [
+    ("debug", LogLevel::Debug),
+    ("verbose", LogLevel::Verbose),
+    ("notice", LogLevel::Notice),
+    ("warning", LogLevel::Warning),
+    ("nothing", LogLevel::Nothing),
+];
 
 impl Sentinel {
     pub(super) fn sentinel_command(&mut self, subcommand: &str, mut call: Call<'_>) -> Outcome {
@@ -268,7 +277,9 @@ impl Sentinel {
                 let wanted: Vec<String> = values.iter().map(|word| word.to_ascii_lowercase()).collect();
                 let matches =
                     |name: &str| wanted.iter().any(|pattern| glob_match(pattern.as_bytes(), name.as_bytes()));
-                let list = self.core.globals.list();
+                let mut list = self.core.globals.list();
+                let level = LOG_LEVELS.iter().find(|(_, level)| *level == self.core.options.log_level);
+                list.extend(level.map(|(name, _)| ("loglevel", (*name).to_owned(), false)));
                 let found: Vec<_> = list.iter().filter(|(name, ..)| matches(name)).collect();
                 call.reply.map(found.len());
                 for (name, value, _) in found {
@@ -278,8 +289,17 @@ impl Sentinel {
             }
             "set" if !values.is_empty() && values.len().is_multiple_of(2) => {
                 let mut globals = self.core.globals.clone();
+                let mut level = self.core.options.log_level;
                 for pair in values.chunks(2) {
-                    globals.set(&pair[0].to_ascii_lowercase(), pair[1]).map_err(|error| match error {
+                    let outcome = match pair[0].to_ascii_lowercase().as_str() {
+                        "loglevel" => {
+                            let named =
+                                LOG_LEVELS.iter().find(|(name, _)| name.eq_ignore_ascii_case(pair[1]));
+                            named.map(|(_, named)| level = *named).ok_or(SetError::Invalid)
+                        }
+                        name => globals.set(name, pair[1]),
+                    };
+                    outcome.map_err(|error| match error {
                         SetError::Unknown => {
                             format!("ERR Invalid argument '{}' to SENTINEL CONFIG SET", pair[0])
                         }
@@ -289,6 +309,8 @@ impl Sentinel {
                     })?;
                 }
                 self.core.globals = globals;
+                self.core.options.log_level = level;
+                self.core.push(Effect::SetLogLevel { level });
                 self.core.changed();
                 call.reply.ok();
             }

@@ -10,7 +10,7 @@ use crate::sentinel::Sentinel;
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
 impl Sentinel {
-    fn session(&mut self, client: ConnectionId) -> &mut Session {
+    pub(super) fn session(&mut self, client: ConnectionId) -> &mut Session {
         self.core.clients.sessions.get_mut(&client).expect("a command comes from a connected client")
     }
 

@@ -16,6 +16,8 @@
 //! # replaced-primary <name> <host:port>
 //! ```
 //!
+//! Files that `include` names may hold settings, such as passwords, but nothing that the sentinel rewrites.
+//!
 //! `parse` reads it, `write` brings its lines up to date.
 
 mod parse;
@@ -43,6 +45,8 @@ pub(crate) fn is_restore_stamp(text: &str) -> bool {
 pub struct SentinelConfig {
     /// The text, for the parts that a rewrite keeps.
     pub(crate) text: Vec<u8>,
+    /// The words after `sentinel` in the lines of included files.
+    pub(crate) included: Vec<Vec<String>>,
     pub(crate) my_id: Option<String>,
     pub(crate) epoch: u64,
     pub(crate) globals: Globals,
@@ -85,6 +89,8 @@ impl ReplicaSetConfig {
 /// A line that is not understood.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigError {
+    /// The included file that has the line, or `None` for sentinel.conf itself.
+    pub file: Option<String>,
     pub line_number: usize,
     pub line: String,
     pub message: String,

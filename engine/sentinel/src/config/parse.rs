@@ -1,5 +1,7 @@
 //! Reads the `sentinel` lines of the file, in the forms of all releases since 2.8.
 
+use std::collections::BTreeSet;
+
 use squall_base::Address;
 use squall_resp::split_line;
 
@@ -8,8 +10,58 @@ use super::{
     Settings, is_restore_stamp, is_sentinel_line,
 };
 
+/// Returns the names and the texts of the files that the path of an `include` line matches.
+type Include<'a> = &'a mut dyn FnMut(&str) -> Vec<(String, Vec<u8>)>;
+
+/// A `sentinel` line, and where it stands.
+struct Line {
+    /// `None` for sentinel.conf itself.
+    file: Option<String>,
+    index: usize,
+    text: Vec<u8>,
+}
+
+impl Line {
+    fn error(&self, message: &str) -> ConfigError {
+        let text = String::from_utf8_lossy(self.text.trim_ascii());
+        let (line, message) = squall_base::without_secrets(&text, message);
+        ConfigError { file: self.file.clone(), line_number: self.index + 1, line, message }
+    }
+}
+
+/// The `sentinel` lines of a file, with those of an included file at the place of its `include`. A path is followed only
+/// once, so a file that includes itself comes to an end.
+fn sentinel_lines(
+    file: Option<&str>,
+    text: &[u8],
+    include: Include<'_>,
+    followed: &mut BTreeSet<String>,
+) -> Vec<Line> {
+    let mut lines = Vec::new();
+    for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
+        if is_sentinel_line(line) {
+            lines.push(Line { file: file.map(str::to_owned), index, text: line.to_vec() });
+        } else if let Some([directive, path]) = split(line).as_deref()
+            && directive.eq_ignore_ascii_case("include")
+            && followed.insert(path.clone())
+        {
+            for (name, text) in include(path) {
+                lines.extend(sentinel_lines(Some(&name), &text, include, followed));
+            }
+        }
+    }
+    lines
+}
+
+/// Whether the sentinel changes such a line by itself.
+fn is_memory(directive: &str) -> bool {
+    ["monitor", "myid"].contains(&directive)
+        || directive.ends_with("-epoch")
+        || directive.starts_with("known-")
+}
+
 impl SentinelConfig {
-    /// Reads a file. General parameters are ignored.
+    /// Reads a file. General parameters and `include` are ignored.
     pub fn parse(text: &[u8]) -> Result<SentinelConfig, ConfigError> {
         let (config, errors) = SentinelConfig::check(text);
         errors.into_iter().next().map_or(Ok(config), Err)
@@ -17,26 +69,32 @@ impl SentinelConfig {
 
     /// Reads the same, skips invalid lines, and returns all errors.
     pub fn check(text: &[u8]) -> (SentinelConfig, Vec<ConfigError>) {
+        SentinelConfig::check_with_includes(text, &mut |_| Vec::new())
+    }
+
+    /// The same, with the `sentinel` lines of the files that `include` names.
+    pub fn check_with_includes(text: &[u8], include: Include<'_>) -> (SentinelConfig, Vec<ConfigError>) {
         let mut errors = Vec::new();
         let mut config = SentinelConfig { text: text.to_vec(), ..SentinelConfig::default() };
-        let mut lines: Vec<(usize, &[u8], Vec<String>)> = Vec::new();
-        for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
-            if !is_sentinel_line(line) {
-                continue;
-            }
-            match words(line) {
-                None => errors.push(error(index, line, "unbalanced quotes".to_owned())),
+        let mut lines: Vec<(Line, Vec<String>)> = Vec::new();
+        for line in sentinel_lines(None, text, include, &mut BTreeSet::new()) {
+            match words(&line.text) {
+                None => errors.push(line.error("unbalanced quotes")),
                 Some(words) if words.len() < 2 => {
-                    errors.push(error(index, line, "a directive is missing after 'sentinel'".to_owned()));
+                    errors.push(line.error("a directive is missing after 'sentinel'"))
                 }
-                Some(words) => lines.push((index, line, words)),
+                Some(words) if line.file.is_some() && is_memory(&words[1]) => errors.push(line.error(
+                    "the sentinel has to rewrite this line, so move it into the file that includes this one",
+                )),
+                Some(words) => lines.push((line, words)),
             }
         }
         // Releases differ in where they write `monitor`, and the other lines need their replica set.
-        lines.sort_by_key(|(_, _, words)| words[1] != "monitor");
-        for (index, line, words) in lines {
+        lines.sort_by_key(|(_, words)| words[1] != "monitor");
+        for (line, words) in lines {
             let values: Vec<&str> = words[2..].iter().map(String::as_str).collect();
-            errors.extend(config.read(&words[1], &values).err().map(|message| error(index, line, message)));
+            errors.extend(config.read(&words[1], &values).err().map(|message| line.error(&message)));
+            config.included.extend(line.file.map(|_| words[1..].to_vec()));
         }
         let text = String::from_utf8_lossy(text);
         for (name, id) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_DATASET)?.split_once(' ')) {
@@ -144,17 +202,22 @@ impl SentinelConfig {
     }
 }
 
-/// The words of a line after the unquoting of redis.conf; directives in lower case.
+/// The words of a `sentinel` line, with the directives in lower case.
 pub(super) fn words(line: &[u8]) -> Option<Vec<String>> {
+    let mut words = split(line)?;
+    words.iter_mut().take(2).for_each(|word| word.make_ascii_lowercase());
+    Some(words)
+}
+
+/// The words of a line after the unquoting of redis.conf.
+fn split(line: &[u8]) -> Option<Vec<String>> {
     let (mut text, mut ranges) = (Vec::new(), Vec::new());
     split_line(line, &mut text, &mut ranges).ok()?;
     let word = |range: &squall_resp::ArgRange| {
         let start = range.start as usize;
         String::from_utf8_lossy(&text[start..start + range.len as usize]).into_owned()
     };
-    let mut words: Vec<String> = ranges.iter().map(word).collect();
-    words.iter_mut().take(2).for_each(|word| word.make_ascii_lowercase());
-    Some(words)
+    Some(ranges.iter().map(word).collect())
 }
 
 pub(crate) fn is_replica_set_name(name: &str) -> bool {
@@ -173,9 +236,4 @@ fn number(text: &str) -> Result<u64, String> {
 
 fn unknown(directive: &str) -> String {
     format!("'{directive}' is no directive of Sentinel")
-}
-
-fn error(index: usize, line: &[u8], message: String) -> ConfigError {
-    let (line, message) = squall_base::without_secrets(&String::from_utf8_lossy(line.trim_ascii()), &message);
-    ConfigError { line_number: index + 1, line, message }
 }

@@ -19,9 +19,24 @@ struct Entry {
     is_default: bool,
 }
 
-/// The new text of the file.
-pub(crate) fn rewritten(old: &[u8], core: &Core, replica_sets: &ReplicaSets, peers: &Peers) -> Bytes {
+/// The new text of the file. `included` are the settings of the files that it includes.
+pub(crate) fn rewritten(
+    old: &[u8],
+    included: &[Vec<String>],
+    core: &Core,
+    replica_sets: &ReplicaSets,
+    peers: &Peers,
+) -> Bytes {
     let mut entries = entries(core, replica_sets, peers);
+    // A copy of an included setting would reveal a password, and would hide later changes of the included file. Only a
+    // value that a command has changed is written, even if it is the default.
+    entries.retain_mut(|own| {
+        let Some(words) = included.iter().rfind(|words| key_of(words) == own.key) else { return true };
+        own.is_default = false;
+        own.line != entry(&Vec::from_iter(words.iter().map(String::as_str)), false).line
+    });
+    // A line with an empty default says nothing, so it goes.
+    entries.retain(|entry| !entry.is_default || !entry.line.ends_with("\"\""));
     let mut out: Vec<u8> = Vec::with_capacity(old.len() + 1024);
     let mut has_heading = false;
     let body = old.strip_suffix(b"\n").unwrap_or(old);
@@ -96,8 +111,6 @@ fn entries(core: &Core, replica_sets: &ReplicaSets, peers: &Peers) -> Vec<Entry>
         }
     }
     entries.push(entry(&["current-epoch", &core.epoch.to_string()], false));
-    // An empty value cannot be read again: such a line goes.
-    entries.retain(|entry| !entry.is_default || !entry.line.ends_with("\"\""));
     entries
 }
 

@@ -1,18 +1,29 @@
-//! What the rules of a `user` line allow.
+//! What the rules of a `user` line allow, and what other machines may do without a password.
 
 use squall_clock::Now;
-use squall_sentinel::{Effect, Options, Sentinel, SentinelConfig};
+use squall_sentinel::{Effect, Options, RemoteAccess, Sentinel, SentinelConfig, check_user_lines};
+
+const LOCAL: &str = "127.0.0.1:1";
+const REMOTE: &str = "10.0.0.9:1";
+
+fn user(line: &str) -> Vec<Vec<u8>> {
+    line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
+}
 
 /// The reply that a user with these rules gets to a request.
 fn reply(rules: &str, request: &str) -> String {
-    let line = format!("default on nopass {rules}");
-    let user = line.split(' ').map(|word| word.as_bytes().to_vec()).collect();
-    let options = Options { users: vec![user], ..Options::default() };
-    let config = SentinelConfig::parse(b"").expect("an empty file");
+    let users = vec![user(&format!("default on nopass &* {rules}"))];
+    reply_to(LOCAL, Options { users, ..Options::default() }, request)
+}
+
+/// The replies that a client at the address `peer` gets.
+fn reply_to(peer: &str, options: Options, request: &str) -> String {
+    let config = SentinelConfig::parse(b"sentinel monitor m 10.0.0.1 6379 2\n").expect("a valid file");
     let now = Now::default();
     let mut sentinel = Sentinel::new(options, config, now).expect("the rules are known");
-    let client = sentinel.accepted("127.0.0.1:1", "127.0.0.1:2", now);
+    let client = sentinel.accepted(peer, "10.0.0.2:2", now);
     sentinel.data(client, &mut format!("{request}\r\n").as_bytes().into(), now);
+    sentinel.config_written(Ok(()), now);
     let replies = std::iter::from_fn(|| sentinel.poll_effect()).filter_map(|effect| match effect {
         Effect::Send { data, .. } => Some(String::from_utf8_lossy(&data).into_owned()),
         _ => None,
@@ -73,4 +84,76 @@ fn a_request_without_a_row_in_the_command_table_is_not_executed() {
     );
     assert!(reply("+@all", "CLIENT").starts_with("-ERR wrong number of arguments for 'client'"));
     assert!(reply("+@all", "CLIENT ID 1").starts_with("-ERR wrong number of arguments for 'client|id'"));
+}
+
+#[test]
+fn other_machines_need_a_password_to_administer() {
+    let is_denied = |peer, options, request: &str| reply_to(peer, options, request).contains("-DENIED");
+    for request in [
+        "SENTINEL REMOVE m",
+        "SENTINEL MONITOR other 10.0.0.3 6379 1",
+        "SENTINEL SET m quorum 1",
+        "SENTINEL RESET *",
+        "SENTINEL FAILOVER m",
+        "SENTINEL CONFIG GET sentinel-pass",
+        "SENTINEL DEBUG",
+        "SENTINEL SIMULATE-FAILURE",
+        "CLIENT KILL ID 7",
+        "ACL LOAD",
+        "SHUTDOWN",
+    ] {
+        assert!(is_denied(REMOTE, Options::default(), request), "{request}");
+        assert!(!is_denied(LOCAL, Options::default(), request), "{request}");
+        let open = Options { remote_access: RemoteAccess::Full, ..Options::default() };
+        assert!(!is_denied(REMOTE, open, request), "{request}");
+        let with_admin = || Options { users: vec![user("admin on >secret +@all")], ..Options::default() };
+        assert!(is_denied(REMOTE, with_admin(), request), "{request}");
+        assert!(!is_denied(REMOTE, with_admin(), &format!("AUTH admin secret\r\n{request}")), "{request}");
+    }
+    let any_password = reply_to(REMOTE, Options::default(), "AUTH default guess\r\nSENTINEL REMOVE m");
+    assert!(any_password.starts_with("+OK\r\n-DENIED"), "{any_password}");
+}
+
+#[test]
+fn libraries_and_other_sentinels_need_no_password_unless_protected_mode_is_named() {
+    for request in [
+        "PING",
+        "INFO",
+        "ROLE",
+        "CLIENT SETNAME app",
+        "SUBSCRIBE +switch-master",
+        "SENTINEL MASTERS",
+        "SENTINEL REPLICAS m",
+        "SENTINEL SENTINELS m",
+        "SENTINEL GET-MASTER-ADDR-BY-NAME m",
+        "SENTINEL IS-MASTER-DOWN-BY-ADDR 10.0.0.1 6379 0 *",
+        "PUBLISH __sentinel__:hello text",
+    ] {
+        let reply = reply_to(REMOTE, Options::default(), request);
+        assert!(reply.starts_with(['+', '$', '*', ':']), "{request}: {reply}");
+        let protected = Options { remote_access: RemoteAccess::Denied, ..Options::default() };
+        assert!(reply_to(REMOTE, protected, request).starts_with("-DENIED"), "{request}");
+    }
+}
+
+#[test]
+fn rules_about_channels_apply() {
+    let rules = "+@all resetchannels &+switch-*";
+    assert!(is_allowed(rules, "SUBSCRIBE +switch-master") && is_allowed(rules, "PSUBSCRIBE +switch-*"));
+    for request in ["SUBSCRIBE +switch-master +sdown", "PSUBSCRIBE *", "PUBLISH __sentinel__:hello text"] {
+        assert!(!is_allowed(rules, request), "{request}");
+    }
+    for all_channels in [false, true] {
+        let options =
+            Options { users: vec![user("default on nopass +@all")], all_channels, ..Options::default() };
+        assert_eq!(reply_to(LOCAL, options, "SUBSCRIBE +sdown").starts_with('*'), all_channels);
+    }
+}
+
+#[test]
+fn a_rule_that_cannot_be_applied_is_refused() {
+    for rule in ["(+ping)", "db=1", "-sentinel|remov"] {
+        let error = check_user_lines(&[user(&format!("app on {rule}"))]).expect_err(rule);
+        assert!(error.contains(rule), "{error}");
+    }
 }

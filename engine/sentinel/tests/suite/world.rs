@@ -124,7 +124,7 @@ impl World {
     /// A command of a client that does not wait for the answer.
     pub fn command(&mut self, index: usize, line: &str) {
         let (now, machine) = (self.now, self.machine(index));
-        let client = machine.accepted("10.0.9.9:1", "10.0.1.1:26379", now);
+        let client = machine.accepted("127.0.0.1:1", "127.0.0.1:26379", now);
         machine.data(client, &mut format!("{line}\r\n").as_bytes().into(), now);
         self.perform(index);
     }
@@ -340,7 +340,10 @@ impl World {
                     let at = self.now.mono.0 / 1_000_000;
                     self.log.push(format!("{at} s{} {message}", index + 1));
                 }
-                Effect::RunScript { .. } | Effect::KillScript { .. } => {}
+                Effect::RunScript { .. }
+                | Effect::KillScript { .. }
+                | Effect::ReadUsers { .. }
+                | Effect::SetLogLevel { .. } => {}
                 Effect::Exit { .. } => return self.kill(index),
             }
         }
