@@ -8,18 +8,21 @@
 //! node at its deadlines ([`timer`]). [`driver`] holds what the tasks share and performs the node's effects. [`tls`]
 //! translates the configuration for the host. [`watchdog`] answers for a busy node from a thread of its own.
 //! [`sentinel`] drives a Sentinel instead of a node, and [`shards`] starts several nodes as one server.
+//! [`modes`] says which parameters each way of running the program applies, and [`users`] checks the users of all of them.
 #![forbid(unsafe_code)]
 
 mod connection;
 mod disk_queues;
 mod driver;
 mod listeners;
+mod modes;
 mod notify;
 pub mod sentinel;
 mod shards;
 mod socket;
 mod timer;
 mod tls;
+mod users;
 mod watchdog;
 mod workers;
 
@@ -34,8 +37,10 @@ pub use squall_node::{
 pub use squall_node::{check, work};
 
 use driver::Driver;
+pub use modes::Mode;
 pub use shards::{Launcher, check_layout, start_shards};
 pub use tls::tls_settings;
+pub use users::{UserLine, check_requirepass, lines_of_acl_file};
 
 /// What a server is started with.
 pub struct ServerOptions {

@@ -184,7 +184,7 @@ async fn accept_all<H: Host>(
     driver.listeners.notify.notify();
 }
 
-fn endpoint(request: &ListenRequest) -> Endpoint {
+pub(crate) fn endpoint(request: &ListenRequest) -> Endpoint {
     match &request.address {
         ListenAddress::Tcp { host, port, tls } => {
             let address = Address { host: host.clone(), port: *port };

@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 
 use squall_clock::Nanos;
-use squall_driver::{CONFIG_READER, Config, LogLevel, ProcessInfo, RunningServer};
+use squall_driver::{CONFIG_READER, Config, LogLevel, Mode, ProcessInfo, RunningServer};
 use squall_net::Host;
 use squall_net::real::RealHost;
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-use crate::{previews, startup};
+use crate::{directives, previews, startup};
 
 /// Another process may take a free port before the server has it.
 const PORT_ATTEMPTS: usize = 5;
@@ -50,7 +50,7 @@ impl Embedded {
 
     /// The same with options as on the command line of `squall-server`, such as `["--maxmemory", "100mb"]`. With `--dir` and
     /// `--appendonly yes` or `--save`, the data outlasts the server. Options of a process, such as `--daemonize`, `--pidfile`
-    /// and `--logfile`, have no effect.
+    /// and `--logfile`, have no effect, and the log says so.
     pub fn start_with<S: Into<String>>(options: impl IntoIterator<Item = S>) -> io::Result<Embedded> {
         let options: Vec<String> = options.into_iter().map(Into::into).collect();
         let mut attempts = 0;
@@ -128,7 +128,8 @@ fn configure(options: &[String], port: u16, directory: &TempDir) -> io::Result<C
         .map_err(|error| invalid(format!("--dir {}: {error}", config.dir)))?
         .to_string_lossy()
         .into_owned();
-    Ok(config)
+    let errors = directives::review(Mode::Embedded, &mut config);
+    if errors.is_empty() { Ok(config) } else { Err(invalid(errors.join("\n"))) }
 }
 
 async fn serve(

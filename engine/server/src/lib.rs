@@ -4,6 +4,8 @@
 #![forbid(unsafe_code)]
 
 mod backup_notes;
+#[doc(hidden)]
+pub mod directives;
 mod embedded;
 #[doc(hidden)]
 pub mod leftovers;

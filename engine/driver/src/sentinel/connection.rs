@@ -53,6 +53,7 @@ pub(super) async fn serve<H: Host>(
     mut stream: H::Stream,
 ) {
     let mut input = BytesMut::new();
+    let mut has_waited = false;
     let outcome = poll_fn(|cx| {
         outgoing.notify.register(cx);
         loop {
@@ -66,6 +67,14 @@ pub(super) async fn serve<H: Host>(
             let unread = outgoing.waiting.borrow().len();
             if unread > STRANGERS_OUTPUT_BYTES_MAX && driver.inspect(|sentinel| sentinel.is_stranger(id)) {
                 return Poll::Ready(Ok(()));
+            }
+            if driver.inspect(|sentinel| sentinel.is_waiting(id)) {
+                has_waited = true;
+                return Poll::Pending;
+            }
+            if std::mem::take(&mut has_waited) {
+                driver.turn(|sentinel, now| sentinel.data(id, &mut input, now));
+                continue;
             }
             input.reserve(READ_BYTES_MAX);
             let mut room = (&mut input).limit(READ_BYTES_MAX);

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_clock::{Nanos, Now};
-use squall_net::{Address, Endpoint, Host, Listener, Stream};
-use squall_node::{Config, LogLevel};
+use squall_net::{Address, Host, Listener, Stream};
+use squall_node::{Config, LogLevel, listen_requests};
 use squall_sentinel::{ConnectionId, Effect, ScriptEnd, ScriptId, Sentinel};
 
 use super::connection::{Outgoing, serve};
 use super::{RunScript, file};
 use crate::notify::{Either, Notify, select};
-use crate::{LogLine, tls};
+use crate::{LogLine, UserLine, check_requirepass, listeners, tls};
 
 /// Pause after a failed accept, which is usually caused by a lack of file descriptors.
 const ACCEPT_RETRY: Nanos = Nanos::from_millis(100);
@@ -27,6 +27,7 @@ pub(super) struct Driver<H: Host> {
     scripts: RefCell<BTreeMap<ScriptId, Rc<Notify>>>,
     run_script: RunScript,
     log: Box<dyn Fn(LogLine<'_>)>,
+    log_level: Cell<LogLevel>,
     failed_handshakes: tls::FailedHandshakes,
     exit_status: Cell<Option<i32>>,
     exit: Notify,
@@ -46,6 +47,7 @@ impl<H: Host> Driver<H> {
         Driver {
             host,
             sentinel: RefCell::new(sentinel),
+            log_level: Cell::new(config.loglevel),
             config,
             file,
             connections: RefCell::default(),
@@ -137,6 +139,11 @@ impl<H: Host> Driver<H> {
                     driver.turn(|sentinel, now| sentinel.config_written(outcome, now));
                 });
             }
+            Effect::ReadUsers { connection } => {
+                let driver = self.clone();
+                // The client gets the error.
+                self.host.spawn(async move { _ = load_users(&driver, Some(connection)).await });
+            }
             Effect::RunScript { script, path, arguments } => {
                 let kill = Rc::new(Notify::default());
                 self.scripts.borrow_mut().insert(script, kill.clone());
@@ -156,12 +163,13 @@ impl<H: Host> Driver<H> {
                 }
             }
             Effect::Log { level, message } => self.say(now, level, &message),
+            Effect::SetLogLevel { level } => self.log_level.set(level),
             Effect::Exit { status } => self.exit(status),
         }
     }
 
     fn say(&self, now: Now, level: LogLevel, message: &str) {
-        if level >= self.config.loglevel {
+        if level >= self.log_level.get() {
             (self.log)(LogLine { at: now, role: 'X', level, message });
         }
     }
@@ -180,8 +188,14 @@ impl<H: Host> Driver<H> {
     }
 }
 
-/// Loads certificates and listens, then calls the sentinel at its deadlines.
+/// Loads users and certificates and listens, then calls the sentinel at its deadlines.
 async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
+    for remark in &driver.config.ignored_lines {
+        driver.say(driver.host.now(), LogLevel::Notice, remark);
+    }
+    if let Err(error) = load_users(&driver, None).await {
+        return driver.fail(&format!("The users cannot be loaded: {error}"));
+    }
     if driver.config.uses_tls()
         && let Err(error) = read_certificates(&driver).await
     {
@@ -190,17 +204,12 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
     if driver.config.uses_tls() && driver.config.tls_auto_reload_interval_seconds > 0 {
         driver.host.spawn(reload_certificates(driver.clone()));
     }
-    for (port, uses_tls) in [(driver.config.port, false), (driver.config.tls_port, true)] {
-        // Port 0 turns that kind of listener off.
-        for bind in driver.config.bind.iter().filter(|_| port != 0) {
-            let address = Address { host: bind.trim_start_matches('-').to_owned(), port };
-            let endpoint = if uses_tls { Endpoint::Tls(address) } else { Endpoint::Tcp(address) };
-            match driver.host.listen(&endpoint, driver.config.tcp_backlog).await {
-                Ok(listener) => driver.host.spawn(accept_all(driver.clone(), listener)),
-                // A leading `-` in `bind` marks an address as optional, since the machine may not have it.
-                Err(_) if bind.starts_with('-') => {}
-                Err(error) => return driver.fail(&format!("Could not listen on {endpoint}: {error}")),
-            }
+    for request in listen_requests(&driver.config) {
+        let endpoint = listeners::endpoint(&request);
+        match driver.host.listen(&endpoint, request.backlog).await {
+            Ok(listener) => driver.host.spawn(accept_all(driver.clone(), listener)),
+            Err(_) if request.optional => {}
+            Err(error) => return driver.fail(&format!("Could not listen on {endpoint}: {error}")),
         }
     }
     driver.say(driver.host.now(), LogLevel::Notice, "Ready to accept connections");
@@ -212,6 +221,33 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
         driver.host.sleep_until(deadline.expect("there is always a next look")).await;
         driver.turn(|sentinel, now| sentinel.timeout(now));
     }
+}
+
+/// Gives the sentinel its users, at the start or for the ACL LOAD of a client.
+async fn load_users<H: Host>(driver: &Rc<Driver<H>>, client: Option<ConnectionId>) -> Result<(), String> {
+    let lines = read_users(driver).await;
+    let outcome = driver.turn(|sentinel, now| sentinel.users_read(client, lines, now));
+    // The client's further requests can go on, even if its reply is held back behind a vote.
+    if let Some(outgoing) = client.and_then(|client| driver.connections.borrow().get(&client).cloned()) {
+        outgoing.notify.notify();
+    }
+    outcome
+}
+
+async fn read_users<H: Host>(driver: &Driver<H>) -> Result<Vec<UserLine>, String> {
+    let config = &driver.config;
+    let lines = match config.aclfile.as_str() {
+        "" => config.users.clone(),
+        path => match file::read_sentinel_file(&driver.host, path).await {
+            Ok(Some(text)) => file::sentinel_users(config, &text)?,
+            Ok(None) => return Err(format!("the aclfile '{path}' does not exist")),
+            Err(error) => return Err(format!("can't read the aclfile '{path}': {error}")),
+        },
+    };
+    if let Some(remark) = check_requirepass(config, &lines)? {
+        driver.say(driver.host.now(), LogLevel::Notice, &remark);
+    }
+    Ok(lines)
 }
 
 async fn read_certificates<H: Host>(driver: &Driver<H>) -> std::io::Result<()> {

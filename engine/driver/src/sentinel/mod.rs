@@ -11,14 +11,17 @@ mod file;
 use std::pin::Pin;
 use std::rc::Rc;
 
+use squall_clock::Nanos;
 use squall_net::Host;
 use squall_node::Config;
-use squall_sentinel::{Options, ScriptEnd, Sentinel, SentinelConfig};
+use squall_node::config::choices::PubSubDefault;
+use squall_sentinel::{Options, RemoteAccess, ScriptEnd, Sentinel, SentinelConfig};
 
 use crate::LogLine;
 use driver::Driver;
 pub use file::{
     SENTINEL_PORT, check_sentinel_file, has_sentinel_lines, parse_sentinel_file, read_sentinel_file,
+    sentinel_users,
 };
 
 /// Runs a program with arguments. Dropping the future kills it.
@@ -56,13 +59,25 @@ pub fn start_sentinel<H: Host>(host: H, options: SentinelOptions) -> Result<Runn
     // would never reach the plain port, and there would be no quorum.
     let is_reached_by_tls = config.port == 0 || config.tls_replication && config.tls_port != 0;
     let port = if is_reached_by_tls { config.tls_port } else { config.port };
+    // Sentinels and clients on other machines have to connect, and seldom have a password. So only a named
+    // `protected-mode yes` shuts them out.
+    let remote_access = match (config.protected_mode, config.names("protected-mode")) {
+        (true, true) => RemoteAccess::Denied,
+        (true, false) => RemoteAccess::LookUp,
+        (false, _) => RemoteAccess::Full,
+    };
     let options = Options {
         port,
         tls: config.tls_replication,
         password: config.requirepass.clone(),
         users: config.users.clone(),
-        protected_mode: config.protected_mode,
+        has_acl_file: !config.aclfile.is_empty(),
+        all_channels: config.acl_pubsub_default == PubSubDefault::AllChannels,
+        remote_access,
+        renamed_commands: config.renamed_commands.clone(),
         clients_max: config.maxclients as usize,
+        idle_max: Some(config.timeout_seconds).filter(|seconds| *seconds > 0).map(Nanos::from_secs),
+        log_level: config.loglevel,
         config_file: file.clone(),
         process_id,
         commit: None,

@@ -46,7 +46,9 @@ async fn run(host: SimHost, first: String, tls: TlsPorts) {
         Ok(text) => text.unwrap_or_else(|| first.into_bytes()),
         Err(error) => return world.annotate(&name, format_args!("{FILE} cannot be read: {error}")),
     };
-    let (config, sentinel) = match parse_sentinel_file(FILE, &text, &[]) {
+    // The operator sends its orders from another machine, and often without a password.
+    let options = ["--protected-mode", "no"].map(str::to_owned);
+    let (config, sentinel) = match parse_sentinel_file(FILE, &text, &options) {
         Ok(parsed) => parsed,
         Err(error) => return world.annotate(&name, format_args!("{error}")),
     };

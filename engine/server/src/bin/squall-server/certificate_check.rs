@@ -32,7 +32,7 @@ fn is_accepted(arguments: &[String], is_sentinel: bool) -> Result<bool, String> 
         "server" => PeerRole::Server,
         _ => return Err(USAGE.to_owned()),
     };
-    let (config, faults) = config_check::read(configuration, is_sentinel);
+    let (_, config, faults) = config_check::read(configuration, is_sentinel);
     if !faults.is_empty() {
         return Err(faults.join("\n"));
     }

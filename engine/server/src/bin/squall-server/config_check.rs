@@ -4,20 +4,23 @@
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use squall_driver::sentinel::{check_sentinel_file, has_sentinel_lines};
+use squall_driver::Mode;
+use squall_driver::sentinel::sentinel_users;
 use squall_net::real::{RealHost, platform};
 use squall_net::{Address, Endpoint, Host};
 use squall_node::{CONFIG_READER, Config, ListenAddress, check_users, listen_requests};
 use squall_resp::Value;
+use squall_server::directives;
 
 use crate::client::Client;
 use crate::{command_line, directories, log, sentinel, server_address};
 
 /// Prints the faults, and returns whether there are none.
 pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
-    let (config, mut faults) = read(arguments, is_sentinel);
+    let (mode, mut config, mut faults) = read(arguments, is_sentinel);
     let mut warnings = Vec::new();
-    faults.extend(of_files(&config));
+    faults.extend(directives::review_requirepass(&mut config).err());
+    faults.extend(of_files(mode, &config));
     let of_host = RealHost::run(&config.dir, async |host| {
         let mut faults = Vec::new();
         if config.uses_tls()
@@ -56,28 +59,20 @@ pub fn run(arguments: &[String], is_sentinel: bool) -> Result<bool, String> {
 }
 
 /// The configuration of a server or a Sentinel, and the errors in it.
-pub fn read(arguments: &[String], is_sentinel: bool) -> (Config, Vec<String>) {
-    of_sentinel(arguments, is_sentinel).unwrap_or_else(|| {
-        let mut standard_input = None;
-        let mut files = |path: &str| command_line::configuration_files(path, &mut standard_input);
-        let (config, errors) = CONFIG_READER.check_command_line(arguments, &mut files);
-        (config, errors.iter().map(ToString::to_string).collect())
-    })
-}
-
-/// The configuration and the errors of a Sentinel's file. `None` if it is none: that needs `--sentinel`, or a `sentinel` line.
-fn of_sentinel(arguments: &[String], is_sentinel: bool) -> Option<(Config, Vec<String>)> {
-    let (file, options) = arguments.split_first().filter(|(file, _)| !file.starts_with('-'))?;
-    let text = std::fs::read(file).ok().filter(|text| is_sentinel || has_sentinel_lines(text))?;
-    let (mut config, _, mut errors) = check_sentinel_file(file, &text, options);
-    errors.extend(sentinel::check_writable(file).err());
-    // A Sentinel keeps no dataset.
-    (config.save, config.appendonly) = (Vec::new(), false);
-    Some((config, errors))
+pub fn read(arguments: &[String], is_sentinel: bool) -> (Mode, Config, Vec<String>) {
+    if let Some((config, mut errors)) = sentinel::configuration(arguments, is_sentinel) {
+        errors.extend(sentinel::check_writable(&config.config_file).err());
+        return (Mode::Sentinel, config, errors);
+    }
+    let mut standard_input = None;
+    let mut files = |path: &str| command_line::configuration_files(path, &mut standard_input);
+    let (mut config, errors) = CONFIG_READER.check_command_line(arguments, &mut files);
+    let errors = errors.iter().map(ToString::to_string).chain(Mode::Server.review(&mut config)).collect();
+    (Mode::Server, config, errors)
 }
 
 /// Directories that the server writes to, and the file of users.
-fn of_files(config: &Config) -> Vec<String> {
+fn of_files(mode: Mode, config: &Config) -> Vec<String> {
     let directory = PathBuf::from(&config.dir);
     if !directory.is_dir() {
         return vec![format!("dir: there is no directory '{}'", shown(&directory))];
@@ -96,7 +91,10 @@ fn of_files(config: &Config) -> Vec<String> {
     if !config.aclfile.is_empty() {
         let path = directory.join(&config.aclfile);
         let text = std::fs::read(&path).map_err(|error| format!("can't read '{}': {error}", shown(&path)));
-        let checked = text.and_then(|text| check_users(config, &text));
+        let checked = text.and_then(|text| match mode {
+            Mode::Sentinel => sentinel_users(config, &text).map(drop),
+            Mode::Server | Mode::Embedded => check_users(config, &text),
+        });
         faults.extend(checked.err().map(|error| format!("aclfile: {error}")));
     }
     faults

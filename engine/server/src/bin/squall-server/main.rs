@@ -28,11 +28,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use squall_clock::Nanos;
-use squall_driver::RunningServer;
+use squall_driver::{Mode, RunningServer};
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel, Restart};
-use squall_server::{previews, startup};
+use squall_server::{directives, previews, startup};
 use tokio::signal::unix::{SignalKind, signal};
 
 use command_line::Invocation;
@@ -119,6 +119,10 @@ fn exit_code(passed: Result<bool, String>) -> ExitCode {
 
 /// Runs a server to its end, and returns the exit status.
 fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
+    let errors = directives::review(Mode::Server, config);
+    if !errors.is_empty() {
+        return Err(errors.join("\n"));
+    }
     if !config.disable_thp {
         relaunch::use_huge_pages(launch).map_err(|error| format!("can't start with huge pages: {error}"))?;
     }

@@ -2,10 +2,13 @@
 #![allow(clippy::disallowed_methods, reason = "the configuration file is read before there is a host")]
 
 use std::fs::OpenOptions;
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 
 use squall_driver::LogLine;
-use squall_driver::sentinel::{RunningSentinel, SentinelOptions, parse_sentinel_file, start_sentinel};
+use squall_driver::sentinel::{
+    RunningSentinel, SentinelOptions, check_sentinel_file, has_sentinel_lines, start_sentinel,
+};
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, LogLevel};
@@ -31,7 +34,10 @@ pub fn run(launch: &Launch, arguments: &[String]) -> Result<i32, String> {
     let usage = "a Sentinel needs a configuration file, where it also keeps its votes: --sentinel FILE";
     let (file, options) = arguments.split_first().filter(|(file, _)| !file.starts_with('-')).ok_or(usage)?;
     let text = std::fs::read(file).map_err(|error| format!("can't read '{file}': {error}"))?;
-    let (mut config, sentinel) = parse_sentinel_file(file, &text, options)?;
+    let (mut config, sentinel, errors) = read(file, &text, options);
+    if !errors.is_empty() {
+        return Err(errors.join("\n"));
+    }
     check_writable(file)?;
     if daemon::goes_into_background(&config)
         && let Some(status) = daemon::detach(launch)?
@@ -56,6 +62,21 @@ pub fn run(launch: &Launch, arguments: &[String]) -> Result<i32, String> {
         Ok(running.exited().await)
     });
     outcome.map_err(|error| format!("the event loop cannot be set up: {error}"))?
+}
+
+/// The configuration that the arguments name, and its errors. `None` if it is not that of a sentinel: that needs
+/// `--sentinel`, or a `sentinel` line.
+pub fn configuration(arguments: &[String], is_sentinel: bool) -> Option<(Config, Vec<String>)> {
+    let (file, options) = arguments.split_first().filter(|(file, _)| !file.starts_with('-'))?;
+    // A pipe would be empty for the reader of a server's configuration afterwards.
+    let file = Some(file).filter(|file| is_sentinel || Path::new(file).is_file())?;
+    let text = std::fs::read(file).ok().filter(|text| is_sentinel || has_sentinel_lines(text))?;
+    let (config, _, errors) = read(file, &text, options);
+    Some((config, errors))
+}
+
+fn read(file: &str, text: &[u8], options: &[String]) -> (Config, SentinelConfig, Vec<String>) {
+    check_sentinel_file(file, text, options, &mut |path| command_line::configuration_files(path, &mut None))
 }
 
 pub fn check_writable(file: &str) -> Result<(), String> {

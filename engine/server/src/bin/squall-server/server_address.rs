@@ -8,8 +8,8 @@ use squall_net::real::platform;
 use squall_net::{Address, TlsSettings};
 use squall_node::Config;
 
-use crate::command_line;
 use crate::login::{self, Login};
+use crate::{command_line, log, sentinel};
 
 /// Where a server is asked.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,7 +71,7 @@ pub fn read(words: &[String]) -> Result<ServerAddress, String> {
     };
     let config = match configuration {
         [] => of_container().unwrap_or_default(),
-        words => command_line::configuration_of_running_server(words)?,
+        words => of_running(words, false)?,
     };
     // Whoever names an address names another server than that of the container.
     let config = if configuration.is_empty() && named.is_some() { Config::default() } else { config };
@@ -80,6 +80,15 @@ pub fn read(words: &[String]) -> Result<ServerAddress, String> {
         server.logins = vec![login::of_user(&user, &config)];
     }
     Ok(server)
+}
+
+/// The configuration of a server or a sentinel that runs already. A wrong line in its file is only reported.
+pub fn of_running(arguments: &[String], is_sentinel: bool) -> Result<Config, String> {
+    let Some((config, errors)) = sentinel::configuration(arguments, is_sentinel) else {
+        return command_line::configuration_of_running_server(arguments);
+    };
+    errors.iter().for_each(|error| log::complain(&format!("skipped: {error}")));
+    Ok(config)
 }
 
 /// How to reach the server that has this configuration, or the one at `named`.
