@@ -194,7 +194,9 @@ impl Scenario {
             .map(Spanned::get_ref)
             .find(|node| node.name == primary && self.prefers_tls(&primary))
         {
-            text.extend(self.config_text(node).split_inclusive('\n').filter(|line| line.starts_with("tls-")));
+            let is_for_sentinels =
+                |line: &&str| line.starts_with("tls-") && !line.starts_with("tls-auth-clients-user");
+            text.extend(self.config_text(node).split_inclusive('\n').filter(is_for_sentinels));
             let _ = write!(
                 text,
                 "port 0\ntls-port {}\ntls-replication yes\n",

@@ -142,7 +142,14 @@ fn rewrite(context: &mut Context<'_>) -> CommandResult {
     if let Some(users) =
         context.engine.acl.changed_users().filter(|_| context.engine.config.aclfile.is_empty())
     {
-        context.engine.configure(|config| config.users = users);
+        let is_open = context.engine.acl.default_user_needs_no_auth();
+        context.engine.configure(|config| {
+            config.users = users;
+            // ACL SETUSER has taken this password away, and a server refuses a file that has both it and `nopass`.
+            if is_open {
+                config.requirepass.clear();
+            }
+        });
     }
     context.node.config_rewrite(context.engine, context.session)
 }

@@ -6,7 +6,6 @@ use std::io::Read;
 use std::time::Duration;
 
 use squall_backup::command as backup;
-use squall_driver::sentinel::parse_sentinel_file;
 use squall_node::check::FileKind;
 use squall_node::{CONFIG_READER, Config, REDIS_VERSION, SQUALL_VERSION};
 
@@ -151,13 +150,7 @@ pub fn is_program(word: &str) -> bool {
 /// The configuration of a server or Sentinel that was started with these arguments.
 pub fn configuration_of_server(arguments: &[String]) -> Result<Config, String> {
     let Words { arguments, is_sentinel, .. } = Words::of(arguments);
-    match arguments.split_first() {
-        Some((file, options)) if is_sentinel => {
-            let text = std::fs::read(file).map_err(|error| format!("can't read '{file}': {error}"))?;
-            parse_sentinel_file(file, &text, options).map(|(config, _)| config)
-        }
-        _ => configuration_of_running_server(&arguments),
-    }
+    server_address::of_running(&arguments, is_sentinel)
 }
 
 /// Reads the configuration of a server that runs already. Its files may have been edited since it started, and a wrong
