@@ -15,7 +15,7 @@ use crate::effect::{Change, Effect, Kind, Merging};
 use crate::ledger::{Batch, Ledger};
 use crate::store::{Key, Store};
 use crate::version_vector::{Version, VersionVector, Writer};
-use crate::versions::{Element, Value};
+use crate::versions::{Element, Value, Versions};
 
 /// The database and the name of a key, and one of its fields unless the whole key is meant.
 type Subject = (usize, Vec<u8>, Option<Vec<u8>>);
@@ -32,11 +32,22 @@ pub type HasExpired<'a> = &'a dyn Fn(Key<'_>, Option<&[u8]>) -> bool;
 pub struct Present<'a> {
     pub now_ms: u64,
     pub has_expired: HasExpired<'a>,
+    /// The versions of its own dataset.
+    pub versions: Option<&'a Versions>,
 }
 
 impl Present<'_> {
     /// For a rebase that replicas repeat by themselves, and that therefore must not depend on a clock.
-    pub const TIMELESS: Present<'static> = Present { now_ms: 0, has_expired: &|_, _| false };
+    pub const TIMELESS: Present<'static> = Present { now_ms: 0, has_expired: &|_, _| false, versions: None };
+
+    /// Whether the field has values here, and all of them were unknown to an author who `knew` these batches.
+    fn has_replaced_field(&self, key: Key<'_>, field: &[u8], knew: &VersionVector) -> bool {
+        let is_unknown = |field: &Element| {
+            !field.values.is_empty() && !field.values.iter().any(|value| knew.has(value.version))
+        };
+        self.versions.and_then(|versions| versions.with_element(key, Kind::Hash, field, is_unknown))
+            == Some(true)
+    }
 }
 
 /// What a rebase knows about the expired generations of its own site.
@@ -209,6 +220,20 @@ impl Rebaser {
         }
         if !begins_key && change.element().is_none() || !self.is_open(key, out) {
             return false;
+        }
+        // An increment belongs to the value that it was applied to, and this site has seen that value go. An expiry of
+        // its own does not count, since the others may have prolonged the field. If the increment were rebased:
+        //
+        // 1. sgp is away, and increments a field that then expires. fra and nyc begin the field anew.
+        // 2. sgp gets that from nyc and shows the new value, but then has to rebase onto fra's dataset.
+        // 3. The increment of the expired field would be added to the new one.
+        if let Change::Step { kind: Kind::Hash, element, .. } = change
+            && out.present.has_replaced_field(key, element, &out.knew)
+            && ![None, field]
+                .iter()
+                .any(|it| self.own_expiries.has_passed(key, *it, out.version, out.present))
+        {
+            return true;
         }
         let passed = match out.store.head(key) {
             Some((_, stored_time)) if begins_key => {
