@@ -1,6 +1,6 @@
 //! XREAD, and what XREADGROUP shares with it: options, limits of the reply, and blocking.
 
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 use squall_dataset::arguments::counts::{integer, positive_or};
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::blocked_clients::KeyWait;
@@ -14,6 +14,9 @@ use super::reply_entry;
 pub(super) const AFTER_THE_LAST: &[u8] = b"$";
 pub(super) const FROM_THE_LAST: &[u8] = b"+";
 pub(super) const NEVER_DELIVERED: &[u8] = b">";
+
+/// How often a blocked reader looks whether its site has released the entries that it holds back.
+const RELEASE_PERIOD: Nanos = Nanos::from_millis(20);
 
 /// The parsed arguments.
 pub(super) struct ReadOptions<'a> {
@@ -59,8 +62,10 @@ pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
     let mut room = options.room(context);
     let deferred = begin_reply(context);
     let mut streams = 0;
+    let mut is_held_back = false;
     for (key, id) in options.keys.iter().zip(&after) {
         let Some(from) = id.next() else { continue };
+        let released = released(context, key);
         let Some(stream) = context.data.read::<Stream>(context.db, key)? else { continue };
         if !room.is_left(&mut context.reply) || context.reply.output().exceeds_limit() {
             break;
@@ -68,14 +73,17 @@ pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
         if stream.last_id < from {
             continue;
         }
+        let mut position = *id;
         let mut entries = stream.range(from, StreamId::MAX).take(options.count).peekable();
-        if entries.peek().is_some() {
+        is_held_back |= entries.peek().is_some_and(|entry| entry.id > released);
+        if entries.peek().is_some_and(|entry| entry.id <= released) {
             begin_stream(&mut context.reply, key);
             let entries_mark = context.reply.deferred_array();
             let mut written = 0;
             while room.is_left(&mut context.reply)
-                && let Some(entry) = entries.next()
+                && let Some(entry) = entries.next_if(|entry| entry.id <= released)
             {
+                position = entry.id;
                 reply_entry(&mut context.reply, &entry);
                 room.take_entry();
                 written += 1;
@@ -83,6 +91,8 @@ pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
             context.reply.set_length(entries_mark, written);
             streams += 1;
         }
+        drop(entries);
+        context.data.stream_readers.note_position(context.db, key, context.data.caller.id, position);
     }
     if streams > 0 {
         context.reply.set_length(deferred, streams);
@@ -90,8 +100,17 @@ pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
     }
     // `$` means the last entry at this time, so the stored request contains its id.
     let request = with_ids(context.args, options.ids_at, &after);
-    wait(context, &options, request);
+    if wait(context, &options, request)
+        && let Some(client) = context.data.caller.id.filter(|_| is_held_back)
+    {
+        context.data.blocked_clients.retry_at(client, Some(context.data.now.mono + RELEASE_PERIOD));
+    }
     Ok(())
+}
+
+/// The greatest id that may be shown. Only a site holds entries back.
+fn released(context: &DataContext<'_>, key: &[u8]) -> StreamId {
+    if context.data.is_shared { context.data.stream_readers.released(context.db, key) } else { StreamId::MAX }
 }
 
 /// Blocks the client if BLOCK was given and it may block. Otherwise replies that there is nothing, and returns false.
@@ -127,18 +146,30 @@ pub(super) fn begin_stream(reply: &mut Reply<'_>, key: &[u8]) {
 
 /// The id after which XREAD begins.
 fn resolve(context: &mut DataContext<'_>, key: &[u8], id: &[u8]) -> Result<StreamId, CommandError> {
-    let stream = context.data.read::<Stream>(context.db, key)?;
-    match id {
-        AFTER_THE_LAST => Ok(stream.map_or(StreamId::MIN, |stream| stream.last_id)),
+    let (db, client, released) = (context.db, context.data.caller.id, released(context, key));
+    let stream = context.data.read::<Stream>(db, key)?;
+    let after = match id {
+        AFTER_THE_LAST => stream.map_or(StreamId::MIN, |stream| stream.last_id),
         FROM_THE_LAST => {
-            let last = stream.and_then(Stream::last).and_then(|entry| entry.id.previous());
-            Ok(last.or(stream.map(|stream| stream.last_id)).unwrap_or_default())
+            let last = stream.and_then(|stream| stream.range_back(released, StreamId::MIN).next());
+            let before_last = last.and_then(|entry| entry.id.previous());
+            before_last.or(stream.map(|stream| stream.last_id.min(released))).unwrap_or_default()
         }
-        NEVER_DELIVERED => Err(CommandError::line(
-            "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
-        )),
-        id => ids::parse(id, 0),
-    }
+        NEVER_DELIVERED => {
+            return Err(CommandError::line(
+                "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.",
+            ));
+        }
+        id => {
+            let after = ids::parse(id, 0)?;
+            if stream.is_some() && context.data.is_shared {
+                context.data.stream_readers.check(db, key, client, after)?;
+            }
+            after
+        }
+    };
+    context.data.stream_readers.note_position(db, key, client, after);
+    Ok(after)
 }
 
 /// The request with its ids replaced by explicit ones.
