@@ -44,9 +44,18 @@ fn configure(sites: &Sites, parameter: &str, bytes: usize) -> Result<(), Failure
     (0..2).try_for_each(|at| sites.call(at, &["CONFIG", "SET", parameter, &bytes.to_string()]))
 }
 
+/// Starts sites that take writes beyond their limit, and so have to reconcile.
+fn start_unguarded(comparison: &Comparison<'_>) -> Result<Sites, Failure> {
+    let sites = Sites::start(comparison)?;
+    for at in 0..2 {
+        sites.call(at, &["CONFIG", "SET", "site-refuse-writes-at-risk", "no"])?;
+    }
+    Ok(sites)
+}
+
 /// The sites merge after a first partition. In a second one both logs overflow, so they compare their keys.
 fn lasting_keys(comparison: &Comparison<'_>, keys: usize) -> Result<Table, Failure> {
-    let sites = &Sites::start(comparison)?;
+    let sites = &start_unguarded(comparison)?;
     let interrupt = &comparison.interrupt;
     let [one, other] = &sites.servers;
     configure(sites, "site-log-max-size", keys * LOG_BYTES_PER_KEY)?;
@@ -76,7 +85,7 @@ fn lasting_keys(comparison: &Comparison<'_>, keys: usize) -> Result<Table, Failu
 /// Each site uses half of the names again in every window. Their histories fill the limit at both sites, and one
 /// of them then holds both datasets.
 fn rate_limiter(comparison: &Comparison<'_>, names: usize) -> Result<Table, Failure> {
-    let sites = &Sites::start(comparison)?;
+    let sites = &start_unguarded(comparison)?;
     let log_bytes = names * LOG_BYTES_PER_KEY;
     let maxmemory_bytes = names * MAXMEMORY_BYTES_PER_KEY;
     configure(sites, "site-log-max-size", log_bytes)?;

@@ -119,8 +119,8 @@ pub use changed_keys::ChangedKeys;
 pub use edit::{Edit, Number, Operation, Patch, Segment, Stamp, Undo};
 pub use effect::{Change, Effect, Effects, Elements, Kind, Merging, Step};
 pub use exchange::{
-    Action, Connection, Exchange, Observed, Options, PeerState, PeerView, Published, Recovery, Standing,
-    run_bytes, version_share_bytes,
+    Action, Connection, Exchange, Observed, Options, PeerState, PeerView, Provenance, Published, Recovery,
+    Risk, Standing, run_bytes, version_share_bytes,
 };
 pub use ledger::{Batch, Fit, Ledger};
 pub use message::{Comparison, FORMAT, Message, Protocol, Status};

@@ -10,7 +10,7 @@ use squall_node::{DiskOwner, Effect, LinkId};
 use squall_resp::Value;
 
 use crate::mesh::{A, B, Mesh, port, seconds};
-use crate::sites::{assert_says, flat, say};
+use crate::sites::{UNGUARDED, assert_says, flat, say};
 
 /// The nodes of each site. The last one is a replica of the first.
 const SITES: [Range<usize>; 2] = [0..4, 4..7];
@@ -24,7 +24,8 @@ fn start(mesh: &mut Mesh, at: usize, more: &[&str]) {
     let peers = format!("fra={} nyc={}", list(&SITES[0]), list(&SITES[1]));
     mesh.restart(
         at,
-        &[&["--site-id", if at < NYC { "fra" } else { "nyc" }, "--site-peers", &peers], more].concat(),
+        &[&["--site-id", if at < NYC { "fra" } else { "nyc" }, "--site-peers", &peers], &UNGUARDED[..], more]
+            .concat(),
     );
 }
 

@@ -8,7 +8,7 @@ use squall_clock::Nanos;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 use crate::site_limits::{figure, repeat};
-use crate::sites::{assert_at_rest, say, start, start_as};
+use crate::sites::{UNGUARDED, assert_at_rest, say, start, start_as};
 
 /// The replica of `A`.
 const REPLICA: usize = 3;
@@ -167,7 +167,7 @@ impl Story {
 
 /// Returns what is wrong.
 fn play(seed: u64, event: Event) -> Vec<String> {
-    let mut mesh = Mesh::of(4, &["--appendonly", "yes", "--repl-diskless-sync-delay", "0"]);
+    let mut mesh = Mesh::of(4, &[["--appendonly", "yes"], UNGUARDED].concat());
     (0..3).for_each(|at| start(&mut mesh, at, 3));
     start_as(&mut mesh, REPLICA, "fra", &[B, C]);
     say(&mut mesh, REPLICA, &format!("REPLICAOF host {}", port(A)));

@@ -183,31 +183,6 @@ fn a_rebase_edits_no_other_item_and_keeps_what_it_replaces() {
 }
 
 #[test]
-fn sites_can_refuse_writes_in_place_of_losing_them() {
-    let mesh = &mut limited(2);
-    [A, B].into_iter().for_each(|at| _ = say(mesh, at, "CONFIG SET site-refuse-writes-at-risk yes"));
-    mesh.isolate(A);
-    let write = format!("SET filler {}; INCR n", "x".repeat(2_000));
-    let counts =
-        [A, B].map(|at| (0..1_000).take_while(|_| say(mesh, at, &write).parse::<u64>().is_ok()).count());
-    assert!(counts.iter().all(|count| (300..400).contains(count)), "{counts:?}");
-    assert_says(mesh, A, "INCR n", "MASTERDOWN This site has used three quarters of site-log-max-size");
-    assert_eq!(say(mesh, A, "GET n"), counts[0].to_string());
-    reconcile(mesh);
-    assert_eq!(say(mesh, A, "INCR n"), (counts[0] + counts[1] + 1).to_string());
-    // A server that starts may have an old backup.
-    mesh.isolate(A);
-    mesh.restart(
-        B,
-        &["--site-id", "nyc", "--site-peers", "fra=host:7000", "--site-refuse-writes-at-risk", "yes"],
-    );
-    mesh.run(seconds(1));
-    assert_says(mesh, B, "INCR n", "whether its dataset is current");
-    heal(mesh);
-    assert_eq!([say(mesh, B, "SET k v"), mesh.info(B, "site_reconciled_keys")], ["OK", "0"]);
-}
-
-#[test]
 fn connected_sites_lose_no_sample_to_one_that_is_away() {
     let mesh = &mut limited(3);
     say(mesh, A, "TS.CREATE busy");
@@ -324,18 +299,23 @@ fn a_site_that_refuses_writes_keeps_a_request_that_passes_the_limit() {
 }
 
 #[test]
-fn two_sites_that_have_started_do_not_vouch_for_each_other() {
-    let mesh = &mut sites(3);
-    mesh.isolate(C);
-    for (restarted, reply) in [(&[A][..], "OK"), (&[B], "OK"), (&[A, B], "MASTERDOWN")] {
-        mesh.divide(Some(B));
-        restarted.iter().for_each(|at| start(mesh, *at, 3));
-        mesh.divide(None);
-        mesh.run(seconds(2));
-        assert_says(mesh, restarted[0], "CONFIG SET site-refuse-writes-at-risk yes; SET k v", reply);
-    }
-    heal(mesh);
-    assert_eq!(say(mesh, A, "SET k v"), "OK");
+fn a_rebase_adds_no_increment_of_an_expired_field_to_its_namesake() {
+    let mesh = &mut limited(3);
+    say(mesh, A, "HINCRBY h n 100; HEXPIRE h 3 FIELDS 1 n");
+    mesh.run(seconds(1));
+    mesh.divide(Some(C));
+    say(mesh, C, "HINCRBY h n 100");
+    mesh.run(seconds(5));
+    assert_eq!(say(mesh, A, "HINCRBY h n 1"), "1");
+    // sgp gets the new field from nyc, while fra forces it stable.
+    mesh.isolate(A);
+    mesh.divide(None);
+    mesh.run(seconds(4));
+    assert_eq!(say(mesh, C, "HGET h n"), "1");
+    repeat(mesh, A, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    reconcile(mesh);
+    assert_eq!([A, B, C].map(|at| say(mesh, at, "HGET h n")), ["1"; 3]);
+    assert_at_rest(mesh, &[A, B, C]);
 }
 
 #[test]

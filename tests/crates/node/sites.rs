@@ -7,6 +7,10 @@ use crate::mesh::{A, B, C, Mesh, port, seconds};
 
 const NAMES: [&str; 4] = ["fra", "nyc", "sgp", "syd"];
 
+/// Most tests of sites are about merging and reconciliation, and so write where the guard would not let them. The tests in
+/// `site_guard` and `site_streams` have the default.
+pub const UNGUARDED: [&str; 2] = ["--site-refuse-writes-at-risk", "no"];
+
 /// Starts a server as the site `name`. Its peers are the servers `peers`, under their usual names.
 pub fn start_as(mesh: &mut Mesh, at: usize, name: &str, peers: &[usize]) {
     let peers: Vec<String> =
@@ -20,7 +24,11 @@ pub fn start(mesh: &mut Mesh, at: usize, count: usize) {
 
 /// At least three servers, of which the first `count` are sites.
 pub fn sites(count: usize) -> Mesh {
-    let mut mesh = Mesh::of(count.max(3), &["--appendonly", "yes"]);
+    sites_with(count, &UNGUARDED)
+}
+
+pub fn sites_with(count: usize, settings: &[&str]) -> Mesh {
+    let mut mesh = Mesh::of(count.max(3), &[&["--appendonly", "yes"], settings].concat());
     (0..count).for_each(|at| start(&mut mesh, at, count));
     mesh.run(seconds(2));
     mesh
@@ -416,7 +424,7 @@ fn minus_zero_is_the_same_in_small_and_large_sorted_sets() {
 
 #[test]
 fn a_site_is_ready_when_it_takes_writes() {
-    let mut mesh = Mesh::of(2, &["--appendonly", "yes"]);
+    let mut mesh = Mesh::of(2, &[["--appendonly", "yes"], UNGUARDED].concat());
     start(&mut mesh, A, 2);
     mesh.run(seconds(1));
     assert_says(&mut mesh, A, "READY", "takes no writes");

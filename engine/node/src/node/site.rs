@@ -10,7 +10,7 @@ use squall_commands::session::Peer;
 use squall_commands::sites::SlotScan;
 use squall_commands::{CommandError, CommandResult, Engine, Role, Session, Writer};
 use squall_resp::Reply;
-use squall_site::{Record, SlotRange};
+use squall_site::{Provenance, Record, SlotRange};
 
 use super::scheduler::CursorUser;
 use super::subsystems::Subsystems;
@@ -21,6 +21,13 @@ impl Subsystems {
     /// Starts or ends the site's writers, so that only a primary with a loaded dataset has them. A primary
     /// that has a site's data but no `site-id` converts the data into an ordinary dataset.
     pub fn follow_role_in_site(&mut self, engine: &mut Engine) {
+        // A primary stops counting a replica that is cut off, so a replica may lack what its site has reported.
+        if let Some(site) = &mut engine.site
+            && engine.data.role == Role::Replica
+            && !self.group_state.is_configured()
+        {
+            site.provenance = Provenance::Copy;
+        }
         let is_primary = self.is_up
             && engine.data.role == Role::Primary
             && !engine.data.loading

@@ -232,6 +232,9 @@ impl Replication {
             // This id stays if the history cannot be continued.
             self.primary.reset_replication_id(self.generation_at_start.new_id(engine));
         }
+        if let Some(loaded) = loaded {
+            crate::site::note_loaded_file(engine, loaded.aux.aof_base && !self.decisions.leads_with_restore);
+        }
         // The append-only file of Redis and Valkey has no position, so a restart from it costs a full sync.
         let forgets_position = engine.config.appendonly && engine.config.imitated.is_some();
         if let Some(loaded) = loaded.filter(|_| !forgets_position) {

@@ -47,7 +47,7 @@ use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, UnixMs};
 use squall_commands::sites::{SiteData, SiteRange};
 use squall_commands::{ClientId, Engine};
-use squall_site::{Connection, Ledger, SlotRange};
+use squall_site::{Connection, Ledger, Provenance, SlotRange};
 
 pub(crate) use self::full_sync::FullSync;
 pub use self::lost_values::LOST_VALUES_FILE;
@@ -92,6 +92,21 @@ fn all_ranges(engine: &Engine) -> &[SiteRange] {
 
 pub(crate) fn ledger(engine: &Engine, slots: SlotRange) -> Option<&Ledger> {
     range(engine, slots)?.ledger()
+}
+
+/// Notes from what kind of file a starting server has its dataset.
+pub(crate) fn note_loaded_file(engine: &mut Engine, is_own_log: bool) {
+    let is_in_group = !engine.config.group_members.is_empty();
+    let Some(site) = &mut engine.site else { return };
+    // Data that no site has had before founds a dataset, which cannot be outdated.
+    let is_new = site.ranges.iter().all(|range| range.ledger().is_none());
+    site.provenance = match is_own_log {
+        _ if is_new => Provenance::Current,
+        // A group reports only what is committed, and elects only a member that has all of that.
+        true if is_in_group => Provenance::Current,
+        true => Provenance::OwnLog,
+        false => Provenance::Copy,
+    };
 }
 
 impl SitePrimary {
@@ -165,6 +180,12 @@ impl SitePrimary {
             writer.bytes_max = limit.saturating_sub(of_others).max(limit / count);
             writer.exchange.set_backlog(engine.config.site_backlog_bytes.min(limit / BACKLOG_PARTS) / count);
             writer.tick(engine, effects);
+        }
+        // Later writers, as after a full sync or a slot migration, need not ask the other sites again.
+        let is_current =
+            !self.writers.is_empty() && !self.writers.iter().any(|it| it.exchange.doubts_dataset());
+        if is_current && let Some(site) = &mut engine.site {
+            site.provenance = Provenance::Current;
         }
         if may_change && !self.writers.is_empty() {
             self.expiry_allowance = slice::ENTRIES;

@@ -58,6 +58,8 @@ pub(crate) struct RangeWriter {
     pub has_batches: bool,
     /// The merged bytes that count towards `UNTOLD_BYTES_MAX`.
     untold_bytes: usize,
+    /// A status or a tick may have settled more batches.
+    may_have_settled: bool,
 }
 
 fn options(engine: &Engine) -> Options {
@@ -114,19 +116,22 @@ impl RangeWriter {
             slice_offset: None,
             has_batches: false,
             untold_bytes: 0,
+            may_have_settled: true,
         };
         engine.own_site().set_writer(slots, Some(writer));
+        engine.data.stream_readers.primary_since_ms = engine.data.now.unix_ms().0;
+        begun.exchange.set_provenance(engine.own_site().site.provenance);
         // The backlog stays until the first tick gives this range its share.
         begun.exchange.set_backlog(u64::MAX);
         begun.adapt_timeouts(engine);
-        begun.inform(engine);
         // Backpressure has to hold from the first moment, and not only from the first tick:
         // 1. fra's versions are above the limit, so the writes of many clients wait.
         // 2. fra takes a full sync, which brings even more versions, and begins a new writer.
         // 3. All those writes would run at once, and take the memory far beyond the limit.
         let version_bytes = range(engine, slots).map(|range| range.version_bytes(begun.bytes_max));
         begun.exchange.set_memory(begun.bytes_max, version_bytes);
-        begun.apply_backpressure(engine);
+        begun.inform(engine);
+        begun.settle(engine);
         begun
     }
 
@@ -165,25 +170,28 @@ impl RangeWriter {
         if self.slots.is_all() { line } else { format!("Slots {}: {line}", self.slots) }
     }
 
-    /// Sets or clears the error with which commands refuse writes to this range.
+    /// Tells commands whether writes to this range are refused, or have to wait.
     fn inform(&self, engine: &mut Engine) {
         let own = ledger(engine, self.slots);
-        let risk = || self.exchange.risk_of_loss(own.filter(|_| engine.config.site_refuse_writes)?);
-        let refusal = if self.exchange.may_write(own) {
-            risk().map(|risk| format!("MASTERDOWN This site {risk}, and has site-refuse-writes-at-risk."))
-        } else {
-            Some(format!("MASTERDOWN This site {}.", self.exchange.standing(own)))
-        };
+        let may_write = self.exchange.may_write(own);
+        let risk = own.filter(|_| may_write).and_then(|own| self.exchange.refused_risk(own));
+        let standing = (!may_write).then(|| self.exchange.standing(own));
+        let holds_writes = may_write && risk.is_none() && self.exchange.holds_writes(own);
         if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
-            range.refusal = refusal;
+            range.holds_writes = holds_writes;
+            range.refusal = match standing {
+                Some(standing) => Some(format!("MASTERDOWN This site {standing}.")),
+                None => risk.map(|risk| risk.refusal().to_owned()),
+            };
         }
     }
 
-    /// Tells commands whether writes to this range have to wait.
-    fn apply_backpressure(&self, engine: &mut Engine) {
-        let holds_writes = self.exchange.holds_writes(ledger(engine, self.slots));
-        if let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots)) {
-            range.holds_writes = holds_writes;
+    /// Tells XREAD which batches have settled, if that may have changed.
+    fn settle(&mut self, engine: &mut Engine) {
+        if std::mem::take(&mut self.may_have_settled)
+            && let Some(range) = engine.site.as_mut().and_then(|site| site.range_mut(self.slots))
+        {
+            range.settled = range.ledger().map(|ledger| self.exchange.settled(ledger)).unwrap_or_default();
         }
     }
 
@@ -216,6 +224,7 @@ impl RangeWriter {
         self.adapt_timeouts(engine);
         self.share_losses(engine, effects);
         self.exchange.tick(ledger(engine, self.slots), engine.data.now);
+        self.may_have_settled = true;
         self.inform(engine);
     }
 
@@ -410,14 +419,12 @@ impl RangeWriter {
 
     /// Sends the batches, messages and statuses that are ready, and advances the checks and the full sync.
     pub fn send(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if engine.config.site_refuse_writes {
-            self.inform(engine);
-        }
         // While records wait for a slice, `next_record` is not called in each turn, but clients go on writing.
         if self.has_records {
             self.measure_versions(engine);
         }
-        self.apply_backpressure(engine);
+        self.inform(engine);
+        self.settle(engine);
         self.has_batches = self.exchange.send_batches(ledger(engine, self.slots));
         self.exchange.send_messages(|to| links::waiting_bytes(effects, to) < PUBLISH_BACKLOG_BYTES_MAX);
         if self.untold_bytes > UNTOLD_BYTES_MAX {
@@ -509,7 +516,10 @@ impl RangeWriter {
         let is_status = matches!(message, Message::Status(_));
         match self.exchange.receive(connection, message, ledger(engine, self.slots), engine.data.now) {
             Some((site, other)) => self.checks.receive(self.slots, site, other),
-            None if is_status => self.inform(engine),
+            None if is_status => {
+                self.may_have_settled = true;
+                self.inform(engine);
+            }
             None => {}
         }
     }

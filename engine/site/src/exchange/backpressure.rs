@@ -30,6 +30,10 @@ impl Peer {
 impl Exchange {
     /// Whether the writes of clients have to wait.
     pub fn holds_writes(&self, ledger: Option<&Ledger>) -> bool {
+        self.awaits_confirmation() || self.applies_backpressure(ledger)
+    }
+
+    pub(super) fn applies_backpressure(&self, ledger: Option<&Ledger>) -> bool {
         self.is_patient() && self.is_congested(ledger)
     }
 
@@ -85,6 +89,9 @@ impl Exchange {
         let log_bytes = ledger.log_and_backlog_bytes();
         // The first comparison only saves the work of the second.
         if log_bytes > bytes_max && log_bytes - ledger.bytes_within(&self.delivered(ledger)) > bytes_max {
+            return true;
+        }
+        if self.awaits_room(ledger) {
             return true;
         }
         // A primary that has just started drops no versions, so nothing else would bound them meanwhile.

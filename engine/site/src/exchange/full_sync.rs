@@ -29,7 +29,7 @@ use crate::version_vector::VersionVector;
 pub(super) const CONNECTING_TIME: Nanos = Nanos::from_secs(5);
 
 /// A site that has been silent for this long is away. Its connections time out then, too.
-const SILENCE_MAX: Nanos = Nanos::from_secs(3);
+pub(super) const SILENCE_MAX: Nanos = Nanos::from_secs(3);
 
 /// How long a site waits for a way without a fork, and then again for each site whose turn to fork comes
 /// before its own.

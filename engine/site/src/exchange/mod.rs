@@ -10,6 +10,7 @@
 //! | `stability` | when versions and batches are dropped |
 //! | `full_sync` | how sites found a dataset, join one, and recover where batches do not suffice |
 //! | `backpressure` | when clients wait for the other sites |
+//! | `guard` | which writes are not accepted, because they might have to be reconciled |
 //! | `messages` | how PUBLISH keeps its place among the writes |
 //! | `view` | what an operator is told |
 //!
@@ -25,6 +26,7 @@ mod admission;
 mod backpressure;
 mod batches;
 mod full_sync;
+mod guard;
 mod invariants;
 mod messages;
 mod stability;
@@ -38,7 +40,8 @@ use squall_clock::{Mono, Nanos, Now};
 use self::batches::Pace;
 pub use self::batches::run_bytes;
 pub use self::full_sync::Recovery;
-use self::full_sync::{CONNECTING_TIME, IncomingSync};
+use self::full_sync::{CONNECTING_TIME, IncomingSync, SILENCE_MAX};
+pub use self::guard::{Provenance, Risk};
 pub use self::invariants::Observed;
 use self::messages::MessageQueue;
 pub use self::messages::Published;
@@ -64,7 +67,7 @@ pub struct Options {
     pub sends_only_safe: bool,
     /// For how many ticks in a row the writes of clients may wait for connected sites that make no progress.
     pub patience_ticks: u32,
-    /// Clients cannot write while there is a [`Exchange::risk_of_loss`].
+    /// Clients cannot write while there is a [`Risk`].
     pub refuses_at_risk: bool,
 }
 
@@ -107,6 +110,9 @@ pub struct Exchange {
     /// This dataset has all that one other, current site had when it met this writer. So it is no outdated
     /// backup.
     is_current: bool,
+    provenance: Provenance,
+    /// This writer is so old that a site which has not answered it counts as away.
+    has_awaited_answers: bool,
     /// The site whose dataset an operator wants in place of this one.
     joins: Option<String>,
     /// The batches that other sites know to be agreed. This site has reported them too, so if it lacks any,
@@ -367,7 +373,9 @@ impl Exchange {
     pub fn tick(&mut self, ledger: Option<&Ledger>, now: Now) {
         self.may_stabilize = true;
         self.pace.tick();
-        let is_new = now.mono < *self.began.get_or_insert(now.mono) + self.timeout(CONNECTING_TIME);
+        let began = *self.began.get_or_insert(now.mono);
+        let is_new = now.mono < began + self.timeout(CONNECTING_TIME);
+        self.has_awaited_answers |= now.mono >= began + self.timeout(SILENCE_MAX);
         self.count_congestion(ledger);
         // A fork makes all other sites rebase. So the time towards it does not run while this site refuses
         // writes instead, or while the connected sites are about to drop their versions together with it.

@@ -4,8 +4,8 @@
 //! backlog for a while. A site that turns out to have lost them merges them like any others. If it has
 //! written meanwhile, the other sites take its dataset.
 //!
-//! While a site is away, the log and the versions grow up to their common limit. Then this site gives up as
-//! little as it has to:
+//! While a site is away, the log and the versions grow up to their common limit. Unless `guard` stops the
+//! writes before that, this site then gives up as little as it has to:
 //!
 //! 1. Batches leave the log. The absent site will need a full sync, and merges its writes into that dataset.
 //! 2. When edits take three quarters of the limit, versions are forced stable, and the connected sites
@@ -228,33 +228,20 @@ impl Exchange {
         self.memory.backlog_bytes_max = bytes_max;
     }
 
-    /// The reason why a write that is made now might have to be reconciled later, if there is one. The text
-    /// continues a sentence that begins with "This site".
-    pub fn risk_of_loss(&self, ledger: &Ledger) -> Option<&'static str> {
-        let Memory { bytes_max, log_bytes_max, version_bytes, .. } = self.memory;
-        let log_bytes = ledger.log_bytes();
-        if log_bytes + version_bytes >= version_share_bytes(bytes_max) || log_bytes > log_bytes_max / 4 * 3 {
-            Some("has used three quarters of site-log-max-size")
-        } else if !self.is_whole && !self.is_current {
-            Some("has not heard from another site whether its dataset is current")
-        } else {
-            None
-        }
-    }
-
-    /// Whether this site gives up neither batches nor versions, because it refuses writes instead. Its last
-    /// request may have passed the limit, and must not be lost for that.
-    ///
-    /// The refusal does not stop other sites from writing. So to bound its memory, the site keeps all only
-    /// until they have sent more than one limit each.
-    pub(super) fn keeps_all(&self, ledger: &Ledger) -> bool {
-        if !self.options.refuses_at_risk {
-            return false;
-        }
-        let mut own = ledger.agreed.clone();
-        ledger.writers_of(&self.options.site).for_each(|it| own.raise(it, ledger.seen.of(it)));
-        let of_others = ledger.log_and_backlog_bytes() - ledger.bytes_within(&own);
-        of_others <= self.memory.log_bytes_max.saturating_mul(self.peers.len() as u64)
+    /// For each site that is not away, the batches with which none of its concurrent ones is still to come.
+    pub fn settled(&self, ledger: &Ledger) -> Vec<VersionVector> {
+        let settled_at = |peer: &Peer| {
+            let Some(status) = &peer.status else {
+                return (!self.has_awaited_answers).then(VersionVector::default);
+            };
+            let is_writing = status.origin.is_some() && (peer.connected().is_some() || peer.is_expected());
+            let mut settled =
+                if ledger.seen.covers(&status.seen) { &status.seen } else { &peer.settled }.clone();
+            // The site's own batches arrive in their order.
+            settled.raise(status.writer, u64::MAX);
+            is_writing.then_some(settled)
+        };
+        self.peers.values().filter_map(settled_at).collect()
     }
 
     /// The record that makes agreed what is safe at every site, and trims the backlog. Stability advances

@@ -214,7 +214,13 @@ impl Exchange {
                 self.tell(&subject, LogLevel::Warning, line);
             }
         }
-        if self.holds_writes(ledger) {
+        let risk = ledger.and_then(|ledger| self.refused_risk(ledger));
+        if let Some(risk) = risk {
+            self.tell("the guard", LogLevel::Warning, format!("Writes are refused: {}", risk.refusal()));
+        } else if self.told.remove("the guard").is_some() {
+            self.told.remove("this site");
+        }
+        if risk.is_none() && self.applies_backpressure(ledger) {
             self.strained_at = Some(now.mono);
             let line = "Writes wait for other sites: site-log-max-size is too small for those on their way";
             self.tell("backpressure", LogLevel::Warning, line.to_owned());
