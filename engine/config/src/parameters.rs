@@ -449,7 +449,7 @@ parameters! {
     /// Bytes of writes that all sites have, and that are kept for one that loses them. Part of `site-log-max-size`. Squall only.
     site_backlog_bytes: u64 = 64 << 20, "site-backlog-size", BYTES;
     /// Refuse writes that might have to be reconciled later, which can lose them. Squall only.
-    site_refuse_writes: bool = false, "site-refuse-writes-at-risk", YesNo;
+    site_refuse_writes: bool = true, "site-refuse-writes-at-risk", YesNo;
     /// Seconds between a primary's pings in the replication stream.
     repl_ping_replica_period_seconds: u64 = 10, "repl-ping-replica-period" ("repl-ping-slave-period"), Integer::from(1);
     /// Seconds of silence after which either side closes a replication link.

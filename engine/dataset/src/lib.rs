@@ -42,6 +42,7 @@ mod observer;
 pub mod prefixes;
 pub mod propagation;
 pub mod removal;
+pub mod stream_readers;
 pub mod table;
 pub mod tracking;
 mod unwritten_keys;
@@ -62,6 +63,7 @@ use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, fnv, slot_of};
 use crate::blocked_clients::BlockedClients;
 use crate::cursors::Cursors;
 use crate::propagation::Propagation;
+use crate::stream_readers::StreamReaders;
 use crate::tracking::Tracking;
 use crate::watches::Watches;
 use collections::set_encoding_limits;
@@ -114,6 +116,7 @@ pub struct Dataset {
     pub other_shards_bytes: usize,
     /// Set for a command on a shared stream: what makes its ids differ from those that other servers choose.
     pub id_mark: Option<u16>,
+    pub stream_readers: StreamReaders,
     pub watches: Watches,
     pub blocked_clients: BlockedClients,
     pub tracking: Tracking,
@@ -190,6 +193,7 @@ impl Dataset {
             is_shared: false,
             other_shards_bytes: 0,
             id_mark: None,
+            stream_readers: StreamReaders::default(),
             indexes: Indexes::new(crate::indexes::text_settings(&config)),
             request_budget: budgets::request_budget(&config),
             config,

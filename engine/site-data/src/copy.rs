@@ -222,6 +222,12 @@ impl SiteRange {
             return Err("it has other slots".to_owned());
         }
         received.resume_groups(data, self.shared.as_ref(), SlotRange { last, ..self.slots });
+        let mut readers = std::mem::take(&mut data.stream_readers);
+        readers.note_full_sync(&data.keyspace, &received.data.keyspace, |db, name| {
+            let slot = data.slot_of_key(db, name);
+            Some(slot) > installed && slot <= last
+        });
+        data.stream_readers = readers;
         for slot in self.slots.slots().filter(|slot| Some(*slot) > installed && *slot <= last) {
             for db in 0..data.keyspace.databases() {
                 let theirs = received.data.keyspace.db(db);
@@ -267,6 +273,7 @@ impl SiteRange {
         }
         if self.slots.is_all() {
             received.resume_groups(data, self.shared.as_ref(), self.slots);
+            data.stream_readers.note_full_sync(&data.keyspace, &received.data.keyspace, |_, _| true);
             data.dirty += received.data.keyspace.len() as u64;
             let empty = squall_store::Keyspace::new(0, 0, squall_store::Partitioning::ByHash);
             let old = data.keyspace.take_keys_of(std::mem::replace(&mut received.data.keyspace, empty));

@@ -230,6 +230,9 @@ impl Store for Keys<'_> {
             Kind::List if is_id(element) => self.put_in_list(key, element, bytes),
             Kind::List => {}
             Kind::Stream => {
+                if let Some(id) = element.strip_prefix(&[ENTRY]).and_then(stream_id) {
+                    self.data.stream_readers.note_arrival(&self.data.keyspace, key.db, key.name, id);
+                }
                 self.change(key, |stream, limits| _ = put_in_stream(stream, element, bytes, limits))
             }
             Kind::Whole => {

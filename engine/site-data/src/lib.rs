@@ -75,7 +75,7 @@
 //! | the state beside the keys | `site`, `stored` (its form in snapshots), `list_ids`, `sorted_ids` |
 //! | writes | `capture`, `author`, `births`, `elements`, `definitions` |
 //! | effects by type | `numbers`, `deletes`, `list_effects`, `stream_effects`, `edits` |
-//! | merges | `records`, `keys`, `orphans`, `contests` |
+//! | merges | `records`, `keys`, `orphans`, `contests`, `settled_entries` |
 //! | expiry and eviction | `expiry`, `field_expiry`, `expired_keys`, `pacing`, `checkpoints`, `eviction` |
 //! | full syncs | `copy`, `recovery`, `reconciliation` |
 //! | lost writes | `losses`, `prolonged_keys` |
@@ -109,6 +109,7 @@ mod prolonged_keys;
 mod reconciliation;
 mod records;
 mod recovery;
+mod settled_entries;
 mod site;
 mod sorted_ids;
 mod stored;

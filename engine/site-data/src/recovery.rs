@@ -85,6 +85,7 @@ impl Stage {
         let present = Present {
             now_ms: data.now.unix_ms().0,
             has_expired: &|key, field| has_expired(data, key, field),
+            versions: Some(&own.state.versions),
         };
         // The resolver's writer differs from `token`, which may adopt orphans and fork in the same slice.
         let resolver = *self.resolver.get_or_insert(Writer(token.0 ^ 1));

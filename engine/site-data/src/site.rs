@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 
 use squall_dataset::Dataset;
 use squall_dataset::error::READONLY;
-use squall_site::{Change, Effect, Key, Ledger, SlotRange, State, Version, Writer, version_share_bytes};
+use squall_site::{
+    Change, Effect, Key, Ledger, Provenance, SlotRange, State, Version, VersionVector, Writer,
+    version_share_bytes,
+};
 use squall_store::{LazyFreeQueue, Slot};
 
 use crate::checkpoints;
@@ -45,6 +48,8 @@ pub struct Site {
     /// How often the dataset of another site has replaced one that this site had.
     pub copies: u64,
     pub losses: Losses,
+    /// Where the dataset has come from. The node sets it.
+    pub provenance: Provenance,
     /// A time that the clocks of all other sites had reached when they sent what is here.
     pub(crate) expiry_horizon_ms: u64,
     /// Whether a client has flushed a database, and the node has not told the cluster yet.
@@ -78,6 +83,8 @@ pub struct SiteRange {
     pub refusal: Option<String>,
     /// Whether writes have to wait for the other sites. The node sets it to apply backpressure.
     pub holds_writes: bool,
+    /// What the node has last got from [`squall_site::Exchange::settled`].
+    pub settled: Vec<VersionVector>,
     pub(crate) unstable_expiries: UnstableExpiries,
 }
 
@@ -143,6 +150,7 @@ impl SiteRange {
             writer: None,
             refusal: None,
             holds_writes: false,
+            settled: Vec::new(),
             unstable_expiries: UnstableExpiries::default(),
         }
     }

@@ -14,7 +14,7 @@ use squall_store::stream::StreamId;
 use crate::author::Author;
 use crate::elements::{ENTRY, GROUP, of_entry};
 
-fn entry_name(id: StreamId) -> Vec<u8> {
+pub(crate) fn entry_name(id: StreamId) -> Vec<u8> {
     [&[ENTRY], &id.to_be_bytes()[..]].concat()
 }
 

@@ -1,7 +1,7 @@
 //! Generates a random scenario with sites from each seed: two to four of them, each one server, a primary with a
 //! replica or a group, or all of them clusters; their links, clocks and clients, and faults. Most seeds also tell a story of
-//! the last site. Every seed has all workloads. A loss is excused only at a key that a site has recorded as reconciled,
-//! or at a prolonged key that a site has evicted.
+//! the last site. Every seed has all workloads. A loss is excused only at a key that a site without the guard has
+//! recorded as reconciled, or at a prolonged key that a site has evicted.
 
 use std::collections::BTreeMap;
 
@@ -105,7 +105,7 @@ struct Shape {
     has_clusters: bool,
     has_proxy: bool,
     syncs_always: bool,
-    /// With `site-refuse-writes-at-risk`.
+    /// With `site-refuse-writes-at-risk`, as by default.
     refuses: bool,
     /// No site loses a write of the counting and appending clients by itself. A site that the story lets fail has no
     /// such clients, and without `appendfsync always` a crash takes the place of a power loss.
@@ -124,7 +124,8 @@ impl Shape {
             has_clusters,
             has_proxy: chance(rng, if has_clusters { 0.5 } else { 0.2 }),
             syncs_always,
-            refuses: chance(rng, 0.25) && matches!(story, Story::FullLog | Story::Backup | Story::Failover),
+            // Only sites without the guard get as far as trimming their logs and reconciling.
+            refuses: chance(rng, if story.may_reconcile() || story == Story::FullLog { 0.6 } else { 0.9 }),
             keeps_writes: is_spared || story.keeps_writes() && syncs_always && !has_clusters,
         }
     }
@@ -152,7 +153,7 @@ pub fn draw(seed: u64) -> Scenario {
     scenario
         .server
         .insert("appendfsync".to_owned(), text(if shape.syncs_always { "always" } else { "everysec" }));
-    scenario.server.extend(shape.refuses.then(|| ("site-refuse-writes-at-risk".to_owned(), text("yes"))));
+    scenario.server.extend((!shape.refuses).then(|| ("site-refuse-writes-at-risk".to_owned(), text("no"))));
     scenario
         .server
         .extend(shape.has_clusters.then(|| ("cluster-node-timeout".to_owned(), Setting::Number(2_000))));
@@ -174,7 +175,9 @@ pub fn draw(seed: u64) -> Scenario {
     scenario.faults.sort_by_key(|step| step.get_ref().at);
     let mut zeros = vec!["diverging-nodes"];
     zeros.extend(shape.keeps_writes.then_some("lost-writes"));
-    zeros.extend((shape.refuses || !story.may_reconcile()).then_some("reconciled-keys"));
+    // The guard cannot prevent what an operator does by running two primaries.
+    let is_guarded = shape.refuses && story != Story::TwoPrimaries;
+    zeros.extend((is_guarded || !story.may_reconcile()).then_some("reconciled-keys"));
     let may_copy = story.may_reconcile() || matches!(story, Story::FullLog | Story::ManyKeys { .. });
     zeros.extend((!may_copy).then_some("site-copies"));
     scenario.expectations = zeros.into_iter().map(expect_zero).map(unspanned).collect();

@@ -56,7 +56,7 @@ const OWN: [(&str, &str); 54] = [
     ("site-log-max-size", "1073741824"),
     ("site-peers", ""),
     ("site-backlog-size", "67108864"),
-    ("site-refuse-writes-at-risk", "no"),
+    ("site-refuse-writes-at-risk", "yes"),
     ("replica-keep-dataset", "yes"),
     ("cluster-quick-failover", "yes"),
     ("cluster-full-gossip-nodes-max", "32"),

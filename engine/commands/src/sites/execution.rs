@@ -3,7 +3,7 @@
 use squall_clock::UnixMs;
 use squall_dataset::table::{DataHandler, Footprint};
 use squall_resp::{Args, Output};
-use squall_site::{Record, Recovery, SlotRange, VersionVector};
+use squall_site::{Key, Record, Recovery, SlotRange, VersionVector};
 use squall_site_data::{
     ExpirySlice, RecoveryProgress, SiteCommand, SiteData, apply_record, propagate_record,
 };
@@ -48,6 +48,11 @@ impl Engine {
             only_creates,
         };
         if !own.admit(request)? {
+            if row.command.name == "xread" {
+                for found in row.command.find_keys(args).unwrap_or_default() {
+                    own.release_entries(Key { db: session.db, name: args.at(found.index) });
+                }
+            }
             return self.run_handler(row, session, output, args, node);
         }
         let capture = own.begin_write(request)?;

@@ -25,10 +25,6 @@ impl Preview {
         }),
         Preview::new("the partial mesh", |node| node.cluster().is_some_and(needs_partial_mesh)),
         Preview::new("shards in a cluster", |node| node.config().shard.is_some()),
-        Preview::new("reconciliation of sites", |node| {
-            // This site can also lose keys because another site takes writes at risk.
-            takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)
-        }),
         Preview::new("module types between sites", |node| {
             is_site(node) && any_database(node, |db| db.held_kinds().module_types)
         }),
@@ -60,8 +56,4 @@ fn any_database(node: &Node, is_wanted: fn(&Db) -> bool) -> bool {
 
 fn is_site(node: &Node) -> bool {
     !node.config().site_id.is_empty()
-}
-
-fn takes_writes_at_risk(node: &Node) -> bool {
-    is_site(node) && !node.config().site_refuse_writes
 }

@@ -29,7 +29,6 @@ cases! {
     queries_over_shards: "queries over several shards",
     partial_mesh: "the partial mesh",
     shards: "shards in a cluster",
-    reconciliation: "reconciliation of sites",
     module_types_between_sites: "module types between sites",
     clusters_as_sites: "clusters as sites",
     zmove_at_sites: "ZMOVE at sites",
@@ -130,7 +129,7 @@ fn shards(name: &str) {
 fn site_options(id: &str, ports: [u16; 2]) -> String {
     let [fra, nyc] = ports;
     format!(
-        "--appendonly yes --site-refuse-writes-at-risk yes --site-id {id} \
+        "--appendonly yes --site-id {id} \
          --site-peers fra=127.0.0.1:{fra} nyc=127.0.0.1:{nyc}"
     )
 }
@@ -154,16 +153,6 @@ fn check_write_between_sites(name: &str, write: &[&str]) {
 
 fn module_types_between_sites(name: &str) {
     check_write_between_sites(name, &["JSON.SET", "key", "$", "{}"]);
-}
-
-fn reconciliation(name: &str) {
-    let careful = site_options("fra", [free_port(), free_port()]);
-    assert!(previews_at_exit(start(&careful)).is_empty());
-    let server = start(&careful);
-    call(&server, "CONFIG SET site-refuse-writes-at-risk no");
-    // A server that goes on running names it too, and its last look does not repeat the line.
-    await_preview(&server, name);
-    assert_eq!(previews_at_exit(server), [name]);
 }
 
 fn clusters_as_sites(name: &str) {
@@ -209,8 +198,6 @@ fn a_server_that_is_no_site_may_have_expiry_times_and_module_types() {
 #[test]
 fn a_log_that_is_turned_off_stays_empty() {
     let site = site_options("fra", [free_port(), free_port()]);
-    assert!(
-        previews_at_exit(start(&format!("{site} --site-refuse-writes-at-risk no --loglevel nothing")))
-            .is_empty()
-    );
+    let cluster = format!("--cluster-enabled yes --cluster-port {}", free_port());
+    assert!(previews_at_exit(start(&format!("{site} {cluster} --loglevel nothing"))).is_empty());
 }

@@ -3,7 +3,8 @@
 //! A key is *reconciled* if a node has recorded in its file of lost values that one site's value has replaced
 //! another's. A key is *prolonged* if a client has put off its expiry, so that it must not vanish.
 //!
-//! - A reconciliation excuses lost writes, split pairs and broken promises, but only those of the reconciled key.
+//! - A reconciliation excuses lost writes, split pairs and broken promises, but only those of the reconciled key. It
+//!   excuses nothing unless the scenario has allowed it.
 //! - An eviction excuses the loss of a prolonged key, if a site has evicted that very key.
 //! - Neither excuses what a client had found before it happened.
 //! - A write that is missing from the final data is not excused if it was made after the key's last reconciliation
@@ -15,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_clock::{Mono, Nanos};
 use squall_driver::LOST_VALUES_FILE;
 use squall_resp::Value;
-use squall_scenario_format::file::Scenario;
+use squall_scenario_format::file::{Order, Scenario, Setting};
 use squall_sim::checkers::lost_writes;
 use squall_sim::{
     Action, Answer, BROKEN_PROMISE, Fault, LOST_PROLONGED_KEY, Operation, Outcome, World, pair_key,
@@ -59,7 +60,8 @@ pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario
     let mut ends = BTreeMap::new();
     // One reconciliation records thousands of keys at the same time.
     let mut ends_by_time = BTreeMap::new();
-    for (key, times_ms) in keys {
+    let is_allowed = allows_reconciliation(scenario, record);
+    for (key, times_ms) in keys.into_iter().filter(|_| is_allowed) {
         let Some((&first_ms, &last_ms)) = times_ms.first().zip(times_ms.last()) else { continue };
         let find_end = || end_of_reconciliation(&record.samples, time_of(last_ms));
         if are_clocks_right && let Some(end) = *ends_by_time.entry(last_ms).or_insert_with(find_end) {
@@ -71,6 +73,27 @@ pub(crate) fn review(world: &World, guests: Option<&Guests>, scenario: &Scenario
     if !reconciled.is_empty() {
         excuse(record, &reconciled, &ends);
     }
+}
+
+/// Whether the scenario turns the guard of the sites off, has an operator promote a replica beside its primary, or runs real
+/// servers, whose release may have no guard by default.
+fn allows_reconciliation(scenario: &Scenario, record: &RunRecord) -> bool {
+    const GUARD: &str = "site-refuse-writes-at-risk";
+    let turns_off = |config: &BTreeMap<String, Setting>| {
+        config.get(GUARD).is_some_and(|it| it.config_lines(GUARD) == [format!("{GUARD} no")])
+    };
+    let orders_it = |order: &Order| match order {
+        Order::Promote { .. } => true,
+        Order::Restart { config, .. } => turns_off(config),
+        Order::Send { words, .. } | Order::SendOnce { words, .. } => {
+            words.ends_with(&[GUARD, "no"].map(String::from))
+        }
+        _ => false,
+    };
+    turns_off(&scenario.server)
+        || scenario.nodes.iter().any(|node| turns_off(&node.get_ref().config))
+        || scenario.operator.iter().any(|step| orders_it(&step.get_ref().order))
+        || !record.guests.servers.is_empty()
 }
 
 /// The time by which all sites had the result of a reconciliation that has `recorded` a key. Until then, a client
