@@ -23,7 +23,7 @@ pub(crate) struct Hello {
     sender: Address,
     id: String,
     epoch: u64,
-    replica_set: String,
+    pub replica_set: String,
     primary: Address,
     config_epoch: u64,
 }

@@ -1,6 +1,6 @@
 //! Who may connect to this sentinel and for how long, who may send which request, and ACL LOAD.
 
-use squall_base::is_local;
+use squall_base::{host_of, is_local};
 use squall_resp::{Output, Reply};
 
 use super::{Call, Outcome};
@@ -30,6 +30,23 @@ impl Sentinel {
         self.disconnect(connection);
     }
 
+    fn may_administer(&self, client: ConnectionId) -> bool {
+        let session = &self.core.clients.sessions[&client];
+        let user = session.user.as_ref().and_then(|name| self.core.clients.users.get(name));
+        user.is_some_and(|user| !user.needs_no_password())
+            || is_local(&session.peer)
+            || self.core.options.remote_access == RemoteAccess::Full
+    }
+
+    /// Whether a hello message of this client counts. Otherwise a stranger could announce a primary of its own, and would
+    /// be sent the servers' password. A new sentinel becomes known through the servers' channel, which that password guards.
+    pub(super) fn believes_hello(&self, client: ConnectionId, replica_set: &str) -> bool {
+        let host = host_of(&self.core.clients.sessions[&client].peer);
+        self.replica_sets.get(replica_set).is_some_and(|set| set.settings.credentials.password.is_empty())
+            || self.may_administer(client)
+            || self.peers.iter().any(|(_, peer)| peer.address.host == host)
+    }
+
     /// Returns the row of a request that the client may send. A client that has not logged in does not even learn which
     /// commands exist.
     pub(super) fn admit(
@@ -48,10 +65,7 @@ impl Sentinel {
             let name = String::from_utf8_lossy(name);
             return Err(format!("NOPERM User {name} has no permissions to run the '{}' command", row.name));
         };
-        let may_administer = !user.needs_no_password()
-            || is_local(&session.peer)
-            || self.core.options.remote_access == RemoteAccess::Full;
-        if !row.is_public && !may_administer {
+        if !row.is_public && !self.may_administer(client) {
             return Err(format!(
                 "DENIED '{}' needs a password, or a client on the sentinel's machine. Set 'requirepass' in the \
                  sentinel's configuration file, or 'protected-mode no' to let anybody administer it.",

@@ -180,7 +180,9 @@ impl Sentinel {
         if call.words[1] != CHANNEL {
             return Err("ERR Only HELLO messages are accepted by Sentinel instances.".to_owned());
         }
-        if let Some(hello) = Hello::parse(call.words[2]) {
+        if let Some(hello) = Hello::parse(call.words[2])
+            && self.believes_hello(call.client, &hello.replica_set)
+        {
             hello::receive(&mut self.core, &mut self.replica_sets, &mut self.peers, hello);
         }
         call.reply.integer(1);

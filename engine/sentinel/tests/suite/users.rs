@@ -18,7 +18,13 @@ fn reply(rules: &str, request: &str) -> String {
 
 /// The replies that a client at the address `peer` gets.
 fn reply_to(peer: &str, options: Options, request: &str) -> String {
-    let config = SentinelConfig::parse(b"sentinel monitor m 10.0.0.1 6379 2\n").expect("a valid file");
+    reply_with("", peer, options, request)
+}
+
+/// The same with further lines in the sentinel's file.
+fn reply_with(lines: &str, peer: &str, options: Options, request: &str) -> String {
+    let text = format!("sentinel monitor m 10.0.0.1 6379 2\n{lines}");
+    let config = SentinelConfig::parse(text.as_bytes()).expect("a valid file");
     let now = Now::default();
     let mut sentinel = Sentinel::new(options, config, now).expect("the rules are known");
     let client = sentinel.accepted(peer, "10.0.0.2:2", now);
@@ -112,6 +118,21 @@ fn other_machines_need_a_password_to_administer() {
     }
     let any_password = reply_to(REMOTE, Options::default(), "AUTH default guess\r\nSENTINEL REMOVE m");
     assert!(any_password.starts_with("+OK\r\n-DENIED"), "{any_password}");
+}
+
+#[test]
+fn a_stranger_cannot_announce_a_primary_that_would_get_the_password() {
+    let id = "a".repeat(40);
+    let request = format!(
+        "PUBLISH __sentinel__:hello 10.0.0.9,26379,{id},1,m,10.0.0.9,6379,1\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m"
+    );
+    let is_believed =
+        |peer, lines| reply_with(lines, peer, Options::default(), &request).contains("10.0.0.9");
+    let with_password = "sentinel auth-pass m secret\n";
+    assert!(!is_believed(REMOTE, with_password));
+    assert!(is_believed(LOCAL, with_password));
+    assert!(is_believed(REMOTE, ""));
+    assert!(is_believed(REMOTE, &format!("{with_password}sentinel known-sentinel m 10.0.0.9 26379 {id}\n")));
 }
 
 #[test]
