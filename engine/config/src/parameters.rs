@@ -143,8 +143,6 @@ parameters! {
     search_multi_text_slop: u32 = 100, "search-multi-text-slop", Integer::within(0, U32_MAX), Immutable;
     /// Divisor of the score before the scorer `BM25STD.TANH` applies tanh.
     search_bm25std_tanh_factor: u32 = 4, "search-bm25std-tanh-factor", Integer::within(1, 10_000);
-    /// Accepted for compatibility; no feature depends on it.
-    search_unstable_features: bool = false, "search-enable-unstable-features", YesNo;
 
     // Defaults of new time series and filters.
     /// Default retention of a new time series in milliseconds; 0 keeps all samples.

@@ -80,6 +80,9 @@ stored_parameters! {
     "the log never contains values of keys" {
         "hide-user-data-from-log": bool = false, YesNo;
     }
+    "no feature of search is unstable" {
+        "search-enable-unstable-features": bool = false, YesNo;
+    }
     "strings are always compared byte by byte" {
         "locale-collate": String = String::new(), Text;
     }

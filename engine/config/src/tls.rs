@@ -12,6 +12,17 @@ impl Config {
             || self.tls_replication
             || self.tls_cluster
     }
+
+    /// Whether this server is meant to reach others by TLS, and so needs an authority for their certificates. A single
+    /// server whose links are encrypted only by default needs none.
+    pub fn expects_tls_links(&self) -> bool {
+        let has_peers = self.replicaof.is_some()
+            || self.has_cluster_bus()
+            || !self.group_members.is_empty()
+            || !self.site_peers.is_empty();
+        (self.tls_replication && (has_peers || self.names("tls-replication")))
+            || (self.tls_cluster && (has_peers || self.names("tls-cluster")))
+    }
 }
 
 impl Parameter {

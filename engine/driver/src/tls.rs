@@ -99,7 +99,7 @@ pub fn tls_settings(config: &Config) -> TlsSettings {
             TlsAuthClients::Optional => ClientCertificates::Optional,
             TlsAuthClients::Yes => ClientCertificates::Required,
         },
-        dials: config.tls_replication || config.tls_cluster,
+        dials: config.expects_tls_links(),
         protocols: config.tls_protocols.clone(),
         ciphers: config.tls_ciphers.clone(),
         cipher_suites: config.tls_ciphersuites.clone(),
