@@ -63,7 +63,17 @@ pub fn cluster(comparison: &Comparison<'_>) -> Result<Vec<Server>, Failure> {
     let (ports, mut servers) = ([(); 3 * SLOTS.len()].map(|()| free_port()), Vec::new());
     for (own, [first, last]) in ports.chunks(3).zip(SLOTS) {
         let [_, bus, proxy] = [0, 1, 2].map(|index| own[index].to_string());
-        let arguments = ["--cluster-enabled", "yes", "--cluster-port", &bus, "--proxy-port", &proxy];
+        // Twemproxy does not keep the order of a pipeline across its servers either.
+        let arguments = [
+            "--cluster-enabled",
+            "yes",
+            "--cluster-port",
+            &bus,
+            "--proxy-port",
+            &proxy,
+            "--proxy-split-transactions",
+            "yes",
+        ];
         let options = StartOptions {
             core: comparison.options.server_core,
             second_core: None,
@@ -80,7 +90,9 @@ pub fn cluster(comparison: &Comparison<'_>) -> Result<Vec<Server>, Failure> {
     }
     // These wait until each shard takes writes.
     let mut client = Client::connect(ports[2])?;
-    client.call(&["MSET", "a", "1", "b", "1", "c", "1"])?;
+    for key in ["a", "b", "c"] {
+        client.call(&["SET", key, "1"])?;
+    }
     client.call(&["FLUSHALL"])?;
     Ok(servers)
 }

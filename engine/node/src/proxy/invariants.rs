@@ -1,6 +1,6 @@
 //! What holds for the proxy's queues and links between two turns. The simulator and the tests check it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
 
 use squall_base::invariants::{Checked, ensure};
@@ -58,6 +58,7 @@ impl Proxy {
             let client = client.as_deref().ok_or("the proxy puts back each client that it has served")?;
             check_accounts(client, connection)?;
             check_parts(client, &places)?;
+            check_order_across_shards(client, &places)?;
             self.check_progress(client, connection)?;
             check_reply_order(client, connection, &before, observed)?;
             if let Some((since, _)) = client.failing {
@@ -178,6 +179,35 @@ fn check_parts(client: &ProxyClient, places: &Places<'_>) -> Checked {
                 ensure(follows || link.is_refusing, "no request overtakes an earlier one for its slot")?;
             }
         }
+    }
+    Ok(())
+}
+
+/// Checks that a request is in flight only at the server that has all earlier ones without a reply.
+fn check_order_across_shards(client: &ProxyClient, places: &Places<'_>) -> Checked {
+    if !client.keeps_order {
+        return Ok(());
+    }
+    // For the earlier parts without a reply: the server if they are in flight, and whether they may be keys of a
+    // Memcached client's multi-get.
+    let mut earlier = BTreeSet::new();
+    for (entry, request) in (client.queue.first..).zip(&client.queue.entries) {
+        let mut own = Vec::new();
+        for (number, part) in request.kind.parts().iter().enumerate() {
+            if part.state.in_flight() + part.state.unsent() == 0 || !matches!(part.target, Target::Slot(_)) {
+                continue;
+            }
+            let is_get = request.addressee.is_some() && part.repeat == Repeat::Always;
+            let link = places.get(&(client.id, entry, number)).map(|(link, _)| *link);
+            if let Some(link) = link.filter(|link| !link.is_refusing) {
+                ensure(
+                    earlier.iter().all(|&(server, was_get)| server == link.server || is_get && was_get),
+                    "no request overtakes an earlier one for another shard",
+                )?;
+            }
+            own.push((link.and_then(|link| link.server), is_get));
+        }
+        earlier.extend(own);
     }
     Ok(())
 }

@@ -43,6 +43,8 @@
 //! - A client sends nothing new while one of its requests waits to be sent again.
 //! - A client waits for its replies before it uses other routes or another kind of link.
 //!
+//! `order` extends that to all slots, unless `proxy-split-transactions` is set.
+//!
 //! In the comments, A and B are primaries. Numbered events show what would happen *without* the rule beside
 //! which they stand.
 
@@ -57,6 +59,7 @@ mod links;
 mod listeners;
 mod memcached;
 mod merge;
+mod order;
 mod queue;
 mod replies;
 mod requests;

@@ -12,6 +12,7 @@ use squall_store::Slot;
 
 use super::handovers::Handovers;
 use super::links::Ticket;
+use super::order::InFlight;
 use super::routes::ServerId;
 use super::streams::ReplyLimits;
 use crate::effect::LinkId;
@@ -33,6 +34,9 @@ pub(super) struct ProxyClient {
     pub queue: Queue,
     /// The next request waits until the queue is empty.
     pub awaits_drain: bool,
+    /// Whether the requests in the queue have to run in order although they are for different servers.
+    pub keeps_order: bool,
+    pub in_flight: InFlight,
     /// The directives that tell a server about this client. Empty when they are out of date.
     pub context: Bytes,
     /// Counts the changes of `context`, so that a link can tell whether its server has the current one.
@@ -253,6 +257,8 @@ impl ProxyClient {
             id,
             queue: Queue::default(),
             awaits_drain: false,
+            keeps_order: false,
+            in_flight: InFlight::default(),
             context: Bytes::new(),
             context_version: 0,
             routes_version: 0,

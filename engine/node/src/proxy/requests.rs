@@ -20,6 +20,10 @@ use super::{Surroundings, Wait, frames, merge};
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. Give them one hash tag, as in \
 {user1}.a and {user1}.b, or use a database of cluster-whole-databases";
 
+const WRITE_IN_SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same slot, so this write would \
+not be atomic. Give them one hash tag, as in {user1}.a and {user1}.b, use a database of cluster-whole-databases, or set \
+proxy-split-transactions yes if it may be applied in parts";
+
 /// The entries of a log that SLOWLOG GET returns by default.
 const LOG_ENTRIES: usize = 10;
 
@@ -59,6 +63,9 @@ pub(crate) fn dispatch<N: Surroundings>(
     let id = session.id;
     proxy.routes.refresh(engine);
     let mut client = proxy.take(id).unwrap_or_else(|| Box::new(ProxyClient::of(id)));
+    if client.queue.entries.is_empty() {
+        client.keeps_order = engine.config.cluster_enabled && !engine.config.proxy_split_transactions;
+    }
     // New routes are used only when nothing is in flight by the old ones:
     // 1. The client's `SET k 1` is on its way to A.
     // 2. The slot moves to B, and the client's `SET k 2` runs there.
@@ -276,6 +283,7 @@ impl<N: Surroundings> Request<'_, N> {
         if route.lane != Lane::Shared {
             self.drain()?;
         }
+        self.keep_order(Some(route.target), row.command.flags.has(Flag::ReadOnly))?;
         // Two kinds of requests take a link even to this server. A long script answers in a later turn, too
         // late for `write` to put its reply behind those in the queue. And a blocked request may have to move
         // to another server.
@@ -398,22 +406,28 @@ impl<N: Surroundings> Request<'_, N> {
         let may_block = blocks(row, args);
         let lane =
             if may_block || row.command.flags.has(Flag::SendsKeys) { Lane::Blocking } else { Lane::Shared };
-        match (self.slot_of_keys(row, args, self.session.db), row.placement) {
-            (Ok(slot), _) => {
-                return self.forward(
-                    row,
-                    args,
-                    Route::to(slot.map_or(Target::NearestPrimary, Target::Slot), lane),
-                );
-            }
-            (_, Placement::Split(split)) if is_well_formed(split, args) => self.split(row, args, split),
-            (_, Placement::Split(_)) => {
+        if let Ok(slot) = self.slot_of_keys(row, args, self.session.db) {
+            return self.forward(
+                row,
+                args,
+                Route::to(slot.map_or(Target::NearestPrimary, Target::Slot), lane),
+            );
+        }
+        let writes = row.command.flags.has(Flag::Write);
+        self.keep_order(None, !writes)?;
+        match row.placement {
+            Placement::Split(split) if !is_well_formed(split, args) => {
                 return self.refuse(row, CommandError::Arity { command: row.full_name.clone() });
             }
-            (_, Placement::Streams) if !may_block && let Some(read) = StreamRead::parse(args) => {
+            // Two MSETs of the same keys could each win at one shard, and a failure could leave half of one.
+            Placement::Split(_) if writes && !self.engine.config.proxy_split_transactions => {
+                return self.refuse(row, CommandError::line(WRITE_IN_SEVERAL_SLOTS));
+            }
+            Placement::Split(split) => self.split(row, args, split),
+            Placement::Streams if !may_block && let Some(read) = StreamRead::parse(args) => {
                 self.split_streams(row, args, read)
             }
-            (_, Placement::Combine) => self.combine(row, args),
+            Placement::Combine => self.combine(row, args),
             _ => return self.refuse(row, CommandError::line(CROSS_SLOT)),
         }
         Ok(())

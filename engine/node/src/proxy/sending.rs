@@ -103,6 +103,10 @@ impl Proxy {
     ) {
         client.routes_version = self.routes.version;
         'entries: for index in from..client.queue.entries.len() {
+            let entries = &client.queue.entries;
+            if index > from && !self.may_follow(client, &entries[index - 1].kind, &entries[index].kind) {
+                break;
+            }
             if client.queue.entries[index].kind.awaits_round() {
                 client.queue.change(index, |kind| self.begin_round(kind));
             }
@@ -240,9 +244,11 @@ impl Proxy {
             link.tracks_since = self.routes.version;
         }
         client.uses_loopback |= server == THIS_SERVER;
-        if part.repeat == Repeat::IfRefused {
+        let repeat = part.repeat;
+        if repeat == Repeat::IfRefused {
             client.note_write(server, self.routes.version);
         }
+        client.note_sending(server, repeat);
         client.queue.set_state(entry, number, State::InFlight);
     }
 

@@ -1,5 +1,5 @@
 //! Requests with keys of several slots that become one part for each slot: MGET and the like, XREAD, and with
-//! `proxy-split-transactions` a transaction of plain writes.
+//! `proxy-split-transactions` also MSET and the like, and a transaction of plain writes.
 //!
 //! Each part of a read has its own budget for the size of its reply. So a read that repeats its keys many
 //! times is not split. It runs here on copies, where one budget limits the whole reply.

@@ -68,6 +68,7 @@ impl<N: Surroundings> Request<'_, N> {
             }
             Some(Ok(needs)) if needs.primary || has_watch => Ok(needs),
             Some(Err(CrossSlot)) if may_split && let Some(gather) = self.split_transaction() => {
+                self.keep_order(None, false)?;
                 self.session.discard_transaction(&mut self.engine.data);
                 self.enqueue(Kind::Gather(gather), false);
                 return Ok(());
@@ -90,6 +91,7 @@ impl<N: Surroundings> Request<'_, N> {
             }
         };
         let target = needs.slot.map_or(Target::NearestPrimary, Target::Slot);
+        self.keep_order(Some(target), false)?;
         let lane = if is_exclusive { Lane::Own } else { Lane::Shared };
         let route = Route { target, lane, is_guarded: !needs.has_keys };
         // The queue has to be empty, because a script in the transaction may answer in a later turn, too late

@@ -9,7 +9,8 @@ use crate::harness::{Server, eventually, free_port, path_text};
 
 /// A server, and a client at each of its shards.
 fn start(options: &[&str]) -> (Server, [Client; 3]) {
-    let server = Server::with_shards(options);
+    // One MSET reaches all shards.
+    let server = Server::with_shards(&[options, &["--proxy-split-transactions", "yes"]].concat());
     let (mut clients, mut spare) = ([None, None, None], Vec::new());
     while clients.iter().any(Option::is_none) {
         let mut client = server.client();

@@ -33,7 +33,7 @@ fn migrate(mesh: &mut Mesh, from: usize, to: usize, range: &str) {
 
 #[test]
 fn commands_on_several_slots_are_split_or_combined() {
-    let mesh = &mut cluster(&[]);
+    let mesh = &mut cluster(&["--proxy-split-transactions", "yes"]);
     for at in [A, B, C] {
         let client = &mut Plain::at(mesh, at);
         assert_eq!(
@@ -78,7 +78,9 @@ fn a_read_that_repeats_keys_of_several_slots_has_one_budget() {
     let value = "v".repeat(20_000);
     client.ask(
         mesh,
-        &format!("MSET a {value} b {value} c 1 d 2; XADD {{a}}s 1 f {value}; XADD {{b}}s 1 f {value}"),
+        &format!(
+            "SET a {value}; SET b {value}; SET c 1; SET d 2; XADD {{a}}s 1 f {value}; XADD {{b}}s 1 f {value}"
+        ),
     );
     client.ask(mesh, "JSON.SET {a}j $ 1; JSON.SET {b}j $ 2; XADD {c}s 1 f v");
     for request in [
@@ -116,7 +118,7 @@ fn a_script_that_one_shard_has_seen_runs_at_another() {
 
 #[test]
 fn replies_keep_the_order_of_requests_behind_a_slow_shard_that_delays_no_other_client() {
-    let mesh = &mut cluster(&[]);
+    let mesh = &mut cluster(&["--proxy-split-transactions", "yes"]);
     let (client, other) = (&mut Plain::at(mesh, A), &mut Plain::at(mesh, A));
     assert_eq!(client.ask(mesh, "SET a 1"), "OK");
     stall(mesh, A, B, true);
@@ -560,7 +562,7 @@ fn a_worker_that_is_killed_or_released_takes_no_job() {
 fn a_flush_that_waits_for_one_shard_empties_the_others_only_once() {
     let mesh = &mut cluster(&[]);
     let client = &mut Plain::at(mesh, C);
-    assert_eq!(client.ask(mesh, "MSET a old b old"), "OK");
+    assert_eq!(client.ask(mesh, "SET a old; SET b old"), "OK; OK");
     mesh.isolate(B);
     client.send(mesh, "FLUSHALL");
     assert_eq!(client.receive(mesh, Nanos::from_millis(500)), "");
@@ -602,4 +604,99 @@ fn keys_count_once_while_the_former_owner_deletes_its_copies() {
     }
     assert_eq!(order(mesh, A, "DBSIZE"), "0");
     assert!(counts.len() > 20 && counts.iter().all(|count| count == "5000"), "{counts:?}");
+}
+
+#[test]
+fn a_write_to_several_slots_is_refused_unless_it_may_be_split() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, A);
+    client.ask(mesh, "SET a 1; SET b 2; TS.CREATE {a}t; TS.CREATE {b}t");
+    let writes = ["MSET a 3 b 4", "DEL a b", "UNLINK a b", "TS.MADD {a}t 1 1 {b}t 2 1"];
+    for write in writes {
+        let reply = client.ask(mesh, write);
+        assert!(reply.starts_with("CROSSSLOT") && reply.contains("proxy-split-transactions"), "{reply}");
+    }
+    assert_eq!(client.ask(mesh, "MGET a b; EXISTS a b; TOUCH a b; TS.GET {a}t"), "[1 2]; 2; 2; []");
+    assert_eq!(client.ask(mesh, "MSET {a}x 1 {a}y 2; SELECT 1; MSET a 1 b 2; SELECT 0"), "OK; OK; OK; OK");
+    assert_eq!(Plain::at(mesh, A).ask(mesh, "CONFIG SET proxy-split-transactions yes"), "OK");
+    assert_eq!(client.ask(mesh, &writes.join("; ")), "OK; 2; 0; [1 2]");
+}
+
+#[test]
+fn a_pipeline_keeps_its_order_across_shards() {
+    let mesh = &mut cluster(&[]);
+    let earlier_ones = ["SET a 1", "GET a", "MGET a b", "MULTI; INCR a; EXEC"];
+    // A runs the later request itself, and C forwards it.
+    for (at, earlier) in [A, C].into_iter().flat_map(|at| earlier_ones.map(|earlier| (at, earlier))) {
+        for later in ["SET b new", "MULTI; SET b new; EXEC"] {
+            let client = &mut Plain::at(mesh, at);
+            assert_eq!(client.ask(mesh, "SET a 0; SET b old"), "OK; OK");
+            stall(mesh, at, B, true);
+            client.ask(mesh, &format!("{earlier}; {later}"));
+            assert_eq!(order(mesh, A, "GET b"), "old", "{earlier}; {later}");
+            stall(mesh, at, B, false);
+            client.receive(mesh, Nanos::from_millis(10));
+            assert_eq!(order(mesh, A, "GET b"), "new");
+        }
+    }
+
+    // A later read sees what has happened before an earlier one.
+    let client = &mut Plain::at(mesh, A);
+    stall(mesh, A, B, true);
+    client.ask(mesh, "GET a; GET b");
+    order(mesh, A, "SET b result");
+    order(mesh, B, "SET a ready");
+    stall(mesh, A, B, false);
+    assert_eq!(client.receive(mesh, Nanos::from_millis(10)), "ready; result");
+
+    assert_eq!(Plain::at(mesh, A).ask(mesh, "CONFIG SET proxy-split-transactions yes"), "OK");
+    stall(mesh, A, B, true);
+    client.ask(mesh, "SET a 1; SET b early");
+    assert_eq!(order(mesh, A, "GET b"), "early");
+}
+
+#[test]
+fn requests_for_one_shard_leave_together_and_keep_their_order_when_a_slot_moves() {
+    let mesh = &mut cluster(&[]);
+    let client = &mut Plain::at(mesh, C);
+    // B has the slots of both `a` and `d` (11298).
+    assert_eq!(client.ask(mesh, "SET a old; SET d old; GET b"), "OK; OK; nil");
+    let forwarded =
+        |mesh: &mut Mesh| mesh.info(C, "proxy_forwarded_requests").parse::<u32>().expect("a number");
+    let before = forwarded(mesh);
+    stall(mesh, C, B, true);
+    client.ask(mesh, "SET a new; SET d new");
+    assert_eq!(forwarded(mesh), before + 2);
+    migrate(mesh, B, A, "15495 15495");
+    mesh.run(seconds(3));
+    // B refuses both requests, and the first one cannot reach its new owner.
+    stall(mesh, C, A, true);
+    stall(mesh, C, B, false);
+    assert_eq!(client.receive(mesh, Nanos::from_millis(200)), "");
+    assert_eq!(order(mesh, B, "GET d"), "old");
+    stall(mesh, C, A, false);
+    assert_eq!(client.receive(mesh, Nanos::from_millis(200)), "OK; OK");
+    assert_eq!([order(mesh, A, "GET a"), order(mesh, B, "GET d")], ["new", "new"]);
+}
+
+#[test]
+fn a_script_does_not_take_one_shard_for_all() {
+    let mesh = &mut cluster(&[]);
+    let script = |command: &str| format!("EVAL \"return redis.call(unpack(ARGV))\" 0 {command}");
+    for at in [A, B, C] {
+        let client = &mut Plain::at(mesh, at);
+        client.ask(mesh, "SET a 1; SET b 2");
+        for command in ["KEYS *", "SCAN 0", "DBSIZE", "RANDOMKEY", "FLUSHDB", "FLUSHALL"] {
+            let reply = client.ask(mesh, &script(command));
+            assert!(reply.starts_with("CROSSSLOT") && reply.contains("cluster-whole-databases"), "{reply}");
+        }
+        assert_eq!(client.ask(mesh, "DBSIZE"), "2");
+        // This script runs at A, which does not have the whole database.
+        let elsewhere = "EVAL \"redis.call('SELECT', 1) return redis.call('DBSIZE')\" 1 b";
+        assert!(client.ask(mesh, elsewhere).contains("non local key"));
+        client.ask(mesh, "SELECT 1; MSET a 1 b 2 c 3");
+        assert_eq!(client.ask(mesh, &script("DBSIZE")), "3");
+        assert!(client.ask(mesh, &script("FLUSHALL")).starts_with("CROSSSLOT"));
+    }
+    assert_eq!(mesh.text(A, &["EVAL", "return redis.call('DBSIZE')", "0"]), "1");
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use squall_clock::Nanos;
 use squall_resp::Value;
 
-use super::sessions::{Generator, Session, TAGS};
+use super::sessions::{Generator, Session, TAGS, splits_writes};
 use super::{PORT, Plain, order, shown};
 use crate::mesh::{Mesh, port, seconds};
 
@@ -67,7 +67,7 @@ impl Comparison {
             "--cluster-whole-databases",
             "1",
             "--proxy-split-transactions",
-            "yes",
+            if splits_writes(seed) { "yes" } else { "no" },
         ];
         let mut cluster = Mesh::of(NODES, &[&PORT[..], &EVENTS, &own].concat());
         for (at, range) in ["0 5460", "5461 10922", "10923 16383"].into_iter().enumerate() {

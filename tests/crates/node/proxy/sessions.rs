@@ -28,11 +28,17 @@ pub struct Generator {
     rng: ChaCha8Rng,
     /// Makes values and stream IDs unique.
     serial: u64,
+    splits_writes: bool,
+}
+
+/// Whether the cluster of a seed has `proxy-split-transactions`. The others keep each pipeline in order.
+pub fn splits_writes(seed: u64) -> bool {
+    seed.is_multiple_of(2)
 }
 
 impl Generator {
     pub fn new(seed: u64) -> Generator {
-        Generator { rng: ChaCha8Rng::seed_from_u64(seed), serial: 0 }
+        Generator { rng: ChaCha8Rng::seed_from_u64(seed), serial: 0, splits_writes: splits_writes(seed) }
     }
 
     pub fn below(&mut self, count: usize) -> usize {
@@ -161,11 +167,12 @@ impl Generator {
 
     fn writes_in_several_slots(&mut self) -> Vec<String> {
         let mut requests = vec!["MULTI".to_owned()];
+        let first_tag = self.tag();
         for _ in 0..=self.below(4) {
             let writes =
                 ["MSET <text 1 >text 2", "INCR <text", "LPUSH <text 1", "DEL <text >set", "PERSIST >text"];
             let (write, tag) = (self.pick(&writes), self.tag());
-            requests.push(self.filled(write, tag));
+            requests.push(self.filled_write(write, if self.splits_writes { tag } else { first_tag }));
         }
         requests.push("EXEC".to_owned());
         requests
@@ -211,7 +218,13 @@ impl Generator {
             "CONFIG GET databases",
         ]);
         let tag = self.tag();
-        self.filled(request, tag)
+        let writes = request.starts_with("MSET") || request.starts_with("DEL");
+        if writes { self.filled_write(request, tag) } else { self.filled(request, tag) }
+    }
+
+    /// A write that stays in one slot, unless the cluster splits writes.
+    fn filled_write(&mut self, request: &str, tag: &str) -> String {
+        self.filled(&request.replace('>', if self.splits_writes { ">" } else { "<" }), tag)
     }
 
     /// `<` stands for the tag, `>` for any tag, `#` for a new number and `?` for a digit.
