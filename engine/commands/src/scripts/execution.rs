@@ -29,7 +29,7 @@ use crate::state::scripts::coroutine::Step;
 use crate::state::scripts::flags::{self, ScriptFlags};
 use crate::state::scripts::{ActiveScript, SLICE};
 use crate::state::transaction_budget::Ceiling;
-use crate::table::{Call, CommandLookup, Flag, Operands, Row};
+use crate::table::{Call, CommandLookup, Flag, Operands, Placement, Row};
 use crate::{
     BlockedOn, Client, CommandError, CommandResult, Context, Engine, Hold, NodeControl, Role, Session,
     transactions,
@@ -349,6 +349,10 @@ impl Engine {
         if self.routing.is_none() || session.is_primary_link() {
             return Ok(());
         }
+        if matches!(row.placement, Placement::Scan | Placement::Database(_)) && self.hides_nodes_from(session)
+        {
+            return self.check_has_all_keys(row, script.db);
+        }
         let routed = self.route(&Request::single(row, args), session, script.db, script.asking);
         // In a slot that moves key by key, admission has found the declared keys here. One that is missing now was deleted
         // by this script or its transaction.
@@ -378,6 +382,21 @@ impl Engine {
             ));
         }
         Ok(())
+    }
+
+    /// Checks that a command such as KEYS or FLUSHDB finds all its keys at this node. A script cannot reach other
+    /// shards, and a client of the proxy would take the keys of one shard for all.
+    fn check_has_all_keys(&self, row: &Row, db: usize) -> CommandResult {
+        let slot = self.data.slot_of_database(db).filter(|_| !row.command.flags.has(Flag::AllDatabases));
+        match slot.zip(self.routing.as_deref()) {
+            Some((slot, routing)) if routing.has_all_of(slot, &self.config) => Ok(()),
+            Some(_) => Err(CommandError::line(non_local_key_error(b""))),
+            None => Err(CommandError::line(format!(
+                "CROSSSLOT In a script, '{}' would reach only one shard. Send it outside the script, or use a \
+                 database of cluster-whole-databases",
+                row.full_name
+            ))),
+        }
     }
 }
 
