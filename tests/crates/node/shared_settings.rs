@@ -327,3 +327,51 @@ fn a_full_disk_fails_a_change_but_a_read_only_directory_does_not() {
     mesh.servers[A].disk.is_read_only = true;
     assert!(share(mesh, A, "CONFIG SET maxmemory-samples 8").contains("OK"));
 }
+
+/// Which of the passwords `first`, `second` and `third` a user has at a server.
+fn passwords(mesh: &mut Mesh, at: usize, user: &str) -> Vec<&'static str> {
+    mesh.another_client(at);
+    let is_valid = |password: &&str| ask(mesh, at, &format!("AUTH {user} {password}")) == "OK";
+    ["first", "second", "third"].into_iter().filter(is_valid).collect()
+}
+
+/// Logs in at `proxy-port`, and changes a user there.
+fn change_user(mesh: &mut Mesh, at: usize, password: &str, change: &str) {
+    mesh.proxy_client(at);
+    ask(mesh, at, &format!("AUTH default {password}"));
+    mesh.send(at, &["ACL", "SETUSER"].into_iter().chain(change.split(' ')).collect::<Vec<_>>());
+    mesh.run(seconds(2));
+    assert_eq!(mesh.reply(at), Some(Value::Simple("OK".to_owned())));
+}
+
+#[test]
+fn a_shared_user_follows_a_new_password_in_the_configuration() {
+    let app = |password| ["--user", "app", "on", password, "+@all"];
+    for (user, before, after) in [
+        ("default", &["--requirepass", "first"][..], &["--requirepass", "second"][..]),
+        ("default", &[], &["--requirepass", "second"]),
+        ("app", &app(">first"), &app(">second")),
+    ] {
+        let mesh = &mut Mesh::of(1, &["--proxy-port", "6380"]);
+        mesh.restart(A, before);
+        change_user(mesh, A, "first", &format!("{user} -flushall"));
+        mesh.restart(A, after);
+        assert_eq!(passwords(mesh, A, user), ["second"], "{before:?}");
+        assert!(ask(mesh, A, "FLUSHALL").starts_with("NOPERM"));
+    }
+}
+
+#[test]
+fn a_password_that_was_set_at_the_proxy_stays_until_requirepass_contradicts_it() {
+    let mesh = &mut Mesh::of(1, &["--proxy-port", "6380", "--requirepass", "first"]);
+    change_user(mesh, A, "first", "default resetpass >second");
+    mesh.restart(A, &[]);
+    assert_eq!(passwords(mesh, A, "default"), ["second"]);
+    // A change at a server that has the new password in its configuration revives the old one at no other server.
+    mesh.restart(A, &["--requirepass", "second"]);
+    change_user(mesh, A, "second", "default -flushall");
+    mesh.restart(A, &[]);
+    assert_eq!(passwords(mesh, A, "default"), ["second"]);
+    mesh.restart(A, &["--requirepass", "third"]);
+    assert!(mesh.has_logged(A, "SHARED FORGET USER default") && mesh.has_logged(A, "exit 1"));
+}

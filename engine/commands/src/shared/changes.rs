@@ -108,7 +108,8 @@ pub(crate) fn set_user(context: &mut Context<'_>, run: ServerHandler) -> Command
     }
     check_room(context)?;
     run_and_share(context, run, |context| {
-        let rules = context.engine.acl.shared_rules(&name.1, &context.engine.config);
+        let earlier = context.engine.shared.settings.entries.get(&name).and_then(|entry| entry.value());
+        let rules = context.engine.acl.shared_rules(&name.1, earlier, &context.engine.config);
         rules.map(|rules| (name, Content::Set(rules))).into_iter().collect()
     })
 }

@@ -92,6 +92,14 @@ impl Subsystems {
                     None => {}
                 }
                 engine.apply_shared_settings(self);
+                if is_awaited && engine.shared.contradicts_requirepass(&engine.acl, &engine.config) {
+                    return self.effects.fatal(format!(
+                        "The password of 'requirepass' would not be in force, because the shared user 'default' in \
+                         {path} has another one. Start with that one, or without 'requirepass'. Then change it at \
+                         proxy-port with ACL SETUSER default resetpass >PASSWORD, or let each server's configuration \
+                         decide with SHARED FORGET USER default"
+                    ));
+                }
                 self.shared_file = SharedFile::Idle;
                 if is_awaited {
                     self.users_loaded(engine);

@@ -1,12 +1,14 @@
 //! Access control: users, their passwords and permissions, and the log of denied requests.
 //!
 //! - `user`: a user and its permission checks; `rules`: parses and formats rules;
-//! - `log`: ACL LOG; `password_files`: how passwords from files are stored.
+//! - `log`: ACL LOG; `password_files`: how passwords from files are stored;
+//! - `configured_passwords`: how a shared user follows a password that is changed in the configuration.
 //!
 //! Permissions derive from the command table: its rows, their categories, and the keys that the row's specs
 //! find. With an unrestricted default user as the only user, no permission is ever checked.
 
 mod absent;
+mod configured_passwords;
 pub(crate) mod log;
 mod password_files;
 pub(crate) mod rules;
@@ -19,6 +21,7 @@ use squall_base::password_hash;
 use squall_base::text::decode;
 use squall_resp::{Args, OwnedArgs};
 
+use self::configured_passwords::Passwords;
 use self::log::AclLog;
 use self::user::User;
 use crate::config::Config;
@@ -40,12 +43,22 @@ pub struct Acl {
     user_bytes: usize,
     /// A command has changed a user, so CONFIG REWRITE has to write them all.
     is_changed: bool,
+    /// The passwords that the configuration or `aclfile` gives each user who has any there.
+    configured_passwords: BTreeMap<Vec<u8>, Passwords>,
 }
 
 impl Acl {
     pub(crate) fn without_users(table: &'static CommandTable) -> Acl {
-        let (users, log) = Default::default();
-        Acl { table, users, log, has_restrictions: true, user_bytes: 0, is_changed: false }
+        let (users, log, configured_passwords) = Default::default();
+        Acl {
+            table,
+            users,
+            log,
+            has_restrictions: true,
+            user_bytes: 0,
+            is_changed: false,
+            configured_passwords,
+        }
     }
 
     /// Creates the users of a configuration. Fails on an invalid `user` line.
@@ -56,6 +69,7 @@ impl Acl {
         for line in &config.users {
             acl.add_line(line, all_channels(config))?;
         }
+        acl.note_configured_passwords();
         acl.update_restrictions();
         Ok(acl)
     }
@@ -96,10 +110,11 @@ impl Acl {
         config: &Config,
     ) -> Result<(), String> {
         match rules {
-            Some(rules) => {
-                let rules = rules.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
+            Some(stored) => {
+                let rules = stored.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
                 let rules = password_files::resolved(name, rules, config);
-                self.add_user(name, rules.iter().map(Vec::as_slice), false)?
+                self.add_user(name, rules.iter().map(Vec::as_slice), false)?;
+                self.follow_configured_passwords(name, stored);
             }
             None if name == DEFAULT_USER => return Err("The 'default' user cannot be removed".to_owned()),
             None => _ = self.remove_user(name),
@@ -132,8 +147,12 @@ impl Acl {
         let user = self.users.get_mut(DEFAULT_USER).expect("there is always a default user");
         user.passwords.clear();
         user.nopass = password.is_empty();
-        if !password.is_empty() {
-            user.passwords.push(password_hash(password.as_bytes()));
+        if password.is_empty() {
+            self.configured_passwords.remove(DEFAULT_USER);
+        } else {
+            let hash = password_hash(password.as_bytes());
+            user.passwords.push(hash.clone());
+            self.configured_passwords.insert(DEFAULT_USER.to_vec(), Passwords::from([hash]));
         }
         self.update_restrictions();
     }
@@ -209,6 +228,7 @@ impl Acl {
         if !names_default {
             self.set_default_password(&config.requirepass);
         }
+        self.note_configured_passwords();
         self.update_restrictions();
         Ok(())
     }

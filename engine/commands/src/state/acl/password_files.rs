@@ -7,14 +7,20 @@ use crate::config::Config;
 impl Acl {
     /// The rules of a user, as other servers get them. Whoever adds a second password changes it in steps: both have to
     /// stay valid at all servers while their files differ. So until one is removed, both are shared as hashes.
-    pub(crate) fn shared_rules(&self, name: &[u8], config: &Config) -> Option<Vec<u8>> {
+    /// `earlier` are the rules with which the user was shared until now.
+    pub(crate) fn shared_rules(
+        &self,
+        name: &[u8],
+        earlier: Option<&[u8]>,
+        config: &Config,
+    ) -> Option<Vec<u8>> {
         let user = self.user(name)?;
         let from_files = config.password_rules_from_files(name);
         let is_from_file = |hash: &String| from_files.contains(&format!("#{hash}").into_bytes());
-        if user.passwords.iter().all(is_from_file) {
+        if !user.passwords.is_empty() && user.passwords.iter().all(is_from_file) {
             self.stored_rules(name, config)
         } else {
-            Some(user.describe())
+            Some(self.with_configured_passwords(name, user.describe(), earlier))
         }
     }
 

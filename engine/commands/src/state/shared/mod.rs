@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::Mono;
 
-use crate::state::acl::Acl;
+use crate::state::acl::{Acl, DEFAULT_USER};
 use crate::state::routing::NodeAddress;
 use crate::{CommandError, CommandResult, Config};
 use settings::{Content, Kind, Name, Settings};
@@ -122,6 +122,12 @@ impl SharedSettings {
             // The log has told of a user that is not valid here.
             let _ = entry.content.apply_to_user(acl, name, config);
         }
+    }
+
+    /// Whether the shared default user, once it has been applied, makes a new `requirepass` ineffective.
+    pub fn contradicts_requirepass(&self, acl: &Acl, config: &Config) -> bool {
+        let entry = self.settings.entries.get(&(Kind::User, DEFAULT_USER.to_vec()));
+        entry.and_then(|entry| entry.value()).is_some_and(|rules| acl.contradicts_requirepass(rules, config))
     }
 
     #[inline]
