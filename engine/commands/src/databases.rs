@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use squall_dataset::indexes::INDEXED_DB;
 use squall_resp::Args;
 use squall_store::parse_i64;
 
@@ -56,6 +57,10 @@ pub(super) fn flushall(context: &mut Context<'_>) -> CommandResult {
 }
 
 pub(crate) fn flush(data: &mut Dataset, databases: Range<usize>) {
+    if databases.contains(&INDEXED_DB) {
+        data.indexes.clear();
+        data.cursors.clear();
+    }
     for db in databases {
         data.dirty += data.keyspace.db(db).len() as u64;
         data.signal_modified_where(db, |keyspace, key, was_absent| {
@@ -63,9 +68,6 @@ pub(crate) fn flush(data: &mut Dataset, databases: Range<usize>) {
         });
         data.flush_database(db);
     }
-    // As in RediSearch, whichever database it is.
-    data.indexes.clear();
-    data.cursors.clear();
     data.invalidate_everything();
 }
 

@@ -29,6 +29,10 @@ pub(super) fn create(context: &mut Context<'_>) -> CommandResult {
         check_named_index(context, &definition.name)?;
     }
     let data = &mut context.engine.data;
+    // In the log of a release up to 0.5.0, a flush of any database has dropped the index that is created again here.
+    if data.loading && context.session.is_primary_link() && data.indexes.contains(context.args.at(1)) {
+        data.indexes.remove(context.args.at(1));
+    }
     data.indexes.create(&arguments_of(context.args))?;
     data.begin_index_walk();
     data.dirty += 1;
