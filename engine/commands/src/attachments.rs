@@ -32,6 +32,7 @@ impl Engine {
             indexes: self.data.indexes.commands(),
             graphs: self.data.indexes.graphs(),
             site: self.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
+            delayed_flush: self.data.delayed_flush,
         }
     }
 
@@ -45,6 +46,7 @@ impl Engine {
         if !self.config.cluster_enabled {
             self.slot_migration_notes.remove(WHOLE_DATABASES_NOTE);
         }
+        self.data.delayed_flush = attachments.delayed_flush;
         self.shared.unapply(Kind::Library);
         self.scripts.libraries.replace_all(&attachments.functions)
     }

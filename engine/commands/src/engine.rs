@@ -132,8 +132,6 @@ pub struct Engine {
     pub(crate) unread_replies: Output,
     /// A buffer for Memcached's replies that leave as one string.
     pub(crate) item_replies: Output,
-    /// The database that a `flush_all` with a delay empties, and when.
-    pub(crate) delayed_flush: Option<(usize, squall_clock::UnixMs)>,
     pub(crate) stopwatch: Stopwatch,
     pub command_renames: CommandRenames,
 }
@@ -208,7 +206,6 @@ impl Engine {
             started: now,
             unread_replies: Output::new(),
             item_replies: Output::new(),
-            delayed_flush: None,
         }
     }
 

@@ -9,6 +9,7 @@
 
 use rand_core::Rng;
 use squall_clock::UnixMs;
+use squall_store::rdb::DelayedFlush;
 use squall_store::{ItemMetadata, fnv};
 
 use crate::Dataset;
@@ -112,6 +113,15 @@ impl Dataset {
         {
             self.record_silent_change(db, key);
             metadata.with_command(key, |command| self.propagation.replace(command));
+        }
+    }
+
+    /// Replaces the `flush_all` that waits for its time, and propagates that, so that it outlasts a restart or a failover.
+    pub fn set_delayed_flush(&mut self, flush: Option<DelayedFlush>) {
+        if std::mem::replace(&mut self.delayed_flush, flush) != flush {
+            self.dirty += 1;
+            self.observer.journal.record_beyond_keys();
+            DelayedFlush::with_command(flush, |command| self.propagation.replace(command));
         }
     }
 

@@ -474,3 +474,67 @@ fn short_cas_numbers_fit_into_32_bits_and_grow() {
         last = new;
     }
 }
+
+#[test]
+fn a_flush_spares_the_keys_and_indexes_of_redis_clients() {
+    for (database, keys) in [("0", &["RPUSH list x", "SET text x"][..]), ("0", &[]), ("1", &[])] {
+        let mut mesh = pair(&with_port(&["--memcached-database", database]));
+        for request in ["FLUSHALL", "FT.CREATE i SCHEMA t TEXT"].iter().chain(keys) {
+            mesh.call(A, &request.split(' ').collect::<Vec<_>>());
+        }
+        let replies = mesh.memcached(A, "set a 0 0 1|x|set b 7 0 1|y|flush_all|get a b|");
+        assert_eq!(replies, "STORED|STORED|OK|END|");
+        mesh.run(seconds(1));
+        for at in [A, B] {
+            assert_eq!(mesh.text(at, &["DBSIZE"]), keys.len().to_string());
+            assert_eq!(mesh.text(at, &["EXISTS", "list", "text"]), keys.len().to_string());
+            assert!(mesh.text(at, &["FT._LIST"]).contains("\"i\""), "database {database}");
+        }
+    }
+}
+
+#[test]
+fn a_flush_removes_an_item_without_flags_that_migrate_has_brought() {
+    let mut mesh = Mesh::of(2, &PORT);
+    mesh.memcached(A, "set k 0 0 1|x|");
+    assert_eq!(mesh.text(A, &["MIGRATE", "h", &port(B), "k", "0", "1000"]), "OK");
+    assert_eq!(mesh.memcached(B, "mg k|flush_all|mg k|"), "HD|OK|EN|");
+}
+
+#[test]
+fn a_delayed_flush_outlasts_a_restart() {
+    for (settings, commands) in [
+        (&["--appendonly", "no"][..], &["SAVE"][..]),
+        (&["--appendonly", "yes"], &[]),
+        (&["--appendonly", "yes"], &["BGREWRITEAOF"]),
+        (&["--appendonly", "yes", "--aof-use-rdb-preamble", "no"], &["BGREWRITEAOF"]),
+    ] {
+        let mut mesh = Mesh::of(1, &with_port(&[settings, &["--memcached-database", "2"]].concat()));
+        assert_eq!(mesh.memcached(A, "set k 0 0 0||flush_all 6|"), "STORED|OK|");
+        let ask_after_restart = |mesh: &mut Mesh, requests: &str| {
+            commands.iter().for_each(|command| drop(mesh.call(A, &[command])));
+            mesh.run(seconds(2));
+            mesh.restart(A, &[]);
+            mesh.run(seconds(1));
+            mesh.memcached(A, requests)
+        };
+        assert_eq!(ask_after_restart(&mut mesh, "mg k|"), "HD|");
+        mesh.run(seconds(4));
+        assert_eq!(mesh.memcached(A, "mg k|set later 0 0 0||"), "EN|STORED|", "{settings:?} {commands:?}");
+        assert_eq!(ask_after_restart(&mut mesh, "mg later|"), "HD|", "the flush runs once");
+    }
+}
+
+#[test]
+fn a_delayed_flush_outlasts_a_failover_and_runs_once() {
+    for (waited, expected) in [(1, "EN|EN|"), (6, "EN|HD|")] {
+        let mut mesh = pair(&PORT);
+        assert_eq!(mesh.memcached(A, "set early 0 0 0||flush_all 5|"), "STORED|OK|");
+        mesh.run(seconds(waited));
+        assert_eq!(mesh.memcached(A, "set late 0 0 0||"), "STORED|");
+        mesh.run(seconds(1));
+        promote(&mut mesh, B);
+        mesh.run(seconds(5));
+        assert_eq!(mesh.memcached(B, "mg early|mg late|"), expected);
+    }
+}

@@ -311,6 +311,10 @@ fn what_a_file_says_about_itself_comes_back() {
         dataset_id: Some("cd".repeat(20)),
         hash_seed: Some(0x0123_4567_89ab_cdef),
         attachments: Attachments {
+            delayed_flush: Some(squall_store::rdb::DelayedFlush {
+                db: 3,
+                at: squall_clock::UnixMs(1_700_000_000_123),
+            }),
             graphs: Default::default(),
             site: {
                 let mut fields = squall_store::rdb::LongFields::default();

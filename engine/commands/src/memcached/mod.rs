@@ -8,11 +8,14 @@ mod items;
 pub(crate) mod statistics;
 
 use squall_clock::UnixMs;
+use squall_dataset::indexes::INDEXED_DB;
 use squall_memcached::{Action, Addressee, Answer, Command as Name, Item, Operation, Outcome, Problem};
 use squall_resp::{Args, Output};
+use squall_store::rdb::DelayedFlush;
 use squall_store::{Entry, ItemMetadata, rdb};
 
 use self::items::Items;
+use crate::config::EventClass;
 use crate::state::frontend::KEYS_PER_COMMAND_MAX;
 use crate::state::siblings::{self, Asker, Body, Question};
 use crate::stats::Counters;
@@ -111,7 +114,7 @@ fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
     if is_full {
         items.check_room(args.at(2))?;
     }
-    items.apply(args.skip(2), &mut engine.delayed_flush);
+    items.apply(args.skip(2));
     if is_wrapped {
         reply.bulk(engine.item_replies.contiguous());
         engine.item_replies.clear();
@@ -119,13 +122,13 @@ fn run(context: &mut Context<'_>, name: Name) -> CommandResult {
     Ok(())
 }
 
-/// The command that gives an item its flags and marks after a client has copied it, as MIGRATE and the restore of a cluster do. The
-/// checksum keeps it from a value that was there before.
+/// The command that gives an item its flags and marks after a client has copied it, as MIGRATE and the restore of a cluster do. It is
+/// needed without flags too, or `flush_all` would spare the copy. The checksum keeps it from a value that was there before.
 pub fn with_flags_command(entry: &Entry, send: impl FnOnce(&[&[u8]])) {
     let bits = |item: ItemMetadata| {
         i64::from(item.flags) + STALE * i64::from(item.is_stale) + CLAIMED * i64::from(item.is_claimed)
     };
-    if let Some(bits) = entry.item_metadata().map(bits).filter(|bits| *bits != 0) {
+    if let Some(bits) = entry.item_metadata().map(bits) {
         let (flags, checksum) = (bits.to_string(), checksum_of(entry).unwrap_or(0).to_string());
         send(&[FLAGS.as_bytes(), entry.key(), flags.as_bytes(), checksum.as_bytes()]);
     }
@@ -152,15 +155,20 @@ fn set_flags(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 impl Engine {
-    /// Carries out a `flush_all` whose delay is over. A server that has become a replica forgets it.
+    /// Carries out a `flush_all` whose delay is over. A replica gets the outcome from its primary.
     pub fn flush_items_if_due(&mut self) {
-        let Some((db, at)) = self.delayed_flush else { return };
-        if self.data.role == Role::Replica {
-            self.delayed_flush = None;
-        } else if at <= self.data.now.unix_ms() && self.may_change(Writer::DelayedFlush).is_ok() {
-            self.delayed_flush = None;
+        let Some(DelayedFlush { db, at }) = self.data.delayed_flush else { return };
+        if at <= self.data.now.unix_ms()
+            && self.data.role == Role::Primary
+            && !self.data.loading
+            && self.may_change(Writer::DelayedFlush).is_ok()
+        {
             self.data.propagation.set_muted(false);
-            flush_items(&mut self.data, db);
+            // The flush may come from the files of a server with more databases.
+            if db < self.data.keyspace.databases() {
+                flush_items(&mut self.data, db);
+            }
+            self.data.set_delayed_flush(None);
             self.data.propagation.finish_request();
             self.deliver_notifications();
         }
@@ -213,14 +221,32 @@ impl Engine {
     }
 }
 
+/// Removes the strings that Memcached's clients have stored, and spares the keys and indexes of Redis clients.
 fn flush_items(data: &mut Dataset, db: usize) {
-    crate::databases::flush(data, db..db + 1);
-    data.propagation.add(db, &[b"FLUSHDB"]);
+    let is_item = |entry: &Entry| entry.item_metadata().is_some();
+    let has_indexes = db == INDEXED_DB && !data.indexes.is_empty();
+    // A database that has nothing else is freed in slices, and costs its replicas a single command.
+    if !has_indexes && data.keyspace.db(db).iter().all(is_item) {
+        crate::databases::flush(data, db..db + 1);
+        return data.propagation.add(db, &[b"FLUSHDB"]);
+    }
+    // The items of a slot that is being imported are removed by the shard that still has the slot.
+    let items = data
+        .keyspace
+        .db(db)
+        .iter()
+        .filter(|entry| is_item(entry) && !data.is_in_hidden_slot(db, entry.key()));
+    for key in items.map(|entry| entry.key().to_vec()).collect::<Vec<_>>() {
+        if data.delete(db, &key) {
+            data.notify(EventClass::Generic, "del", db, &key);
+            data.propagation.add(db, &[b"DEL", &key]);
+        }
+    }
 }
 
 impl Items<'_> {
     #[inline]
-    fn apply(&mut self, args: Args<'_>, delayed_flush: &mut Option<(usize, UnixMs)>) {
+    fn apply(&mut self, args: Args<'_>) {
         let (operation, db) = (self.operation, self.db);
         match &operation.action {
             Action::Fetch(fetch) => args.iter().for_each(|key| self.fetch(key, fetch)),
@@ -230,7 +256,7 @@ impl Items<'_> {
             Action::Flush(expiry) => {
                 self.counters.cmd_flush += 1;
                 let at = expiry.resolve(self.now.0).map(UnixMs).filter(|at| *at > self.now);
-                *delayed_flush = at.map(|at| (db, at));
+                self.data.set_delayed_flush(at.map(|at| DelayedFlush { db, at }));
                 if at.is_none() {
                     flush_items(self.data, db);
                 }

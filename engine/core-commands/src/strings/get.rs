@@ -4,6 +4,7 @@ use squall_config::EventClass;
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
 use squall_resp::Args;
 use squall_store::ItemMetadata;
+use squall_store::rdb::DelayedFlush;
 
 use super::{reply_string, reply_value};
 use crate::expire_options::ExpireOption;
@@ -96,18 +97,23 @@ pub(super) fn strlen(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-/// From a primary or the append-only file, SUBSTR carries the metadata of a Memcached item. No server propagates it
-/// for another reason.
+/// From a primary or the append-only file, SUBSTR carries the metadata of a Memcached item, or the time of a delayed
+/// `flush_all`. No server propagates it for another reason.
 pub(super) fn substr(context: &mut DataContext<'_>) -> CommandResult {
-    if context.data.caller.is_primary_link
-        && !context.data.caller.in_script
-        && let Some(metadata) = ItemMetadata::of_command(context.integer(2)?, context.integer(3)?)
-    {
-        context.data.set_item_metadata(context.db, context.arg(1), metadata);
-        context.reply.bulk(b"");
-        return Ok(());
+    if !context.data.caller.is_primary_link || context.data.caller.in_script {
+        return getrange(context);
     }
-    getrange(context)
+    let (key, first, second) = (context.arg(1), context.integer(2)?, context.integer(3)?);
+    if let Some(metadata) = ItemMetadata::of_command(first, second) {
+        context.data.set_item_metadata(context.db, key, metadata);
+    } else if !key.is_empty() {
+        return getrange(context);
+    } else if !context.data.is_in_hidden_slot(context.db, key) {
+        // A slot that is being imported brings the commands of another shard, whose flush is not this one's.
+        context.data.set_delayed_flush(DelayedFlush::of_command(first, second));
+    }
+    context.reply.bulk(b"");
+    Ok(())
 }
 
 pub(super) fn getrange(context: &mut DataContext<'_>) -> CommandResult {

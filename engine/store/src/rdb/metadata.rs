@@ -1,6 +1,7 @@
 //! The auxiliary fields of an RDB file: which server wrote it, when, and its position in the replication stream.
 
 use bytes::{Bytes, BytesMut};
+use squall_clock::UnixMs;
 
 use super::graphs::{GRAPH_FIELD, Graphs};
 use super::long_fields::{Fields, LongFields};
@@ -52,6 +53,35 @@ pub struct Attachments {
     pub graphs: Graphs,
     /// What a site keeps beside its keys. Only Squall writes these fields.
     pub site: LongFields,
+    /// Only Squall writes this field.
+    pub delayed_flush: Option<DelayedFlush>,
+}
+
+/// A `flush_all` of a Memcached client that waits for its time.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct DelayedFlush {
+    pub db: usize,
+    pub at: UnixMs,
+}
+
+impl DelayedFlush {
+    /// The command that tells a replica which flush is waiting now, if any. It is a read, so that Redis and Valkey
+    /// execute it without an effect. Its last argument is negative, unlike that of an item's metadata.
+    pub fn with_command<R>(flush: Option<DelayedFlush>, send: impl FnOnce(&[&[u8]]) -> R) -> R {
+        let (at, db) = flush.map_or((0, 0), |flush| (flush.at.0, flush.db));
+        send(&[b"SUBSTR", b"", at.to_string().as_bytes(), format!("-{}", db + 1).as_bytes()])
+    }
+
+    /// From the two numbers of [`DelayedFlush::with_command`].
+    pub fn of_command(at: i64, negated_db: i64) -> Option<DelayedFlush> {
+        let at = u64::try_from(at).ok().filter(|at| *at != 0)?;
+        Some(DelayedFlush { db: usize::try_from(!negated_db).ok()?, at: UnixMs(at) })
+    }
+
+    fn of_field(text: &str) -> Option<DelayedFlush> {
+        let (db, at) = text.split_once(' ')?;
+        Some(DelayedFlush { db: db.parse().ok()?, at: UnixMs(at.parse().ok()?) })
+    }
 }
 
 /// A position in the replication stream.
@@ -95,6 +125,9 @@ impl Aux {
         for command in &self.attachments.indexes {
             put_aux(out, b"squall-index", &joined(command));
         }
+        if let Some(DelayedFlush { db, at }) = self.attachments.delayed_flush {
+            put_aux(out, b"squall-delayed-flush", format!("{db} {}", at.0).as_bytes());
+        }
         put_aux(out, b"aof-base", if self.aof_base { b"1" } else { b"0" });
     }
 
@@ -125,6 +158,7 @@ impl Aux {
             }
             b"squall-group" => self.attachments.group_records = text().lines().map(str::to_owned).collect(),
             b"squall-index" => self.attachments.indexes.extend(words_of(value)),
+            b"squall-delayed-flush" => self.attachments.delayed_flush = DelayedFlush::of_field(&text()),
             GRAPH_FIELD => self.attachments.graphs.loaded.push(Bytes::copy_from_slice(value)),
             SITE_FIELD => self.attachments.site.loaded.push(Bytes::copy_from_slice(value)),
             b"squall-lineage" => self.dataset_id = Some(text()),

@@ -47,7 +47,7 @@ pub use graphs::{GraphSource, Graphs};
 pub use load::{LoadOptions, Loaded, Loader, Loading};
 pub use long_fields::{FieldSource, Fields, LongFields};
 pub(crate) use long_string::{Compressed, LongString};
-pub use metadata::{Attachments, Aux, NO_DATASET_ID, ReplicationAux};
+pub use metadata::{Attachments, Aux, DelayedFlush, NO_DATASET_ID, ReplicationAux};
 pub(crate) use module_data::{
     MODULE_VERSION_MASK, module_id, module_name, put_module_double, put_module_doubles, put_module_end,
     put_module_integer, put_module_integers, put_module_string, put_module_string_start,
