@@ -372,3 +372,32 @@ fn a_slot_without_an_owner_fails_a_query() {
     shards.ask(0, "CONFIG SET search-on-timeout return");
     assert_eq!(shards.ask(0, "FT.SEARCH i *"), "*1\r\n:0\r\n");
 }
+
+#[test]
+fn scores_over_shards_are_those_of_one_server() {
+    const DOCUMENTS: usize = 40;
+    let create = "FT.CREATE i SCHEMA t TEXT PHONETIC dm:en n NUMERIC SORTABLE";
+    let document = |number: usize| {
+        let words = ["red", "reds run", "running blue", "rad", "blue red red"];
+        format!("HSET {} n {number} t '{}{}'", key(number), words[number % 5], " filler".repeat(number % 8))
+    };
+    let (mut single, mut shards) = (World::start(), Shards::new(1));
+    let client = single.connect();
+    single.ask(client, create);
+    shards.ask(0, create);
+    for number in 0..DOCUMENTS {
+        single.ask(client, &document(number));
+        shards.ask(first_owner(slot_of(key(number).as_bytes())), &document(number));
+    }
+    for words in ["red", "running|blue", "re*", "%rod%", "*"] {
+        for query in [
+            format!("FT.SEARCH i {words} NOCONTENT WITHSCORES SORTBY n LIMIT 0 40"),
+            format!("FT.SEARCH i {words} NOCONTENT WITHSCORES SCORER TFIDF SORTBY n LIMIT 0 40"),
+            format!("FT.AGGREGATE i {words} ADDSCORES SORTBY 1 @n MAX 40"),
+        ] {
+            let expected = single.ask(client, &query);
+            assert!(expected.len() > 100, "{query}: {expected}");
+            (0..NODES).for_each(|node| assert_eq!(shards.ask(node, &query), expected, "{query}"));
+        }
+    }
+}

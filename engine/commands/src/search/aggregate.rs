@@ -2,7 +2,7 @@
 
 use squall_dataset::cursors::CursorOptions;
 use squall_search::aggregate::{Pipeline, ShardRows, Steps};
-use squall_search::execute::Scorer;
+use squall_search::execute::{Request, Scorer};
 use squall_search::query::Query;
 use squall_search::{Index, Result, SearchArgs, SearchError, SoughtWords};
 
@@ -67,6 +67,10 @@ impl ShardedQuery for Aggregation {
 
     fn options(&self) -> Option<&QueryOptions> {
         Some(&self.options.common)
+    }
+
+    fn scored(&mut self) -> Option<(&Query, &mut Request)> {
+        Some((&self.query, &mut self.options.common.request))
     }
 
     fn reads_field(&self, index: &Index, field: usize) -> bool {

@@ -113,6 +113,13 @@ impl ShardedQuery for Profile {
         }
     }
 
+    fn scored(&mut self) -> Option<(&Query, &mut Request)> {
+        match self {
+            Profile::Search(search) => search.scored(),
+            Profile::Aggregation(aggregation) => aggregation.scored(),
+        }
+    }
+
     fn run_on_shard(&self, shard: &Shard<'_>) -> Result<Self::ShardResult, SearchError> {
         let (view, (query, request)) = (&shard.view, self.query());
         let so_far = |count| Measured { count, steps: view.meter.spent() };

@@ -1,6 +1,6 @@
 //! FT.SEARCH.
 
-use squall_search::execute::{Found, Order, Scorer};
+use squall_search::execute::{Found, Order, Request, Scorer};
 use squall_search::query::Query;
 use squall_search::{Index, Result, SearchError};
 
@@ -86,6 +86,10 @@ impl ShardedQuery for Search {
 
     fn options(&self) -> Option<&QueryOptions> {
         Some(&self.options.common)
+    }
+
+    fn scored(&mut self) -> Option<(&Query, &mut Request)> {
+        Some((&self.query, &mut self.options.common.request))
     }
 
     fn reads_field(&self, index: &Index, field: usize) -> bool {

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use squall_dataset::cursors::CursorOptions;
 use squall_search::aggregate::{Pipeline, Row, Rows, Steps};
-use squall_search::execute::{Order, Scorer, Warnings};
+use squall_search::execute::{Order, Request, Scorer, Warnings};
 use squall_search::index::FieldValues;
 use squall_search::query::Query;
 use squall_search::schema::Metric;
@@ -360,6 +360,10 @@ impl ShardedQuery for Hybrid {
 
     fn options(&self) -> Option<&QueryOptions> {
         Some(&self.options.common)
+    }
+
+    fn scored(&mut self) -> Option<(&Query, &mut Request)> {
+        Some((&self.by_text, &mut self.options.common.request))
     }
 
     fn reads_field(&self, index: &Index, field: usize) -> bool {

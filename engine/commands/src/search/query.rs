@@ -1,5 +1,7 @@
 //! What all queries have in common: each shard answers with a shard result, from a view of its index at one moment, and the node that was
 //! asked joins the results. A server without a cluster is the only shard.
+//!
+//! Over several shards, a query with scores takes two rounds: the first sums the statistics by which the second one scores.
 
 use std::sync::Arc;
 
@@ -9,6 +11,8 @@ use squall_clock::{Nanos, UnixMs};
 use squall_dataset::budgets::request_budget;
 use squall_dataset::indexes::INDEXED_DB;
 use squall_resp::{Args, OwnedArgs, Reply};
+use squall_search::execute::{self, Statistics};
+use squall_search::query::Query;
 use squall_search::{Index, IndexView, Meter, SearchError};
 use squall_store::budget::Budget;
 use squall_store::document::path::Path;
@@ -40,6 +44,11 @@ pub(super) trait ShardedQuery: Sized + 'static {
 
     /// `None` if it has no query.
     fn options(&self) -> Option<&QueryOptions> {
+        None
+    }
+
+    /// The query whose documents get scores, if there is one, and how it is answered.
+    fn scored(&mut self) -> Option<(&Query, &mut execute::Request)> {
         None
     }
 
@@ -114,7 +123,7 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
     let index = index(context, context.arg(1), missing)?;
     let (args, config) = (context.args.skip(2), Arc::clone(&context.engine.config));
     charge_paths(context)?;
-    let query = Q::read(&index, &args.iter().collect::<Vec<_>>(), &config)?;
+    let mut query = Q::read(&index, &args.iter().collect::<Vec<_>>(), &config)?;
     if let Some(options) = query.options() {
         options.check_format(&index, context.reply.protocol())?;
         context.engine.data.indexes.note_dialect(&index.definition.name, options.dialect);
@@ -122,11 +131,18 @@ pub(super) fn ask<Q: ShardedQuery>(context: &mut Context<'_>, missing: SearchErr
     let id = IndexId::of(&index);
     let shards = Scatter::of(context, !Q::AWAITS_INDEX || accepts_partial(&config));
     let in_cluster = shards.map(|shards| (shards, OwnedArgs::from_args(args)));
+    let has_other_shards =
+        context.engine.routing.as_ref().is_some_and(|routing| !routing.other_primaries.is_empty());
     // A change would copy the index while this clone exists.
     drop(index);
     tasks::start(context, move |task, reply| {
         let parts = match in_cluster {
-            Some((shards, args)) => gather(task, &query, &id, args.as_args(), &shards, &config)?,
+            Some((shards, args)) => {
+                let round =
+                    Round { task, index: &id, args: args.as_args(), shards: &shards, config: &config };
+                let statistics = if has_other_shards { round.sum_statistics(&mut query)? } else { None };
+                round.results(&mut query, statistics)?
+            }
             None => vec![own_result(task, &query, &id, None, &config)?.0],
         };
         let pause = || task.pause();
@@ -149,6 +165,18 @@ pub(super) fn own_result<Q: ShardedQuery>(
     coverage: Option<&Coverage>,
     config: &Config,
 ) -> Result<(Q::ShardResult, Vec<Redirection>), CommandError> {
+    on_own_shard(task, query, id, coverage, config, |shard| query.run_on_shard(shard))
+}
+
+/// Lets `run` read this node's index as the query would.
+pub(super) fn on_own_shard<Q: ShardedQuery, R>(
+    task: &Task<'_>,
+    query: &Q,
+    id: &IndexId,
+    coverage: Option<&Coverage>,
+    config: &Config,
+    run: impl FnOnce(&Shard<'_>) -> Result<R, SearchError>,
+) -> Result<(R, Vec<Redirection>), CommandError> {
     let (reader, may_wait) = (task.id, task.may_wait);
     let Moment { index, now, progress, division, is_slow, budget, .. } =
         await_view(task, query, id, coverage, config)?;
@@ -168,7 +196,7 @@ pub(super) fn own_result<Q: ShardedQuery>(
         now,
         timeout_ms,
     });
-    let part = query.run_on_shard(&Shard { view, is_only: coverage.is_none(), progress, other_thread });
+    let part = run(&Shard { view, is_only: coverage.is_none(), progress, other_thread });
     match task.with_engine(move |engine| engine.data.end_reading(reader)) {
         true => Ok((part?, division.redirections)),
         false => Err(CommandError::line(REPLACED)),
@@ -262,6 +290,9 @@ impl Engine {
 
 /// Changes with every type that travels in a request or a shard result.
 pub(super) const FORMAT: &[u8] = b"2";
+/// In the place of [`FORMAT`], it asks for the statistics of a query instead of its result.
+pub(super) const STATISTICS_FORMAT: &[u8] = b"2-statistics";
+pub(super) const OTHER_VERSION: &str = "The query comes from a node of another version";
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {
@@ -272,23 +303,82 @@ pub(super) struct Request {
     pub(super) accepts_partial: bool,
 }
 
-/// The results of all shards, in the order of their slots.
-pub(super) fn gather<Q: ShardedQuery>(
-    task: &Task<'_>,
-    query: &Q,
-    index: &IndexId,
-    args: Args<'_>,
-    shards: &Scatter,
-    config: &Config,
-) -> Result<Vec<Q::ShardResult>, CommandError> {
-    let call = |node: &NodeAddress, coverage| {
-        let request = Request {
-            index: index.clone(),
-            default_dialect: config.search_default_dialect,
+/// The scored part of a query, if its scores depend on the documents of other shards.
+pub(super) fn part_with_statistics(query: &mut impl ShardedQuery) -> Option<(Query, execute::Request)> {
+    let (query, request) = query.scored()?;
+    request.needs_statistics(query).then(|| (query.clone(), request.clone()))
+}
+
+pub(super) fn score_by(query: &mut impl ShardedQuery, statistics: Option<Statistics>) {
+    if let Some((_, request)) = query.scored() {
+        request.statistics = statistics.map(Arc::new);
+    }
+}
+
+/// Asks all shards about a query.
+struct Round<'r, 't> {
+    task: &'r Task<'t>,
+    index: &'r IndexId,
+    args: Args<'r>,
+    shards: &'r Scatter,
+    config: &'r Config,
+}
+
+impl Round<'_, '_> {
+    /// The statistics of all shards, if the query needs any.
+    fn sum_statistics<Q: ShardedQuery>(&self, query: &mut Q) -> Result<Option<Statistics>, CommandError> {
+        let Some((scored, request)) = part_with_statistics(query) else { return Ok(None) };
+        let query = &*query;
+        let parts = self.shards.gather(
+            self.task,
+            |node, coverage| self.call::<Q>(node, coverage, STATISTICS_FORMAT, &[]),
+            |coverage| {
+                on_own_shard(self.task, query, self.index, Some(coverage), self.config, |shard| {
+                    shard.view.statistics(&scored, &request)
+                })
+            },
+        );
+        match parts {
+            // A shard of the previous release cannot count. Until it is upgraded, each scores by its own documents.
+            Err(error) if error.text().ends_with(OTHER_VERSION.as_bytes()) => Ok(None),
+            parts => {
+                let mut sum = Statistics::default();
+                parts?.into_iter().for_each(|part| sum.add(part));
+                Ok(Some(sum))
+            }
+        }
+    }
+
+    /// The results of all shards, in the order of their slots.
+    fn results<Q: ShardedQuery>(
+        &self,
+        query: &mut Q,
+        statistics: Option<Statistics>,
+    ) -> Result<Vec<Q::ShardResult>, CommandError> {
+        let encoded = statistics.as_ref().map(encode).unwrap_or_default();
+        score_by(query, statistics);
+        let query = &*query;
+        self.shards.gather(
+            self.task,
+            |node, coverage| self.call::<Q>(node, coverage, FORMAT, &encoded),
+            |coverage| own_result(self.task, query, self.index, Some(coverage), self.config),
+        )
+    }
+
+    fn call<Q: ShardedQuery>(
+        &self,
+        node: &NodeAddress,
+        coverage: Coverage,
+        format: &[u8],
+        statistics: &[u8],
+    ) {
+        let mut request = encode(&Request {
+            index: self.index.clone(),
+            default_dialect: self.config.search_default_dialect,
             coverage,
-            accepts_partial: accepts_partial(config),
-        };
-        task.call(node, [b"FT._SHARD", FORMAT, &encode(&request), Q::NAME].into_iter().chain(args.iter()));
-    };
-    shards.gather(task, call, |coverage| own_result(task, query, index, Some(coverage), config))
+            accepts_partial: accepts_partial(self.config),
+        });
+        request.extend_from_slice(statistics);
+        self.task.call(node, [b"FT._SHARD", format, &request, Q::NAME].into_iter().chain(self.args.iter()));
+    }
 }

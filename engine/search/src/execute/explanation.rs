@@ -93,7 +93,7 @@ impl<'e> Explainer<'e> {
 
     fn term(&mut self, (text, frequency, rarity): (&[u8], f64, f64), weight: f64, depth: u16) {
         let score = weight * self.scoring.of_word(rarity, frequency, &self.weights) * self.norm;
-        let average = self.view.index.documents.average_length();
+        let average = self.scoring.average_length;
         let line = match self.scoring.scorer {
             Scorer::Tfidf | Scorer::TfidfDocNorm => {
                 format!("(TFIDF {score:.2} = Weight {weight:.2} * TF {frequency} * IDF {rarity:.2})")

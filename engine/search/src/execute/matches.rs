@@ -1,5 +1,8 @@
 //! The documents that fit a query, in batches or one after the other.
 
+use std::cell::RefCell;
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::document_set::DocumentSet;
@@ -7,6 +10,7 @@ use super::explanation::{Explainer, Explanation};
 use super::matcher::{Matcher, PLACES_STEPS};
 use super::plan::{Limits, Planner, query_vector};
 use super::score::{Scorer, Scoring, hamming};
+use super::statistics::{Counts, Statistics};
 use crate::error::{Result, SearchError};
 use crate::index::Weights;
 use crate::meter::Meter;
@@ -34,9 +38,19 @@ pub struct Request {
     pub in_fields: Option<Vec<Vec<u8>>>,
     /// The only documents that count.
     pub in_keys: Option<Vec<Vec<u8>>>,
+    /// The statistics of all shards, if the index has only the documents of one.
+    pub statistics: Option<Arc<Statistics>>,
 }
 
 impl Request {
+    /// Whether a document's score for this query depends on the other documents.
+    pub fn needs_statistics(&self, query: &Query) -> bool {
+        let rates_all = query.root.node == Node::All && query.nearest.is_none();
+        self.needs_scores
+            && !matches!(self.scorer, Scorer::DisMax | Scorer::DocScore | Scorer::Hamming)
+            && (rates_all || query.root.has_text())
+    }
+
     pub fn new(language: Language, scorer: Scorer, limits: Limits) -> Request {
         let (slop, in_fields, in_keys) = (None, None, None);
         let (tanh_factor, payload) = (4.0, Vec::new());
@@ -46,6 +60,7 @@ impl Request {
             tanh_factor,
             payload,
             needs_scores: true,
+            statistics: None,
             limits,
             slop,
             in_order: false,
@@ -220,12 +235,23 @@ impl<'v> IndexView<'v> {
         Ok(all)
     }
 
+    /// What this index adds to the statistics of a query.
+    pub fn statistics(&self, query: &Query, request: &Request) -> Result<Statistics> {
+        let noted = RefCell::new(Statistics::of(self.index));
+        self.planned(query, request, Counts::Noting(&noted))?;
+        Ok(noted.into_inner())
+    }
+
     /// What the query finds without its KNN.
     fn matches_of_tree(&self, query: &Query, request: &Request) -> Result<Matches<'v>> {
+        self.planned(query, request, request.statistics.as_deref().map_or(Counts::Own, Counts::OfAllShards))
+    }
+
+    fn planned<'r>(&self, query: &Query, request: &'r Request, counts: Counts<'r>) -> Result<Matches<'v>> {
         let (index, meter) = (self.index, self.meter);
         let scoring = Scoring::new(request, index);
         let (distances, has_cut_pattern) = Default::default();
-        let mut planner = Planner { index, meter, request, scoring, distances, has_cut_pattern };
+        let mut planner = Planner { index, meter, request, scoring, counts, distances, has_cut_pattern };
         let fields = request.in_fields.as_ref().map_or(u128::MAX, |names| index.text_fields_of(names));
         let mut matcher = planner.plan(&query.root, fields)?;
         if let Some(keys) = &request.in_keys {

@@ -2,7 +2,7 @@
 //!
 //! `plan.rs` makes a matcher of a query's tree. `matcher.rs`, `word.rs` and `every.rs` go through the documents in the order of
 //! their numbers, `score.rs` rates them, `matches.rs` gives them in batches, and `best.rs` keeps the best. `profile.rs` measures,
-//! and `explanation.rs` explains scores.
+//! `explanation.rs` explains scores, and `statistics.rs` makes those of several shards comparable.
 //!
 //! A matcher shows the documents that it has at hand, mostly the rest of a block. Short loops over these do most of the work.
 
@@ -16,6 +16,7 @@ mod plan;
 mod profile;
 mod proximity;
 mod score;
+mod statistics;
 mod word;
 
 pub use best::{Found, Hit, Order};
@@ -24,6 +25,7 @@ pub use matches::{Batch, Distances, Match, Matches, Request, Warnings};
 pub use plan::Limits;
 pub use profile::Measured;
 pub use score::{Scorer, Scoring};
+pub use statistics::Statistics;
 
 /// How many of these ordered documents are before `target`.
 #[inline]

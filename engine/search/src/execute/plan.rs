@@ -8,6 +8,7 @@ use super::every::{Every, Test};
 use super::matcher::{List, Matcher, PLACES_STEPS, SCANNED_TERMS_MAX};
 use super::matches::{Distances, Request};
 use super::score::Scoring;
+use super::statistics::{Counts, Unit};
 use super::word::{Wanted, WordMatcher};
 use crate::error::{Result, SearchError};
 use crate::index::{FieldValues, Index, PlacedWord, Tag, Weights, key_of};
@@ -43,6 +44,7 @@ pub struct Planner<'i, 'r> {
     pub meter: &'i Meter<'i>,
     pub request: &'r Request,
     pub scoring: Scoring,
+    pub counts: Counts<'r>,
     pub distances: Distances,
     /// A pattern stands for more words than the limit.
     pub has_cut_pattern: Cell<bool>,
@@ -142,7 +144,10 @@ impl<'i> Planner<'i, '_> {
 
     fn word(&self, text: &[u8], is_expanded: bool, fields: u128, weight: f64) -> Matcher<'i> {
         let wanted = Wanted { text, is_expanded, language: self.request.language, fields };
-        Matcher::Word(Box::new(WordMatcher::new(self.index, self.meter, &wanted, &self.scoring)), weight)
+        Matcher::Word(
+            Box::new(WordMatcher::new(self.index, self.meter, &wanted, &self.scoring, self.counts)),
+            weight,
+        )
     }
 
     /// One of several words is found as their phrase.
@@ -167,7 +172,8 @@ impl<'i> Planner<'i, '_> {
         // For scores the empty text is a word.
         let documents = self.meter.each(1, wanted.flat_map(|(_, values)| values.empty.iter()));
         let mut found: Vec<_> = documents.map(|(document, _)| (document, 1.0)).collect();
-        self.rate(self.scoring.rarity(found.len()), &mut found);
+        let having = self.counts.having(Unit::EmptyText, &fields.to_le_bytes(), found.len());
+        self.rate(self.scoring.rarity(having), &mut found);
         Matcher::List(self.summed(found, Vec::new(), fields))
     }
 
@@ -228,7 +234,8 @@ impl<'i> Planner<'i, '_> {
         for term in self.meter.each(10, &terms).take_while(|_| !self.meter.has_timed_out()) {
             let (postings, start) = (&dictionary.term(*term).postings, found.len());
             self.append_frequencies(postings, fields, &mut found);
-            self.rate(self.scoring.rarity(postings.len()), &mut found[start..]);
+            let having = self.counts.having(Unit::Word, text_of(term), postings.len());
+            self.rate(self.scoring.rarity(having), &mut found[start..]);
         }
         Matcher::List(self.summed(found, terms, fields))
     }
@@ -267,7 +274,9 @@ impl<'i> Planner<'i, '_> {
             .iter()
             .for_each(|term| self.append_frequencies(&dictionary.term(*term).postings, fields, &mut found));
         let mut list = self.summed(found, terms, fields);
-        let rarity = self.scoring.rarity(list.documents.len());
+        let name = format!("{sound:?} {fields}");
+        let rarity =
+            self.scoring.rarity(self.counts.having(Unit::Sound, name.as_bytes(), list.documents.len()));
         for (document, value) in self.meter.each(2, &list.documents).zip(&mut list.scores) {
             let weights = self.index.documents.weights(*document);
             *value = (weight * self.scoring.of_word(rarity, f64::from(*value), weights)) as f32;

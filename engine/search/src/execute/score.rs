@@ -15,6 +15,7 @@
 //!
 //! TFIDF and BM25 are divided by the distance of the words.
 
+use super::Statistics;
 use crate::index::{Index, Weights};
 
 /// k1 of BM25. RediSearch has it in single precision.
@@ -60,15 +61,17 @@ impl Scorer {
 pub struct Scoring {
     pub scorer: Scorer,
     documents: f64,
-    average_length: f64,
+    pub(super) average_length: f64,
     tanh_factor: f64,
 }
 
 impl Scoring {
     pub fn new(request: &super::Request, index: &Index) -> Scoring {
         let (scorer, tanh_factor) = (request.scorer, request.tanh_factor);
-        let average_length = index.documents.average_length().max(f64::MIN_POSITIVE);
-        Scoring { scorer, documents: index.documents.len() as f64, average_length, tanh_factor }
+        let own = Statistics::of(index);
+        let statistics = request.statistics.as_deref().unwrap_or(&own);
+        let average_length = statistics.average_length().max(f64::MIN_POSITIVE);
+        Scoring { scorer, documents: statistics.documents as f64, average_length, tanh_factor }
     }
 
     /// How much a word tells that this many documents have.

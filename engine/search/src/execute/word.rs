@@ -2,6 +2,7 @@
 //! together, and the stem itself.
 
 use super::score::Scoring;
+use super::statistics::{Counts, Unit};
 use crate::index::{Index, Weights};
 use crate::meter::Meter;
 use crate::postings::{Cursor, END, Postings};
@@ -65,7 +66,14 @@ impl Form<'_> {
 }
 
 impl<'i> WordMatcher<'i> {
-    pub fn new(index: &'i Index, meter: &'i Meter<'i>, wanted: &Wanted<'_>, scoring: &Scoring) -> Self {
+    pub fn new(
+        index: &'i Index,
+        meter: &'i Meter<'i>,
+        wanted: &Wanted<'_>,
+        scoring: &Scoring,
+        counts: Counts<'_>,
+    ) -> Self {
+        let rarity = |unit, name: &[u8], own| scoring.rarity(counts.having(unit, name, own));
         let (dictionary, forms, rarities) = (&index.dictionary, Vec::new(), [0.0; 3]);
         let mut matcher = WordMatcher { index, meter, forms, merged: None, document: END, rarities, len: 0 };
         let exact = dictionary.find(wanted.text);
@@ -77,13 +85,14 @@ impl<'i> WordMatcher<'i> {
         };
         if let Some(term) = exact {
             let is_inflected = stem.as_ref().is_some_and(|stem| stem != wanted.text);
-            matcher.rarities[0] = scoring.rarity(dictionary.term(term).postings.len());
+            matcher.rarities[0] = rarity(Unit::Word, wanted.text, dictionary.term(term).postings.len());
             matcher.add(term, if is_inflected { EXACT_AND_INFLECTED } else { EXACT }, wanted.fields);
         }
         if let Some(group) = stem.as_ref().and_then(|stem| dictionary.find_stem(stem)) {
             let group = dictionary.stem(group);
             let foreign = group.foreign.as_deref();
-            matcher.rarities[1] = scoring.rarity(group.documents as usize + foreign.map_or(0, Postings::len));
+            matcher.rarities[1] =
+                rarity(Unit::Stem, &group.text, group.documents as usize + foreign.map_or(0, Postings::len));
             let stemmed = index.stemmed_fields();
             let all_fields = index.definition.text_fields().fold(0, |all, (_, text)| all | 1 << text.number);
             let fields = if stemmed == all_fields { wanted.fields } else { wanted.fields & stemmed };
@@ -91,7 +100,8 @@ impl<'i> WordMatcher<'i> {
                 if *dictionary.term(term).text != *group.text {
                     matcher.add(term, INFLECTED, fields);
                 } else if named_stem.is_none() {
-                    matcher.rarities[2] = scoring.rarity(dictionary.term(term).postings.len());
+                    matcher.rarities[2] =
+                        rarity(Unit::Word, &group.text, dictionary.term(term).postings.len());
                     // The stem is found in fields without stems, too.
                     matcher.add(term, STEM, wanted.fields);
                 }

@@ -127,6 +127,10 @@ impl Documents {
         self.weights.gather(numbers, Weights::default(), into);
     }
 
+    pub fn length_sum(&self) -> f64 {
+        self.length_sum
+    }
+
     pub fn average_length(&self) -> f64 {
         self.length_sum / self.len().max(1) as f64
     }

@@ -288,6 +288,16 @@ impl Tree {
         }
     }
 
+    /// Whether the query looks for words in text fields. Unlike tags, they count for more the rarer they are.
+    pub(crate) fn has_text(&self) -> bool {
+        match &self.node {
+            Node::Word(_) | Node::EmptyText | Node::Pattern(_) | Node::Phrase(_) => true,
+            Node::And(parts) | Node::Or(parts) => parts.iter().any(Tree::has_text),
+            Node::Optional(part) => part.has_text(),
+            _ => false,
+        }
+    }
+
     /// The documents around a place, as GEOFILTER asks for them.
     pub fn near(field: &[u8], at: (f64, f64), radius: f64, unit: &[u8]) -> Result<Tree> {
         if crate::geo::unit_m(unit).is_none() {
