@@ -46,6 +46,7 @@ impl Engine {
             graphs: self.data.indexes.graphs(),
             site: self.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
             author: self.data.author,
+            delayed_flush: self.data.delayed_flush,
         }
     }
 
@@ -60,6 +61,7 @@ impl Engine {
             self.slot_migration_notes.remove(WHOLE_DATABASES_NOTE);
         }
         self.data.author = attachments.author;
+        self.data.delayed_flush = attachments.delayed_flush;
         self.shared.unapply(Kind::Library);
         self.scripts.libraries.replace_all(&attachments.functions)
     }
