@@ -436,7 +436,7 @@ parameters! {
     proxy_timeout_ms: u64 = 30_000, "proxy-timeout", Integer::within(100, 3_600_000);
     /// Links of other servers' proxies that do not count against `maxclients`. Squall only.
     proxy_links_max: u32 = 100_000, "proxy-max-links", COUNT;
-    /// Whether `proxy-port` splits a transaction of plain writes by slot, which is then atomic only within a slot. Squall only.
+    /// Whether `proxy-port` splits MSET, DEL, transactions of plain writes and pipelines by slot, which are then atomic and in order only within a slot. Squall only.
     proxy_split_transactions: bool = false, "proxy-split-transactions", YesNo;
     /// Name of this server's site. Setting it turns on active-active replication. Squall only.
     site_id: String = String::new(), "site-id", SiteName, Immutable;
@@ -615,7 +615,7 @@ parameters! {
     memcached_port: u16 = 0, "memcached-port", PORT, Immutable;
     /// The same with TLS; 0 for none. Squall only.
     tls_memcached_port: u16 = 0, "tls-memcached-port", PORT, Immutable;
-    /// The database that Memcached's clients use, and that their `flush_all` empties. Squall only.
+    /// The database that Memcached's clients use. Squall only.
     memcached_database: u32 = 0, "memcached-database", Integer::from(0), Immutable;
     /// Longest value that a Memcached client may store. Squall only.
     memcached_item_bytes_max: u64 = 1 << 20, "memcached-max-item-size", Memory::from(1 << 10);

@@ -143,6 +143,8 @@ pub struct Dataset {
     /// Volatile keys that exist on this replica only.
     local_volatile_keys: LocalVolatileKeys,
     cas_numbers: items::CasNumbers,
+    /// The `flush_all` of a Memcached client that waits for its time. It travels with the keys.
+    pub delayed_flush: Option<squall_store::rdb::DelayedFlush>,
     /// What the configuration gives each request.
     request_budget: squall_store::budget::Budget,
     /// The session that the current command runs for.
@@ -223,6 +225,7 @@ impl Dataset {
             lazy_free_queue: LazyFreeQueue::default(),
             local_volatile_keys: LocalVolatileKeys::default(),
             cas_numbers: items::CasNumbers::default(),
+            delayed_flush: None,
             caller: Caller::default(),
         }
     }

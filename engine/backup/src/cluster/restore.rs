@@ -245,7 +245,10 @@ async fn send_to<'k>(link: &mut Link, keys: Vec<&'k CopiedKey>) -> Result<Vec<(&
     for key in keys {
         let mut first_error = None;
         for _ in 0..key.command_count {
-            if let Value::Error(error) = link.reply().await? {
+            // Redis and Valkey take only the values of Memcached's items.
+            if let Value::Error(error) = link.reply().await?
+                && !error.starts_with("ERR unknown command 'mc.flags'")
+            {
                 first_error.get_or_insert(error);
             }
         }

@@ -100,16 +100,27 @@ fn put_position(id: &str, offset: Option<u64>, commands: &mut BytesMut) {
     end_frame(commands, start, 0, offset);
 }
 
-/// Writes the commands that restore functions, indexes and slot migrations. The records of a consensus group
+/// Writes the commands that restore functions, indexes, a delayed flush and slot migrations. The records of a consensus group
 /// are left out because `group.conf` has them. A site never writes a base as commands.
 fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
-    let Attachments { functions, slot_migrations, group_records: _, site: _, indexes, graphs: _, author: _ } =
-        attachments;
+    let Attachments {
+        functions,
+        slot_migrations,
+        group_records: _,
+        site: _,
+        indexes,
+        graphs: _,
+        delayed_flush,
+        author: _,
+    } = attachments;
     for code in functions {
         put(commands, &[b"FUNCTION", b"LOAD", code]);
     }
     for command in indexes {
         put(commands, &command.iter().map(Vec::as_slice).collect::<Vec<_>>());
+    }
+    if delayed_flush.is_some() {
+        squall_store::rdb::DelayedFlush::with_command(*delayed_flush, |command| put(commands, command));
     }
     for record in slot_migrations.iter().filter(|line| !Mark::is_mark(line)) {
         let words = ["CLUSTER", "SYNCSLOTS", "NOTE"].into_iter().chain(record.split(' '));
@@ -137,6 +148,7 @@ mod tests {
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec()]],
             graphs: Default::default(),
             author: Default::default(),
+            delayed_flush: None,
         };
         let aux = Aux { attachments, ..Aux::default() };
         let mut encoder = CommandEncoder::beginning(Keyspace::new(1, 0, Partitioning::ByHash), &aux);
