@@ -76,3 +76,20 @@ fn a_draining_primary_with_a_full_disk_hands_over_to_its_replica() {
     assert!(mesh.has_logged(shard[1], "Failover election won"));
     assert_eq!(ask(&mut mesh, shard[1], "INCR a"), "2");
 }
+
+#[test]
+fn an_outdated_replica_replaces_an_absent_primary_only_in_a_cache() {
+    for (discards, role) in [("no", "slave"), ("yes", "master")] {
+        let (mut mesh, shard) =
+            cluster(6, &["--cluster-replace-after", "3s", "--cluster-discard-lost-slots", discards]);
+        mesh.isolate(shard[1]);
+        assert_eq!(ask(&mut mesh, shard[0], "SET a 2"), "OK");
+        mesh.isolate(shard[0]);
+        mesh.restart(shard[1], &[]);
+        mesh.run(seconds(15));
+        assert_eq!(mesh.info(shard[1], "role"), role);
+        mesh.servers[shard[0]].isolated = false;
+        mesh.run(seconds(10));
+        assert_eq!(mesh.text(shard[0], &["GET", "a"]) == "2", discards == "no");
+    }
+}

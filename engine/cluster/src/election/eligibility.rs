@@ -2,7 +2,7 @@
 //!
 //! **A copy is only as recent as the last moment at which this process received the shard's stream.** Within
 //! `cluster-replica-validity-factor` of that moment, the replica stands at once. Any other copy waits until
-//! the primary is gone for good. Otherwise:
+//! the primary has returned, with or without its data, however long that takes. Otherwise:
 //!
 //! 1. A1 is down while A takes writes.
 //! 2. A is restarted, and A1 starts a few seconds before it.
@@ -146,7 +146,8 @@ impl Cluster {
         factor == 0 || self.recency.streamed_until.is_some_and(|until| self.now.mono.since(until) <= age_max)
     }
 
-    /// Whether waiting for the primary would save no write: it has returned empty, or has been away for
+    /// Whether waiting for the primary would save no write, because it has returned empty. A long absence does not
+    /// show that, since its disk may still have them. Only under `cluster-discard-lost-slots` are they given up after
     /// `cluster-replace-after`.
     fn is_primary_gone(&self) -> bool {
         let Some(primary) = self.members.my_primary() else { return false };
@@ -163,8 +164,8 @@ impl Cluster {
             _ if primary.has_vanished() && !has_moved => {
                 self.options.node_timeouts(EMPTY_PRIMARY_NODE_TIMEOUTS)
             }
-            Some(policy) => policy.replace_after,
-            None => return false,
+            Some(policy) if policy.discards_lost_slots => policy.replace_after,
+            _ => return false,
         };
         self.now.mono.since(since) >= patience
     }
