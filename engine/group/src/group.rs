@@ -7,6 +7,7 @@ use rand_core::{Rng, SeedableRng};
 use squall_base::LogLevel;
 use squall_clock::{Mono, Nanos, soonest};
 
+use crate::comparison::{Comparison, QUESTION};
 use crate::election::Election;
 use crate::founding::Founding;
 use crate::hindrances::Hindrances;
@@ -104,6 +105,9 @@ pub struct Group {
     pub(crate) committed: u64,
     /// For how long `committed` has stood still under the current primary.
     pub(crate) commit_progress: Progress,
+    /// The term and the committed offset in the first heartbeat that this process has got. No record up to there can
+    /// have been written for this process.
+    pub(crate) first_heard: Option<LogEnd>,
     /// A random number that tells this process from earlier and later ones at the same address.
     pub(crate) process: u64,
     /// The sender of the message that is being handled, with its address, if this member knows it.
@@ -148,11 +152,18 @@ pub(crate) struct Replica {
     /// The last offset that this member has acknowledged to the primary.
     pub acked_offset: u64,
     pub acked_at: Mono,
+    pub comparison: Comparison,
 }
 
 impl Replica {
     pub fn of(primary: Option<MemberId>) -> Replica {
-        Replica { primary, is_streaming: false, acked_offset: 0, acked_at: Mono(0) }
+        Replica {
+            primary,
+            is_streaming: false,
+            acked_offset: 0,
+            acked_at: Mono(0),
+            comparison: Comparison::HasCommitted,
+        }
     }
 }
 
@@ -188,6 +199,7 @@ impl Group {
             pre_vote_answers: BTreeMap::new(),
             committed: 0,
             commit_progress: Progress::default(),
+            first_heard: None,
             process,
             sender: None,
             reported_membership: None,
@@ -302,6 +314,7 @@ impl Group {
         match message {
             Message::Hello(_) | Message::Welcome { .. } => {}
             Message::PreVote { term, end } => self.handle_pre_vote(from, is_short, term, end),
+            Message::PreVoteReply { term: QUESTION, own, past, .. } => self.compare_history(from, own, &past),
             Message::PreVoteReply { term, yes, own, end, past } => {
                 self.handle_pre_vote_reply(from, is_short, term, yes, own, SurvivingLog { end, past });
             }
@@ -387,7 +400,7 @@ impl Group {
 
     /// The position in the append-only file that has this offset. `None` without such a file, since any crash then makes
     /// the member short.
-    fn position_in_log(&self, offset: u64) -> Option<LogEnd> {
+    pub(crate) fn position_in_log(&self, offset: u64) -> Option<LogEnd> {
         let stored = self.stored.as_ref().filter(|stored| stored.kept != Kept::Nothing && offset > 0)?;
         // `group.conf` may remember a record of a later term, which the log has lost in a crash.
         let is_held = |(record, _, end): &&(Record, u64, u64)| record.term <= self.end.term && *end <= offset;
@@ -423,6 +436,16 @@ impl Group {
             // In a recovery, members vote by address, because they may have forgotten their latest number.
             // The opening tells this member under which number its acknowledgements count.
             stored.id = member.id;
+        }
+        // A short member passes over the numbers that its former processes were given. Otherwise:
+        // 1. C's directory is copied. Later C is renumbered from 3 to 4, and helps to commit a write.
+        // 2. C starts from the copy, and catches up as far as the record with number 4.
+        // 3. C takes that for its readmission, and votes without the write.
+        if stored.is_short
+            && Some(self.end) <= self.first_heard
+            && let Some(member) = record.list.at(&stored.address)
+        {
+            stored.id = stored.id.max(member.id);
         }
         stored.remember(record, begin, offset);
         self.storage.mark_dirty();

@@ -9,9 +9,9 @@
 
 use squall_clock::{Mono, Nanos};
 
-use crate::group::{Group, GroupEvent, Replica, Role};
+use crate::group::{Group, Replica, Role};
 use crate::message::{Released, VoteReason};
-use crate::{MemberId, Message, Term};
+use crate::{LogEnd, MemberId, Message, Term};
 
 /// The largest value of `group-timeout`.
 const TIMEOUT_MAX: Nanos = Nanos::from_secs(60);
@@ -81,8 +81,11 @@ impl Group {
             self.is_removed = false;
             self.awaited.clear();
             self.notice(format!("The primary of term {} is {}", term.0, address));
-            self.events.push_back(GroupEvent::Follow(address));
         }
+        if !is_known_primary || self.is_comparing() {
+            self.follow_or_ask(from);
+        }
+        self.first_heard.get_or_insert(LogEnd { term, offset: commit });
         // No configuration allows such a value. A promise for that long would keep the group from electing anybody.
         if timeout > TIMEOUT_MAX {
             return;

@@ -40,7 +40,7 @@
 //! `recovery` chooses a primary when too many are short. `membership` adds and removes members. `stored` and
 //! `storage` keep `group.conf`, the file with a member's term and vote. `busy` keeps long commands from
 //! causing elections, and `hindrances` keeps a member that cannot serve from blocking its group. `progress`
-//! finds members that answer but store nothing.
+//! finds members that answer but store nothing. `comparison` notices a primary that lacks committed writes.
 //!
 //! The examples in the comments have three members A, B and C, unless they say otherwise. Numbered events
 //! show what would happen *without* the rule beside which they stand.
@@ -52,6 +52,7 @@
 #![forbid(unsafe_code)]
 
 mod busy;
+mod comparison;
 mod election;
 mod founding;
 mod group;

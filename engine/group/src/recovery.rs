@@ -44,6 +44,16 @@ impl Past {
         self.0.last().map(|(term, _)| *term)
     }
 
+    /// Whether this history is known not to lead through `position`. One that is too long to be remembered in full
+    /// says nothing about its first terms.
+    pub(crate) fn lacks(&self, position: LogEnd) -> bool {
+        match self.end_of(position.term) {
+            Some(end) => end < position.offset,
+            // A later term that begins before the position has replaced it.
+            None => self.0.iter().any(|(term, begin)| *term > position.term && *begin < position.offset),
+        }
+    }
+
     /// The offset at which `term` ends, if this history has the term. The last term ends at `u64::MAX`.
     fn end_of(&self, term: Term) -> Option<u64> {
         let index = self.0.iter().position(|(other, _)| *other == term)?;

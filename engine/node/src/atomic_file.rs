@@ -12,6 +12,7 @@
 use std::io::ErrorKind;
 
 use bytes::{Bytes, BytesMut};
+use squall_base::FileIdentity;
 
 use crate::effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
@@ -105,12 +106,15 @@ pub(crate) struct AtomicWrite {
     stage: Stage,
     ticket: DiskTicket,
     may_write_over: bool,
+    /// Makes the first line of the file from its identity.
+    heading: Option<fn(FileIdentity) -> String>,
 }
 
 /// The disk operation that a replacement waits for. `AtomicWrite::fail` depends on the order of the variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Stage {
     Opening,
+    Identifying,
     Writing,
     Syncing,
     Renaming,
@@ -137,12 +141,18 @@ impl AtomicWrite {
             stage: Stage::Opening,
             ticket,
             may_write_over: false,
+            heading: None,
         }
     }
 
     /// Overwrites the file if it cannot be renamed over.
     pub fn or_in_place(self) -> AtomicWrite {
         AtomicWrite { may_write_over: true, ..self }
+    }
+
+    /// Begins the file with a line about its own identity, which the rename keeps and a copy lacks.
+    pub fn with_heading(self, heading: Option<fn(FileIdentity) -> String>) -> AtomicWrite {
+        AtomicWrite { heading, ..self }
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
@@ -165,11 +175,19 @@ impl AtomicWrite {
             }
             return Some(Err(self.fail(effects, error)));
         }
+        if let (Some(heading), Ok(DiskResult::Identity(identity))) = (self.heading, done.result) {
+            self.unwritten = [heading(identity).as_bytes(), &self.data].concat().into();
+        }
         let (stage, op) = match self.stage {
-            Stage::Opening | Stage::Writing if !self.unwritten.is_empty() => {
+            Stage::Opening if self.heading.is_some() => {
+                (Stage::Identifying, DiskOp::Identify { path: self.temporary.clone() })
+            }
+            Stage::Opening | Stage::Identifying | Stage::Writing if !self.unwritten.is_empty() => {
                 (Stage::Writing, self.next_append())
             }
-            Stage::Opening | Stage::Writing => (Stage::Syncing, DiskOp::Sync { file: self.file }),
+            Stage::Opening | Stage::Identifying | Stage::Writing => {
+                (Stage::Syncing, DiskOp::Sync { file: self.file })
+            }
             Stage::Syncing => {
                 effects.disk(self.owner, DiskQueue::Meta, DiskOp::Close { file: self.file });
                 let from = self.temporary.clone();

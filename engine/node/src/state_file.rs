@@ -4,6 +4,7 @@
 use std::io::ErrorKind;
 
 use bytes::Bytes;
+use squall_base::FileIdentity;
 
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue, DiskTicket, Effects};
@@ -14,6 +15,8 @@ pub(crate) struct StateFile {
     work: Option<FileWork>,
     /// The generation of the last text that was given to `write`. The outcome of the write repeats it.
     generation: u64,
+    /// Makes the first line of each new file from its identity.
+    pub heading: Option<fn(FileIdentity) -> String>,
 }
 
 pub(crate) enum FileOutcome {
@@ -27,12 +30,12 @@ pub(crate) enum FileOutcome {
 impl StateFile {
     pub fn read(effects: &mut Effects, owner: DiskOwner, path: String) -> StateFile {
         let work = Some(FileWork::Reading(FileRead::begin(effects, owner, DiskQueue::Meta, &path)));
-        StateFile { owner, path, work, generation: 0 }
+        StateFile { owner, path, work, generation: 0, heading: None }
     }
 
     /// A file that is only written.
     pub fn unread(owner: DiskOwner, path: String) -> StateFile {
-        StateFile { owner, path, work: None, generation: 0 }
+        StateFile { owner, path, work: None, generation: 0, heading: None }
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
@@ -47,7 +50,7 @@ impl StateFile {
     pub fn write(&mut self, effects: &mut Effects, generation: u64, text: String) {
         assert!(self.work.is_none(), "one text is written at a time");
         let replacement = AtomicWrite::begin(effects, self.owner, self.path.clone(), Bytes::from(text));
-        self.work = Some(FileWork::Replacing(replacement));
+        self.work = Some(FileWork::Replacing(replacement.with_heading(self.heading)));
         self.generation = generation;
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use squall_clock::Nanos;
 use squall_resp::Value;
 
+use crate::common::MemoryDisk;
 use crate::groups::{group, logs, members, millis, primary};
 use crate::mesh::{A, B, C, Mesh, assert_in_step, seconds};
 
@@ -225,4 +226,88 @@ fn a_member_with_its_whole_log_keeps_its_vote_through_a_crash() {
     mesh.run(seconds(2));
     let next = primary(&mut mesh);
     assert_eq!(mesh.text(next, &["GET", "k"]), "v");
+}
+
+/// B's disk is saved, and A and B then commit a write without C. A is cut off, and B starts from what `restore` makes of
+/// the saved disk.
+fn restart_from_an_older_disk(restore: impl FnOnce(&mut MemoryDisk)) -> Mesh {
+    let mut mesh = logging_group("always");
+    mesh.run(seconds(2));
+    let mut older = mesh.servers[B].disk.clone();
+    mesh.isolate(C);
+    assert_eq!(mesh.text(A, &["SET", "acknowledged", "1"]), "OK");
+    mesh.run(seconds(2));
+    mesh.isolate(A);
+    restore(&mut older);
+    mesh.servers[B].disk = older;
+    mesh.restart(B, &[]);
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(3));
+    mesh
+}
+
+fn give_new_inodes(disk: &mut MemoryDisk) {
+    disk.inodes.values_mut().for_each(|inode| *inode += 1_000);
+}
+
+fn discarded_writes(mesh: &Mesh, at: usize) -> Option<&Vec<u8>> {
+    let mut files = mesh.servers[at].disk.files.iter();
+    files.find(|(name, _)| name.starts_with("discarded-writes-")).map(|(_, content)| content)
+}
+
+#[test]
+fn a_member_that_starts_from_a_copy_of_its_directory_has_no_vote() {
+    let mut mesh = restart_from_an_older_disk(give_new_inodes);
+    assert_eq!(mesh.info(C, "group_state"), "no-primary", "{}", logs(&mesh));
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(3));
+    assert_eq!(ask_anew(&mut mesh, A, &["GET", "acknowledged"]), "1", "{}", logs(&mesh));
+    assert!(mesh.has_logged(B, "has all data again"), "{}", logs(&mesh));
+    assert_eq!([A, B, C].map(|at| discarded_writes(&mesh, at)), [None; 3]);
+}
+
+#[test]
+fn a_group_goes_on_after_all_directories_have_moved() {
+    let mut mesh = logging_group("always");
+    mesh.isolate(C);
+    assert_eq!(mesh.text(A, &["SET", "acknowledged", "1"]), "OK");
+    for at in [A, B, C] {
+        give_new_inodes(&mut mesh.servers[at].disk);
+        mesh.restart(at, &[]);
+    }
+    mesh.run(seconds(5));
+    let next = primary(&mut mesh);
+    assert_eq!(mesh.text(next, &["GET", "acknowledged"]), "1", "{}", logs(&mesh));
+    assert_in_step(&mut mesh, &[A, B, C]);
+}
+
+/// A snapshot of a volume keeps the inodes, so B does elect a primary that lacks the write.
+#[test]
+fn a_member_sets_committed_writes_aside_before_it_discards_them() {
+    for restarts in [0, 2] {
+        let mut mesh = restart_from_an_older_disk(|_| {});
+        for _ in 0..restarts {
+            mesh.restart(A, &[]);
+            mesh.isolate(A);
+            mesh.run(seconds(1));
+        }
+        mesh.servers[A].isolated = false;
+        mesh.run(seconds(5));
+        assert_in_step(&mut mesh, &[A, B, C]);
+        let saved = discarded_writes(&mesh, A).unwrap_or_else(|| panic!("{}", logs(&mesh)));
+        assert!(saved.windows(12).any(|part| part == b"acknowledged"));
+    }
+}
+
+#[test]
+fn a_former_primary_sets_no_uncommitted_writes_aside() {
+    let mut mesh = logging_group("always");
+    mesh.run(seconds(2));
+    mesh.isolate(A);
+    mesh.send(A, &["SET", "uncommitted", "1"]);
+    mesh.run(seconds(3));
+    mesh.restart(A, &[]);
+    mesh.run(seconds(3));
+    assert_in_step(&mut mesh, &[A, B, C]);
+    assert_eq!(discarded_writes(&mesh, A), None);
 }

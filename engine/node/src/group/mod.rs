@@ -20,6 +20,7 @@
 //! 4. Commands, INFO and subscribers learn who the members and the primary are (`view`).
 
 mod links;
+pub(crate) mod original;
 mod part;
 pub(crate) mod position_file;
 pub(crate) mod view;
@@ -27,6 +28,7 @@ pub(crate) mod view;
 use std::collections::VecDeque;
 
 use bytes::BytesMut;
+use squall_base::FileIdentity;
 use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
@@ -38,7 +40,7 @@ pub(crate) use self::links::{MemberLinks, encode_message};
 pub(crate) use self::part::changes_role;
 use self::position_file::PositionFile;
 use crate::atomic_file::FileRead;
-use crate::effect::{DiskOwner, Effects, LinkId};
+use crate::effect::{DiskOwner, DiskTicket, Effects, LinkId};
 use crate::participation::Participation;
 use crate::state_file::{FileOutcome, StateFile};
 
@@ -53,6 +55,8 @@ pub(crate) struct GroupFile {
     pub file: StateFile,
     /// The content of the file: `None` until it has been read, and `Some(None)` if there is no file.
     pub content: Option<Option<Stored>>,
+    /// The request for the file's identity until it is answered, and the identity that the file names.
+    pub identification: Option<(DiskTicket, FileIdentity)>,
     /// The reading of `group.position`, until it is done.
     pub position_read: Option<FileRead>,
     /// The text of that file. It is empty if there is none, as after an upgrade from release 0.4.
@@ -75,6 +79,9 @@ pub(crate) struct GroupState {
     pub has_noted_end: bool,
     /// The last primary that clients were told of.
     pub last_primary: Option<Address>,
+    /// The primary that lacks committed writes of this member, and the file in which the dataset has to be set aside
+    /// before this member follows it.
+    pub setting_aside: Option<(Address, String)>,
 }
 
 impl GroupFile {
@@ -82,6 +89,7 @@ impl GroupFile {
         GroupFile {
             file: StateFile::read(effects, DiskOwner::GroupConf, FILE_NAME.to_owned()),
             content: None,
+            identification: None,
             position_read: Some(FileRead::begin(
                 effects,
                 DiskOwner::GroupConf,
@@ -94,7 +102,8 @@ impl GroupFile {
 }
 
 impl GroupState {
-    pub fn new(group: Group, file: StateFile) -> GroupState {
+    pub fn new(group: Group, mut file: StateFile) -> GroupState {
+        file.heading = Some(original::heading);
         GroupState {
             group,
             file,
@@ -105,6 +114,7 @@ impl GroupState {
             store_error: String::new(),
             has_noted_end: false,
             last_primary: None,
+            setting_aside: None,
         }
     }
 

@@ -11,8 +11,8 @@ use squall_resp::Reply;
 
 use super::subsystems::Subsystems;
 use super::turn::Phase;
-use crate::effect::{DiskDone, Effect};
-use crate::group::{self, GroupPart, GroupState, position_file};
+use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, Effect};
+use crate::group::{self, GroupPart, GroupState, original, position_file};
 use crate::state_file::FileOutcome;
 
 /// The error of a script that was in the way of a failover.
@@ -25,7 +25,14 @@ impl Subsystems {
         match &mut self.group_state {
             GroupPart::Reading(reading) if reading.file.owns(done.ticket) => {
                 let content = match reading.file.advance(&mut self.effects, done) {
-                    Some(FileOutcome::Read(text)) => text.map(|text| text.parse::<Stored>()).transpose(),
+                    Some(FileOutcome::Read(text)) => {
+                        reading.identification =
+                            text.as_deref().and_then(original::named_identity).map(|named| {
+                                let op = DiskOp::Identify { path: group::FILE_NAME.to_owned() };
+                                (self.effects.disk(DiskOwner::GroupConf, DiskQueue::Meta, op), named)
+                            });
+                        text.map(|text| text.parse::<Stored>()).transpose()
+                    }
                     Some(FileOutcome::Unreadable(reason)) => Err(reason),
                     _ => return,
                 };
@@ -39,6 +46,22 @@ impl Subsystems {
                     Err(reason) => {
                         self.effects.fatal(format!("Can't use group.conf: {reason}. It is left as it is."))
                     }
+                }
+                self.join_group(engine);
+            }
+            GroupPart::Reading(reading)
+                if reading.identification.is_some_and(|(it, _)| it == done.ticket) =>
+            {
+                let named = reading.identification.take().map(|(_, named)| named);
+                let is_original = matches!(
+                    (done.result, named),
+                    (Ok(DiskResult::Identity(found)), Some(named)) if found.is_same_file(&named)
+                );
+                if !is_original && let Some(Some(saved)) = &mut reading.content {
+                    self.effects.warning(original::COPY_WARNING);
+                    saved.is_short = true;
+                    // The recovery that the copy remembers may be long over, and must not make this member whole.
+                    saved.recovers_in = None;
                 }
                 self.join_group(engine);
             }
@@ -66,11 +89,12 @@ impl Subsystems {
     /// any order, so this is called after each.
     pub fn join_group(&mut self, engine: &mut Engine) {
         let GroupPart::Reading(reading) = &mut self.group_state else { return };
-        if !self.is_up || reading.position_read.is_some() {
+        if !self.is_up || reading.position_read.is_some() || reading.identification.is_some() {
             return;
         }
         let Some(mut saved) = reading.content.take() else { return };
         let positions = std::mem::take(&mut reading.positions);
+        let committed = saved.as_ref().and_then(|saved| saved.held);
         if let Some(saved) = &mut saved {
             saved.catch_up(group::parse_records(&engine.group_records));
             if let Some(note) = position_file::last_note(&positions, saved.group) {
@@ -93,7 +117,8 @@ impl Subsystems {
         engine.data.rng.fill_bytes(&mut seed);
         let options = group::options(&engine.config);
         let kept = group::kept(engine);
-        let group = Group::new(options, saved, end, has_data, kept, seed, engine.data.now.mono);
+        let mut group = Group::new(options, saved, end, has_data, kept, seed, engine.data.now.mono);
+        group.remember_committed(committed);
         self.group_state.begin(|reading| GroupState::new(group, reading.file));
     }
 
@@ -114,6 +139,7 @@ impl Subsystems {
     /// Tells the protocol how far this member's data goes, and carries out what it decides.
     pub fn poll_group(&mut self, engine: &mut Engine) {
         self.review_hindrances(engine);
+        self.set_committed_writes_aside(engine);
         let now = engine.data.now.mono;
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         if group.poll_timeout().is_some_and(|due| due <= now) {
@@ -211,6 +237,9 @@ impl Subsystems {
 
     fn carry_out(&mut self, engine: &mut Engine, event: GroupEvent) {
         let Some(state) = self.group_state.running_mut() else { return };
+        if group::changes_role(&event) {
+            state.setting_aside = None;
+        }
         match event {
             GroupEvent::Send { to, envelope } => state.links.send(engine, &mut self.effects, to, envelope),
             GroupEvent::Store(text) => state.file.write(&mut self.effects, 0, text),
@@ -228,6 +257,11 @@ impl Subsystems {
                 self.group_state.publish(engine);
             }
             GroupEvent::Write(record) => self.write_record(engine, record),
+            // A member without an append-only file knows of no committed position, and so never gets here.
+            GroupEvent::Follow(primary) if state.group.would_discard_committed() => {
+                let path = format!("discarded-writes-{}.rdb", engine.data.now.unix_seconds());
+                state.setting_aside = Some((primary, path));
+            }
             GroupEvent::Follow(primary) => self.follow_elected(engine, primary),
             GroupEvent::Detach => {
                 self.replication.await_primary(engine, &mut self.effects);
@@ -239,6 +273,19 @@ impl Subsystems {
                 self.release_clients_behind_script(engine);
             }
             GroupEvent::Log { level, message } => self.effects.log(level, message),
+        }
+    }
+
+    /// Saves the dataset before this member follows a primary that lacks committed writes, and follows it then.
+    fn set_committed_writes_aside(&mut self, engine: &mut Engine) {
+        let Some(state) = self.group_state.running_mut() else { return };
+        let is_saved = |(_, path): &mut (Address, String)| self.persistence.has_set_aside(path);
+        if let Some((primary, _)) = state.setting_aside.take_if(is_saved) {
+            self.follow_elected(engine, primary);
+        } else if let Some((_, path)) = &state.setting_aside {
+            let aux = self.replication.snapshot_aux(engine);
+            let reason = "The group's primary lacks committed writes that this member has.";
+            self.persistence.set_dataset_aside(engine, &mut self.effects, aux, path, reason);
         }
     }
 
@@ -299,7 +346,9 @@ impl Subsystems {
     /// Undoes [`Self::end_stream_of_group`] when the shutdown is cancelled. The protocol asks a member to follow
     /// each primary only once, so this one would otherwise get no writes until the next election.
     pub fn resume_stream_of_group(&mut self, engine: &mut Engine) {
-        let primary = self.group_state.running().and_then(|state| state.group.primary());
+        let state = self.group_state.running().filter(|state| state.setting_aside.is_none());
+        let primary =
+            state.filter(|state| !state.group.is_comparing()).and_then(|state| state.group.primary());
         if let Some(address) = primary.map(|member| member.address.clone())
             && !self.group_state.leads()
             && self.replication.awaits_primary()
