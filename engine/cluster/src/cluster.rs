@@ -16,6 +16,7 @@ use crate::event::{Event, ReplicationInfo};
 use crate::gossip::SparseGossip;
 use crate::introduction::Introduction;
 use crate::links::Links;
+use crate::login::Logins;
 use crate::management::{Management, Membership};
 use crate::member::{JoinState, Member};
 use crate::members::Members;
@@ -50,6 +51,7 @@ pub struct Cluster {
     pub(crate) last_vote_epoch: Epoch,
     pub(crate) durability: Durability,
     pub(crate) links: Links,
+    pub(crate) logins: Logins,
     pub(crate) replication: ReplicationInfo,
     pub(crate) recency: Recency,
     pub(crate) availability: Availability,
@@ -171,6 +173,7 @@ impl Cluster {
             last_vote_epoch: Epoch::ZERO,
             durability: Durability::new(SavedState::default()),
             links: Links::default(),
+            logins: Logins::default(),
             replication: ReplicationInfo::default(),
             recency: Recency::default(),
             availability: Availability::default(),
@@ -333,6 +336,7 @@ impl Cluster {
         } else if self.is_full_scan_due() {
             self.rebroadcast_failures();
         }
+        self.review_logins();
         self.poll_restarted_primary();
         self.poll_introduction();
         if std::mem::take(&mut self.is_dataset_unannounced) {

@@ -50,7 +50,7 @@
 //!   are claimed (`durability`).
 //! - **Replicas follow primaries only**, never a replica or themselves.
 //! - **Membership is closed.** A node joins by a MEET, an operator's or its own at a seed, or because members
-//!   name it.
+//!   name it. Where there is a password, it has to prove that first (`login`).
 //!
 //! In the comments, A, B and C are primaries, and A1 and A2 are replicas of A. Numbered events show what
 //! would happen *without* the rule beside which they stand.
@@ -73,6 +73,7 @@ mod identity;
 mod introduction;
 mod invariants;
 mod links;
+mod login;
 mod management;
 mod member;
 mod members;
@@ -96,6 +97,7 @@ pub use event::{BusLink, Event, ReplicationInfo};
 pub use identity::{BusSecret, ClusterId, Epoch, JobId, NodeId, ShardId};
 pub use invariants::Observed;
 pub use links::{CloseReason, Direction, Link};
+pub use login::{BUS_PASSWORDS_MAX, BusPasswords, Standing};
 pub use management::{GroupFacts, ManagementOptions, ManagementOrder, Membership, ServerFacts};
 pub use member::{Health, JoinState, Member};
 pub use members::Members;

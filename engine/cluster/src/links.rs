@@ -10,10 +10,12 @@ use squall_clock::{Mono, Nanos, Now};
 
 use crate::cluster::{Cluster, TICK};
 use crate::event::{BusLink, Event};
+use crate::login::LinkLogin;
 use crate::management::Message;
 use crate::member::{JoinState, Member};
 use crate::wire::{
-    Body, HEADER_BYTES, Header, MESSAGE_BYTES_MAX, MessageKind, WireError, decode, encode, message_bytes,
+    Body, HEADER_BYTES, Header, LoginMessage, MESSAGE_BYTES_MAX, MessageKind, WireError, decode, encode,
+    message_bytes,
 };
 use crate::{NodeId, wire};
 
@@ -44,6 +46,7 @@ pub struct Link {
     /// The addresses of both ends; `local_host` is only known for inbound links.
     pub peer_host: String,
     pub local_host: String,
+    pub(crate) login: LinkLogin,
 }
 
 impl Link {
@@ -109,6 +112,7 @@ impl Links {
             is_from_primary: false,
             peer_host,
             local_host,
+            login: LinkLogin::default(),
         };
         self.last_id += 1;
         self.by_id.insert(BusLink(self.last_id), link);
@@ -122,6 +126,10 @@ impl Links {
 
     pub fn get(&self, id: BusLink) -> Option<&Link> {
         self.by_id.get(&id)
+    }
+
+    pub fn get_mut(&mut self, id: BusLink) -> Option<&mut Link> {
+        self.by_id.get_mut(&id)
     }
 
     /// Whether the node that dialled this link has given it up, and has dialled another one.
@@ -165,6 +173,13 @@ impl Cluster {
     /// Reports that the connection of an [`Event::Connect`] is open.
     pub fn link_opened(&mut self, id: BusLink, now: Now) {
         self.now = now;
+        if !self.log_in_first(id) {
+            self.begin_to_use(id);
+        }
+    }
+
+    /// Sends what has waited for a link that this node has opened.
+    pub(crate) fn begin_to_use(&mut self, id: BusLink) {
         let Some(node) = self.links.get(id).and_then(|link| link.node) else {
             return self.with_management(|management, cluster| management.seed_link_opened(cluster, id));
         };
@@ -238,9 +253,20 @@ impl Cluster {
                     break;
                 }
             };
-            match decode(&input.split_to(len).freeze()) {
+            let frame = input.split_to(len).freeze();
+            if let Some(login) = LoginMessage::decode(&frame) {
+                match login {
+                    Ok(login) => self.receive_login(id, login),
+                    Err(error) => self.reject_message(id, error),
+                }
+                continue;
+            }
+            match decode(&frame) {
+                Ok(message) if !self.admit(id, &message) => {}
                 Ok(message) => {
-                    if let wire::Message::Full { header, .. } = &message {
+                    if let wire::Message::Full { header, .. } = &message
+                        && let Some(link) = self.links.get_mut(id)
+                    {
                         link.is_from_primary = header.primary.is_none();
                         link.last_sender = Some(header.sender);
                     }
@@ -292,6 +318,7 @@ impl Cluster {
 
     /// Closes a link.
     pub(crate) fn close(&mut self, id: BusLink) {
+        self.note_unanswered_login(id);
         let Some(link) = self.links.remove(id) else { return };
         if let Some(node) = link.node.and_then(|node| self.members.get_mut(node)) {
             if node.outbound_link == Some(id) {
@@ -357,9 +384,14 @@ impl Cluster {
         }
     }
 
+    /// How long a handshake or a login may take.
+    pub(crate) fn handshake_timeout(&self) -> Nanos {
+        self.options.node_timeout.max(HANDSHAKE_TIMEOUT_MIN)
+    }
+
     /// Gives up handshakes that got no answer in time, so that a wrong address is not dialled for ever.
     pub(crate) fn drop_unanswered_handshakes(&mut self) {
-        let timeout = self.options.node_timeout.max(HANDSHAKE_TIMEOUT_MIN);
+        let timeout = self.handshake_timeout();
         let now = self.now.mono;
         let overdue = self.members.restless_peers().filter(|node| match node.join_state {
             JoinState::Handshake { since, .. } => now.since(since) > timeout,

@@ -7,6 +7,7 @@ use squall_clock::Mono;
 
 use crate::announced::Announced;
 use crate::event::BusLink;
+use crate::login::Standing;
 use crate::slots::SlotSet;
 use crate::wire::{Header, NodeFlags, Ports};
 use crate::{BusSecret, Epoch, NodeId, ShardId};
@@ -155,6 +156,8 @@ pub struct Member {
     pub is_from_file: bool,
     /// This node, its primary, has restarted and resumed service without it. Its offset belongs to the history before that.
     pub is_left_behind: bool,
+    /// Which password the member has to prove, if this node requires one.
+    pub standing: Standing,
 }
 
 impl Member {

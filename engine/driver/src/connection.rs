@@ -344,7 +344,8 @@ impl<H: Host, S: Stream> Connection<H, S> {
         let Some(shared_writer) = self.shared_writer.clone() else { return self.send(cx, node, now) };
         let mut writer = shared_writer.lock();
         let sent = self.send(cx, node, now);
-        writer.is_mid_message = !matches!(sent, Ok(false));
+        let is_stranger = matches!(self.kind, ConnectionKind::Link(id) if !node.may_show_life(id));
+        writer.is_mid_message = !matches!(sent, Ok(false)) || is_stranger;
         sent
     }
 

@@ -54,7 +54,7 @@ pub(crate) struct SharedWriter(Mutex<WriterGuard>);
 /// Exclusive access to the link.
 pub(crate) struct WriterGuard {
     writer: Box<dyn RawWriter>,
-    /// The node has written a part of a message, or has yet to write its login.
+    /// The node has written a part of a message, or the login on this link is not done.
     pub is_mid_message: bool,
 }
 

@@ -38,7 +38,7 @@ pub(crate) fn is_full(engine: &Engine) -> bool {
 }
 
 /// Whether protected mode forbids a connection from `peer`.
-fn is_shut_out(engine: &Engine, peer: &str) -> bool {
+pub(crate) fn is_shut_out(engine: &Engine, peer: &str) -> bool {
     engine.config.protected_mode && engine.acl.default_user_needs_no_auth() && !is_local(peer)
 }
 

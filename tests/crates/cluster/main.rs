@@ -7,6 +7,7 @@ mod gossip;
 mod hostile;
 mod incidents;
 mod large_clusters;
+mod login;
 mod manual_failover;
 mod messages;
 mod nodes_conf;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use squall_clock::Now;
 
 use super::NodesConfError;
+use crate::login::Standing;
 use crate::management::Membership;
 use crate::member::{Health, JoinState, Member};
 use crate::members::Members;
@@ -115,6 +116,7 @@ fn parse_line(line: &str, now: Now) -> Result<Line, &'static str> {
     let id = NodeId::parse(word()?.as_bytes()).ok_or("this is no node's name")?;
     let mut node = Member::new(id, JoinState::Joined);
     node.is_from_file = true;
+    node.standing = Standing::Unproven;
     let address = word()?;
     parse_address(address, &mut node)?;
     let mut is_myself = false;
@@ -186,6 +188,7 @@ fn parse_address(word: &str, node: &mut Member) -> Result<(), &'static str> {
             ("replaced-by", text) => {
                 node.replaced_by = Some(NodeId::parse(text.as_bytes()).ok_or("this is no node's name")?);
             }
+            ("proven", _) => node.standing = Standing::Current,
             ("left-behind", _) => node.is_left_behind = true,
             (name, value) => announced.parse_field(name, value)?,
         }

@@ -6,6 +6,7 @@ use crate::Epoch;
 use crate::cluster::Cluster;
 use crate::gossip::unix_ms_of;
 use crate::identity::ID_TEXT_BYTES;
+use crate::login::Standing;
 use crate::member::{Health, JoinState, Member};
 
 const USUAL_LINE_BYTES: usize = 256;
@@ -58,6 +59,9 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
         }
         if node.is_left_behind {
             text.push_str(",left-behind=1");
+        }
+        if !is_me && cluster.logins.are_required() && node.standing != Standing::Unproven {
+            text.push_str(",proven=1");
         }
         if is_me {
             cluster.membership.write_fields(text);

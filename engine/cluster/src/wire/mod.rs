@@ -24,6 +24,7 @@
 //! UPDATE           | configEpoch 8 | node id 40 | slots 2048 |
 //! MODULE           | ... |                                  for modules: ignored
 //! MANAGEMENT       | ... |                                  type 0x5351, between nodes with `cluster-seeds`
+//! LOGIN            | ... |                                  type 0x5352, between nodes with a password
 //! AUTH REQUEST, AUTH ACK, MFSTART have none
 //! ```
 //!
@@ -40,6 +41,7 @@
 mod decode;
 mod encode;
 mod extension;
+mod login;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -50,6 +52,7 @@ pub(crate) use decode::is_address;
 pub use decode::{decode, message_bytes};
 pub use encode::{encode, encode_light};
 pub use extension::Extension;
+pub use login::{LoginMessage, Nonce, Proof};
 
 /// Length of the header.
 pub const HEADER_BYTES: usize = 2256;

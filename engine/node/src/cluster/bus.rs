@@ -1,15 +1,32 @@
-//! Links of the cluster bus. A peer that does not read is dropped before its queue takes much memory.
+//! Links of the cluster bus, which a password or else protected mode covers. A peer that does not read is dropped before its queue takes much memory.
 
 use bytes::Bytes;
 use squall_base::host_of;
-use squall_cluster::BusLink;
+use squall_cluster::{BUS_PASSWORDS_MAX, BusLink, BusPasswords};
 use squall_commands::Engine;
 
 use super::ClusterPart;
+use crate::admission::is_shut_out;
 use crate::effect::{Effect, Effects, LinkId};
 
 /// `cluster-link-sendbuf-limit 0` means no limit in Redis. Here it means this limit.
 const OUTPUT_BYTES_MAX: u64 = 256 * 1024 * 1024;
+const PROTECTED: &str = "no password is set, so protected mode accepts nodes of this machine only. Give all nodes the same \
+    'requirepass' and 'masterauth', or set 'protected-mode no'";
+
+/// The passwords that cover the bus, by the current users and settings.
+pub(crate) fn passwords(engine: &Engine) -> BusPasswords {
+    let acl = &engine.acl;
+    let config = &engine.config;
+    let hashes = acl.bus_password_hashes(config, BUS_PASSWORDS_MAX);
+    // Without any password, a server may still be closed to strangers because its users have certificates. Its bus must
+    // then not be open either.
+    let is_closed = match hashes.is_empty() {
+        true => !acl.default_user_needs_no_auth() && !config.tls_cluster,
+        false => !acl.may_anybody_add_nodes(),
+    };
+    BusPasswords { are_required: is_closed && config.cluster_bus_auth, hashes }
+}
 
 impl ClusterPart {
     pub fn link_accepted(
@@ -24,6 +41,13 @@ impl ClusterPart {
             effects.push(Effect::CloseLink(LinkId::Refused));
             return LinkId::Refused;
         };
+        // The shards of one server may reach each other at any of its addresses.
+        if is_shut_out(engine, peer) && host_of(peer) != host_of(local) {
+            state.cluster.log_refusal(host_of(peer), PROTECTED);
+            effects.push(Effect::CloseLink(LinkId::Refused));
+            return LinkId::Refused;
+        }
+        state.cluster.set_passwords(passwords(engine));
         let peer = host_of(peer).to_owned();
         let local = host_of(local).to_owned();
         let link = state.cluster.link_accepted(peer, local, engine.data.now);

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use squall_clock::{Mono, Nanos};
 
 use super::Node;
+use crate::effect::LinkId;
 use crate::group::{self, encode_message};
 
 /// For how many node timeouts a busy node counts as alive in its cluster.
@@ -52,6 +53,12 @@ impl Node {
             }
             Audience::Cluster | Audience::Group => None,
         }
+    }
+
+    /// Whether the other end of a link may get signs of life, which describe this node. A stranger on the bus may not.
+    pub fn may_show_life(&self, link: LinkId) -> bool {
+        let LinkId::Bus(link) = link else { return true };
+        self.cluster().is_some_and(|cluster| cluster.is_admitted(link))
     }
 
     /// Reports that the node has read no input during `period`, which ends now, and that a watchdog has spoken for

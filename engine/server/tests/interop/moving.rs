@@ -337,6 +337,8 @@ fn the_secret_of_the_bus_replaces_a_password_only_where_that_is_allowed() {
     let mut operator = pair.ours.client();
     operator.done(&["CONFIG", "SET", "requirepass", "password"]);
     operator.done(&["AUTH", "password"]);
+    eventually("the refusal names the way out", || pair.ours.log_text().contains("'cluster-bus-auth no'"));
+    operator.done(&["CONFIG", "SET", "cluster-bus-auth", "no"]);
     pair.order(&pair.ours, &pair.theirs, "12182 12182");
     eventually("Redis shows what to do", || {
         says(&pair.theirs, "CLUSTER MIGRATION STATUS ALL", "cluster-accept-bus-secret")

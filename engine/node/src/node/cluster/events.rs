@@ -39,6 +39,8 @@ impl Subsystems {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return };
         match event {
             Event::Connect { link, host, port } => {
+                // A CLUSTER MEET can follow a change of the passwords before the next tick.
+                cluster_state.cluster.set_passwords(bus::passwords(engine));
                 let source = &engine.config.bind_source_addr;
                 let tls = engine.config.tls_cluster;
                 self.effects.connect(LinkId::Bus(link), host, port, source, tls);

@@ -39,7 +39,7 @@ use squall_commands::Engine;
 use squall_commands::config::ConfigSaveBehavior;
 
 use crate::cluster::slot_migration::Recording;
-use crate::cluster::{ClusterPart, ClusterState, has_keys_of_shard, options};
+use crate::cluster::{ClusterPart, ClusterState, bus, has_keys_of_shard, options};
 use crate::effect::{DiskDone, LinkId};
 use crate::node::subsystems::Subsystems;
 use crate::node::turn::Phase;
@@ -135,7 +135,9 @@ impl Subsystems {
         let Some(cluster) = self.cluster_state.protocol() else { return };
         if cluster.poll_timeout() <= engine.data.now.mono {
             self.inform_management(engine);
-            self.cluster_state.running_mut().expect("looked at above").cluster.timeout(engine.data.now);
+            let cluster = &mut self.cluster_state.running_mut().expect("looked at above").cluster;
+            cluster.set_passwords(bus::passwords(engine));
+            cluster.timeout(engine.data.now);
             self.introduce_members(engine);
         }
         self.due.mark(Phase::Cluster);
@@ -240,6 +242,7 @@ impl Subsystems {
         };
         match cluster {
             Ok(mut cluster) => {
+                cluster.set_passwords(bus::passwords(engine));
                 if !engine.config.cluster_drain_persistent && text.is_some() {
                     // A restart cancels a drain. The call fails at a node without `cluster-seeds`, which has
                     // no drain to cancel.
