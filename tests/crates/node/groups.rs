@@ -442,6 +442,7 @@ fn records_that_group_conf_lacks_after_a_crash_come_from_the_data() {
     for rewrites in [false, true] {
         let mut mesh = group(&["--appendonly", "yes", "--appendfsync", "always"]);
         let old_files = [A, B, C].map(|at| mesh.servers[at].disk.files["group.conf"].clone());
+        let old_inodes = [A, B, C].map(|at| mesh.servers[at].disk.inodes["group.conf"]);
         assert_eq!(mesh.text(C, &["CLIENT", "PAUSE", "1000"]), "OK");
         mesh.isolate(A);
         mesh.send(A, &["SET", "lost", "1"]);
@@ -458,6 +459,7 @@ fn records_that_group_conf_lacks_after_a_crash_come_from_the_data() {
             mesh.run(millis(200));
             let expected = records(&mesh, at);
             mesh.servers[at].disk.files.insert("group.conf".into(), old_file);
+            mesh.servers[at].disk.inodes.insert("group.conf".into(), old_inodes[at]);
             assert_ne!(records(&mesh, at), expected);
             mesh.restart(at, &[]);
             mesh.isolate(at);
