@@ -293,6 +293,8 @@ fn a_member_sets_committed_writes_aside_before_it_discards_them() {
         }
         mesh.servers[A].isolated = false;
         mesh.run(seconds(5));
+        // A has disconnected its clients when it ceased to be the primary.
+        mesh.another_client(A);
         assert_in_step(&mut mesh, &[A, B, C]);
         let saved = discarded_writes(&mesh, A).unwrap_or_else(|| panic!("{}", logs(&mesh)));
         assert!(saved.windows(12).any(|part| part == b"acknowledged"));
