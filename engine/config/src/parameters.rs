@@ -492,7 +492,7 @@ parameters! {
     cluster_replace_after_seconds: u64 = 600, "cluster-replace-after", Duration;
     /// Bytes per second that a shard takes from others, on average, when the manager moves slots. Squall only.
     cluster_rebalance_rate: u64 = 64 << 20, "cluster-rebalance-rate", Memory::from(1_024);
-    /// Serve slots empty when all their copies are lost, as suits a cache. Squall only.
+    /// Serve slots empty or from an outdated copy when their data is lost, as suits a cache. Squall only.
     cluster_discard_lost_slots: bool = false, "cluster-discard-lost-slots", YesNo;
     /// Whether CLUSTER DRAIN holds beyond a restart. With `no`, a drained node that starts joins again. Squall only.
     cluster_drain_persistent: bool = true, "cluster-drain-persistent", YesNo, Immutable;
@@ -510,6 +510,8 @@ parameters! {
     cluster_slot_migration_log_max: u32 = 1_000, "cluster-slot-migration-log-max-len", COUNT;
     /// Accept logins with the secret that Redis nodes announce on the bus, to give them slots. Squall only.
     cluster_accept_bus_secret: bool = false, "cluster-accept-bus-secret", YesNo;
+    /// Where there is a password, other nodes have to prove it on the cluster bus. Those of Redis and Valkey cannot. Squall only.
+    cluster_bus_auth: bool = true, "cluster-bus-auth", YesNo;
     /// Port of the cluster bus; 0 for the clients' port plus 10000.
     cluster_port: u16 = 0, "cluster-port", PORT, Immutable;
     /// Milliseconds without an answer after which a node is suspected to have failed.

@@ -35,6 +35,7 @@ const OWN: [(&str, &str); 54] = [
     ("memcached-max-item-size", "1048576"),
     ("memcached-short-cas", "no"),
     ("cluster-accept-bus-secret", "no"),
+    ("cluster-bus-auth", "yes"),
     ("repl-throttle-writes", "yes"),
     ("aof-history-max-size", "0"),
     ("group-members", ""),

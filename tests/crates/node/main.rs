@@ -2,6 +2,7 @@
 
 mod append_log;
 mod backup;
+mod bus_passwords;
 mod caches;
 mod clients;
 mod cluster_identity;

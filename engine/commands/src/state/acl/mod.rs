@@ -8,6 +8,7 @@
 //! find. With an unrestricted default user as the only user, no permission is ever checked.
 
 mod absent;
+mod bus;
 mod configured_passwords;
 pub(crate) mod log;
 mod password_files;

@@ -65,6 +65,10 @@ fn set_up(family: &mut ChaCha8Rng, ending: Ending, runs_itself: bool) -> Cluster
     }
     draft.server.extend(settings.into_iter().map(|(name, value)| (name.to_owned(), Setting::Text(value))));
     draft.server.insert(NODE_TIMEOUT.to_owned(), Setting::Number(*pick(family, &[1_000, 2_000])));
+    // Many absences then outlast this time, which must not let an outdated copy take over.
+    if runs_itself && coin_flip(family) {
+        draft.server.insert("cluster-replace-after".to_owned(), Setting::Text("2s".to_owned()));
+    }
     draft
 }
 
