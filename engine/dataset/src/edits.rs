@@ -14,9 +14,6 @@ use squall_store::{Array, VectorSet};
 
 use crate::Dataset;
 
-/// The most places that one range or wildcard may change by separate edits. Beyond that, the whole value is sent.
-pub const MATCHES_MAX: usize = 4096;
-
 /// One change within a value.
 ///
 /// The encoder may read the value that an edit refers to. So a handler reports a removal or an edit of a document
@@ -29,8 +26,8 @@ pub enum Edit<'a> {
     PutSample { series: &'a mut TimeSeries, time: u64 },
     /// The samples with times in `from..=to` are about to be removed.
     RemoveSamples { series: &'a TimeSeries, from: u64, to: u64 },
-    /// The removal that `RemoveSamples` announced is done, and has removed `count` samples.
-    RemovedSamples { series: &'a mut TimeSeries, count: usize },
+    /// The removal that `RemoveSamples` announced is done.
+    RemovedSamples { series: &'a mut TimeSeries },
     /// The labels, the rules or an option other than the retention have changed.
     PutSettings { series: &'a mut TimeSeries },
     /// An item has been added to the last layer of a Bloom filter.
@@ -62,6 +59,16 @@ pub enum DocumentEdit<'a> {
     Splice { replaced: Range<usize>, children: &'a [(&'a [u8], Document)] },
 }
 
+/// A write of BITFIELD: it sets the integer of `width` bits that begins at `bit`, or adds to it.
+pub struct IntegerWrite {
+    pub bit: u64,
+    pub width: u32,
+    pub number: i64,
+    pub adds: bool,
+    /// The bytes in which the integer lies, before the write. Those behind the end of the string are zero.
+    pub old_bytes: Vec<u8>,
+}
+
 /// Adds the encoding of an edit to [`Edits::list`], or calls [`Edits::give_up`].
 pub type EditEncoder = fn(&mut Edits, Edit<'_>);
 
@@ -71,15 +78,12 @@ pub struct Edits {
     encoder: Option<EditEncoder>,
     /// The encoded edits, in order. `None` if there is no encoder, or if the whole value has to be sent.
     pub list: Option<Vec<Vec<u8>>>,
-    /// Whether the edits are right only for the very value that the command has changed. If sites have created
-    /// concurrent values under this key, the whole value is then sent instead.
-    pub fit_one_value: bool,
 }
 
 impl Edits {
     #[inline]
     pub fn new(encoder: Option<EditEncoder>) -> Edits {
-        Edits { encoder, list: encoder.map(|_| Vec::new()), fit_one_value: false }
+        Edits { encoder, list: encoder.map(|_| Vec::new()) }
     }
 
     /// Encodes an edit, unless no list of edits is being kept.
@@ -96,9 +100,7 @@ impl Edits {
     }
 
     /// Whether the caller has to report an edit for each of its matches. If not, it may change them all in one step.
-    /// With more than [`MATCHES_MAX`] matches, this gives up on edits.
-    pub fn need_each_of(&mut self, matches: usize) -> bool {
-        self.list.take_if(|_| matches > MATCHES_MAX);
+    pub fn are_wanted(&self) -> bool {
         self.list.is_some()
     }
 }
@@ -118,7 +120,6 @@ impl Dataset {
     pub fn record_edits(&mut self, db: usize, key: &[u8], edits: Edits) {
         if let encoder @ Some(_) = self.observer.edit_encoder {
             let all = self.observer.edits.entry((db, key.to_vec())).or_insert(Edits::new(encoder));
-            all.fit_one_value |= edits.fit_one_value;
             match (&mut all.list, edits.list) {
                 (Some(earlier), Some(later)) => earlier.extend(later),
                 _ => all.give_up(),

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use squall_store::stream::StreamId;
 use squall_store::{End, Slot};
 
-use crate::edits::{EditEncoder, Edits};
+use crate::edits::{EditEncoder, Edits, IntegerWrite};
 use crate::{Dataset, Journal, UnwrittenKeys};
 
 #[derive(Default)]
@@ -38,6 +38,10 @@ pub struct KeyChange {
 /// What a command has done to the elements of one collection.
 pub enum ElementChange {
     RemovedMembers(Vec<Vec<u8>>),
+    /// These members of a sorted set have been added, or have got a new score.
+    PutMembers(Vec<Vec<u8>>),
+    /// These integers within a string have been written, in this order.
+    Integers(Vec<IntegerWrite>),
     /// A list has grown or shrunk at this end.
     AtEnd(End),
     /// So many elements have left a list at the first end, and come back at the second.

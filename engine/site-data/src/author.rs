@@ -102,6 +102,12 @@ impl<'a> Author<'a> {
         self.shared.state.ledger.is_upgraded()
     }
 
+    /// Whether another site runs the release before the eighth protocol, and so cannot read the effects of that.
+    /// A dataset only stays at the seventh protocol for such a site.
+    pub fn has_earlier_release(&self) -> bool {
+        self.shared.state.ledger.protocol == Protocol::Seventh
+    }
+
     /// The stored entry of a key, even if it has expired.
     pub fn entry(&self, key: Key<'_>) -> Option<&'a Entry> {
         self.keyspace.db(key.db).lookup(key.name)
@@ -203,15 +209,6 @@ impl<'a> Author<'a> {
     /// Whether the changes of a key of [`Kind::Whole`] may be sent as edits.
     pub fn is_editable(&self, key: Key<'_>) -> bool {
         self.shared.state.versions.is_editable(key, Kind::Whole, b"")
-    }
-
-    /// Whether an edit of this site can only ever be shown in the value that the key has now. An unstable
-    /// first value may yet be united with a concurrent one, which then shares its edits.
-    pub fn has_one_value(&self, key: Key<'_>) -> bool {
-        match &self.shared.state.versions.values(key)[..] {
-            [(.., only)] => only.merging != Merging::First,
-            values => values.is_empty(),
-        }
     }
 
     /// Writes an encoded edit. Its stamp from the hybrid logical clock orders it after all that this site has

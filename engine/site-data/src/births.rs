@@ -66,9 +66,7 @@ impl SiteData<'_> {
             return vec![args.at(2)];
         }
         // All others replace their destination: RENAME, COPY, RESTORE, and the commands that store a result.
-        if command.group != Group::String
-            && !matches!(full_name, "zmove" | "bzmove" | "zmovemember" | "pfdebug")
-        {
+        if command.group != Group::String {
             return Vec::new();
         }
         let names = command.find_keys(args).unwrap_or_default().into_iter().map(|found| args.at(found.index));

@@ -5,8 +5,9 @@
 //! Afterwards it takes the changed keys from the dataset's observer, and describes each change by the finest
 //! effects that fit.
 //!
-//! A key can always be *sent whole*, by [`Author::replace`]. That converges too, but it costs more bytes, and
-//! concurrent increments and edits of the old value are lost with that value.
+//! A key can always be *sent whole*, by [`Author::replace`]. That converges too, but concurrent increments
+//! and edits of the old value are lost with that value. So it is for commands that replace a key, and
+//! `refusals` keeps out the changes that no effect describes.
 
 use std::ops::Range;
 
@@ -14,7 +15,7 @@ use bytes::BytesMut;
 use squall_dataset::table::{Command, Footprint, Group, Handler, Part};
 use squall_dataset::{CommandError, CommandResult, ElementChange, KeyChange};
 use squall_resp::{Args, encode_command};
-use squall_site::{Change, Content, Key, Kind, Merging, Operation, Patch, Protocol, Saved, Step, Undo};
+use squall_site::{Change, Content, Key, Kind, Merging, Patch, Protocol, Saved, Undo};
 use squall_store::{Entry, Stream, parse_i64, rdb};
 
 use crate::author::Author;
@@ -69,6 +70,8 @@ pub struct SiteCommand<'a, H: 'static> {
     pub args: Args<'a>,
     /// Whether the command writes a key or an element only if that is missing, as SET NX does.
     pub only_creates: bool,
+    /// Whether the command repeats a definition that its cluster has already, for a new primary.
+    pub is_offered: bool,
 }
 
 /// What [`SiteData::begin_write`] hands to [`SiteData::end_write`], across the handler of a write.
@@ -107,7 +110,7 @@ impl SiteData<'_> {
     /// [`SiteData::end_write`].
     #[inline]
     pub fn admit<H: Copy>(&mut self, request: &SiteCommand<'_, H>) -> Result<bool, CommandError> {
-        let SiteCommand { command, full_name, footprint, db, args, .. } = *request;
+        let SiteCommand { command, footprint, db, args, .. } = *request;
         if !matches!(command.handler, Handler::Data(_)) || self.open_bytes() > BATCH_BYTES {
             // Earlier requests must not wait for the end of a script, and a snapshot needs whole batches.
             self.seal_batch();
@@ -116,10 +119,6 @@ impl SiteData<'_> {
             // Changes from outside a command must not be taken for those of this one.
             self.send_changes();
         }
-        let refuse = |reason: &str| {
-            let name = full_name.to_uppercase();
-            Err(CommandError::line(format!("ERR {name} is not allowed with site-id: {reason}")))
-        };
         match footprint {
             // The keys would have writes that the snapshot's log lacks, since their batch cannot be sealed
             // yet.
@@ -137,21 +136,19 @@ impl SiteData<'_> {
                 }
                 Ok(false)
             }
-            Footprint::SwapDatabases => refuse("other sites' writes may be on their way"),
-            Footprint::Retention => refuse("other sites would not learn of it"),
-            Footprint::ItemFlags => refuse("other sites would not learn the flags of items"),
             _ => {
                 // In a cluster all keys of a command share a slot, so the first key decides the range.
                 let first_key = || command.find_keys(args)?.first().map(|it| args.at(it.index));
                 let key = if self.data.config.cluster_enabled { first_key() } else { None };
                 let slot = key.map(|name| self.data.slot_of_key(db, name));
                 self.select_range(slot);
-                match self.site.refusal(slot, true) {
-                    Some(refusal) => Err(CommandError::line(refusal.to_owned())),
-                    // A node without slots has no batch to write to. It propagates the command itself to its
-                    // replicas.
-                    None => Ok(!self.site.ranges.is_empty()),
+                if let Some(refusal) = self.site.refusal(slot, true) {
+                    return Err(CommandError::line(refusal.to_owned()));
                 }
+                self.check_merges(request)?;
+                // A node without slots has no batch to write to. It propagates the command itself to its
+                // replicas.
+                Ok(!self.site.ranges.is_empty())
             }
         }
     }
@@ -310,7 +307,7 @@ impl<'a> Call<'a> {
             Part::Number(at) | Part::Counter(at, _) | Part::Float(at) => {
                 vec![at.map_or(&[][..], |at| self.args.at(at))]
             }
-            Part::Named => self.args.iter().skip(2).collect(),
+            Part::Named | Part::GreaterScores | Part::LesserScores => self.args.iter().skip(2).collect(),
             _ => Vec::new(),
         };
         names.sort_unstable();
@@ -552,7 +549,16 @@ impl Author<'_> {
             }
             Part::Value => self.value_changed(key, Merging::Newest)?,
             Part::Registers => self.sketch_changed(key)?,
-            Part::Suffix | Part::Bytes | Part::Bit => self.patched(key, call.patch()?, before)?,
+            Part::Suffix | Part::Bytes | Part::Bit => {
+                let undo = Undo { len: before.len, overwritten: &before.overwritten };
+                self.patched(key, call.patch()?, before.kind.map(|_| undo))?
+            }
+            Part::Integers => match elements.take()? {
+                ElementChange::Integers(writes) => {
+                    self.integers_written(key, &writes, before.kind.map(|_| before.len))?
+                }
+                _ => return None,
+            },
             Part::Number(_) | Part::Counter(..) => {
                 let (element, old) = before.named.first()?;
                 let amount = call.args.at(call.args.len() - 2);
@@ -572,7 +578,12 @@ impl Author<'_> {
                     );
                 }
             }
-            Part::Named => {
+            Part::Named | Part::GreaterScores | Part::LesserScores => {
+                let merging = match call.part {
+                    Part::GreaterScores if !self.has_earlier_release() => Merging::Greatest,
+                    Part::LesserScores if !self.has_earlier_release() => Merging::Least,
+                    _ => Merging::Newest,
+                };
                 for (element, old) in &before.named {
                     match entry.and_then(|entry| content_of(entry, element)) {
                         same if same == *old => {}
@@ -583,7 +594,7 @@ impl Author<'_> {
                                 (old.as_ref(), &content),
                                 call.writes_values(),
                             ) => {}
-                        Some(content) => self.put(key, kind, element, &content, Merging::Newest),
+                        Some(content) => self.put(key, kind, element, &content, merging),
                         None => self.note(key, Change::Remove { kind, element }),
                     }
                 }
@@ -597,6 +608,11 @@ impl Author<'_> {
                     members.iter().for_each(|element| self.note(key, Change::Remove { kind, element }))
                 }
                 ElementChange::RemovedMembers(_) => return None,
+                ElementChange::PutMembers(members) => {
+                    for member in &members {
+                        self.put(key, kind, member, &content_of(entry?, member)?, Merging::Newest);
+                    }
+                }
                 change => self.list_changed(key, change)?,
             },
             Part::Stream | Part::Entries | Part::LastId => match &before.stream {
@@ -625,33 +641,6 @@ impl Author<'_> {
         Some(())
     }
 
-    /// Writes the effect of APPEND, SETRANGE or SETBIT.
-    ///
-    /// A long string gets a step or a patch. A short string is sent whole, because it may be a number, and no
-    /// value may get both increments and patches. The exception is a bit that is cleared beside a tentative
-    /// expiry:
-    ///
-    /// 1. A bitmap with bit 3 expires at nyc, while fra prolongs it.
-    /// 2. nyc creates the key again, and then clears bit 3.
-    /// 3. The replay unites nyc's bitmap with the old one. If nyc had sent only its result, bit 3 would be
-    ///    set again.
-    fn patched(&mut self, key: Key<'_>, patch: Patch<'_>, before: &Before<'_>) -> Option<()> {
-        let is_long = before.len > Step::NUMBER_BYTES_MAX;
-        let clears_beside_expired = matches!(patch, Patch::Bit(_, false))
-            && before.kind.is_some()
-            && self.shared.state.versions.has_tentative_expiry(key);
-        match patch {
-            Patch::Bit(bit, true) if is_long && self.step(key, Kind::String, b"", Step::SetBit(bit)) => {}
-            _ if is_long && self.is_upgraded() || clears_beside_expired => {
-                let undo = Undo { len: before.len, overwritten: &before.overwritten };
-                self.edit_element(key, Kind::String, b"", Operation::Patch(patch, undo));
-            }
-            Patch::Bit(..) => self.value_changed(key, Merging::Bits)?,
-            _ => self.value_changed(key, Merging::Newest)?,
-        }
-        Some(())
-    }
-
     /// Writes the first value of a type with edits, such as a JSON document, so that it is united with
     /// concurrent first values. A Bloom filter is sent blank, and its items follow as edits.
     fn value_begun(&mut self, key: Key<'_>, entry: &Entry, edits: Option<Vec<Vec<u8>>>) {
@@ -665,7 +654,7 @@ impl Author<'_> {
 
     /// Sends the new content of a key that is one element, and leaves its expiry time alone. Returns `None`
     /// if the key is missing or a collection.
-    fn value_changed(&mut self, key: Key<'_>, merging: Merging) -> Option<()> {
+    pub(crate) fn value_changed(&mut self, key: Key<'_>, merging: Merging) -> Option<()> {
         let entry = self.entry(key).filter(|entry| matches!(kind_of(entry), Kind::String | Kind::Whole))?;
         let content = content_of(entry, b"")?;
         *self.whole_bytes += content.bytes.len() as u64;

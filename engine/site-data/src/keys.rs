@@ -106,6 +106,8 @@ impl Keys<'_> {
             Kind::Whole => (EventClass::Generic, ["restore"; 3]),
         };
         let (kind, element, which) = match effect.change {
+            // The patch that follows the empty string has the event.
+            Change::Put { merging: Merging::Bits, bytes: [], .. } => return,
             Change::Step { step: Step::SetBit(_), .. } | Change::Put { merging: Merging::Bits, .. } => {
                 return self.data.notify(EventClass::String, "setbit", db, name);
             }

@@ -29,7 +29,7 @@
 //!
 //! # A write
 //!
-//! 1. [`SiteData::admit`] selects the range of the command's keys, and refuses what a site cannot replicate.
+//! 1. [`SiteData::admit`] selects the range of the command's keys, and refuses what sites cannot merge.
 //! 2. [`SiteData::begin_write`] remembers as much of the keys as the footprint requires.
 //! 3. The handler changes the keyspace, and the dataset's observer notes which keys it has changed.
 //! 4. [`SiteData::end_write`] compares the two states, and adds effects to the open batch. If no finer effect
@@ -73,8 +73,8 @@
 //! | subject | modules |
 //! | --- | --- |
 //! | the state beside the keys | `site`, `stored` (its form in snapshots), `list_ids`, `sorted_ids` |
-//! | writes | `capture`, `author`, `births`, `elements`, `definitions` |
-//! | effects by type | `numbers`, `deletes`, `list_effects`, `stream_effects`, `edits` |
+//! | writes | `refusals`, `capture`, `author`, `births`, `elements`, `definitions` |
+//! | effects by type | `numbers`, `patches`, `deletes`, `list_effects`, `stream_effects`, `edits` |
 //! | merges | `records`, `keys`, `orphans`, `contests` |
 //! | expiry and eviction | `expiry`, `field_expiry`, `expired_keys`, `pacing`, `checkpoints`, `eviction` |
 //! | full syncs | `copy`, `recovery`, `reconciliation` |
@@ -105,10 +105,12 @@ mod losses;
 mod numbers;
 mod orphans;
 mod pacing;
+mod patches;
 mod prolonged_keys;
 mod reconciliation;
 mod records;
 mod recovery;
+mod refusals;
 mod site;
 mod sorted_ids;
 mod stored;

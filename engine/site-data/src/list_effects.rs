@@ -76,7 +76,10 @@ impl Author<'_> {
                 self.popped(key, from, count);
                 self.pushed(key, list, to, count);
             }
-            ElementChange::RemovedMembers(_) | ElementChange::Produced { .. } => return None,
+            ElementChange::RemovedMembers(_)
+            | ElementChange::PutMembers(_)
+            | ElementChange::Integers(_)
+            | ElementChange::Produced { .. } => return None,
         }
         Some(())
     }

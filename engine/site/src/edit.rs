@@ -62,6 +62,14 @@ pub enum Patch<'a> {
     Append(&'a [u8]),
     Range(u32, &'a [u8]),
     Bit(u32, bool),
+    /// Sets the big-endian integer of `width` bits that begins at `bit`, or adds to it. A sum wraps around, so
+    /// the sign makes no difference. This patch is used from the eighth protocol on.
+    Integer {
+        bit: u32,
+        width: u8,
+        number: u64,
+        adds: bool,
+    },
 }
 
 /// What is needed to revert a [`Patch`]: the length of the string before it, and the bytes that it overwrote.
@@ -174,6 +182,9 @@ impl<'a> Patch<'a> {
             Patch::Append(bytes) => len..len + bytes.len(),
             Patch::Range(offset, bytes) => offset as usize..offset as usize + bytes.len(),
             Patch::Bit(bit, _) => bit as usize / 8..bit as usize / 8 + 1,
+            Patch::Integer { bit, width, .. } => {
+                bit as usize / 8..(bit as usize + usize::from(width)).div_ceil(8)
+            }
         }
     }
 
@@ -196,11 +207,26 @@ impl<'a> Patch<'a> {
             Patch::Append(bytes) | Patch::Range(_, bytes) => string[range].copy_from_slice(bytes),
             Patch::Bit(bit, true) => string[range.start] |= 0x80 >> (bit % 8),
             Patch::Bit(bit, false) => string[range.start] &= !(0x80 >> (bit % 8)),
+            Patch::Integer { bit, width, number, adds } => {
+                let bytes = &mut string[range];
+                let old = bytes.iter().fold(0, |all, byte| all << 8 | u128::from(*byte));
+                let shift = 8 * bytes.len() - bit as usize % 8 - usize::from(width);
+                let mask = ((1_u128 << width) - 1) << shift;
+                let base = if adds { old & mask } else { 0 };
+                let new = old & !mask | (base + (u128::from(number) << shift)) & mask;
+                let len = bytes.len();
+                bytes.copy_from_slice(&new.to_be_bytes()[16 - len..]);
+            }
         }
     }
 
     pub(crate) fn write(self, out: &mut Vec<u8>) {
+        let integer;
         let (sort, offset, bytes) = match self {
+            Patch::Integer { bit, width, number, adds } => {
+                integer = [&[width][..], &number.to_be_bytes()].concat();
+                (4 + u8::from(adds), bit, &integer[..])
+            }
             Patch::Bit(bit, is_set) => (u8::from(is_set), bit, &[][..]),
             Patch::Append(bytes) => (2, 0, bytes),
             Patch::Range(offset, bytes) => (3, offset, bytes),
@@ -215,6 +241,10 @@ impl<'a> Patch<'a> {
             (is_set @ (0 | 1), bit, _) => Some(Patch::Bit(bit, is_set == 1)),
             (2, _, bytes) => Some(Patch::Append(bytes)),
             (3, offset @ ..=Patch::OFFSET_MAX, bytes) => Some(Patch::Range(offset, bytes)),
+            (sort @ (4 | 5), bit, &[width @ 1..=64, ref number @ ..]) => {
+                let number = u64::from_be_bytes(number.try_into().ok()?);
+                Some(Patch::Integer { bit, width, number, adds: sort == 5 })
+            }
             _ => None,
         }
     }

@@ -7,7 +7,7 @@
 
 use crate::codec::{Put, Reader};
 use crate::edit::{Edit, Operation, Patch, Stamp};
-use crate::store::Key;
+use crate::store::{Content, Key};
 use crate::version_vector::{Version, VersionVector};
 
 /// The type of a key, as far as merging tells types apart.
@@ -34,7 +34,8 @@ pub enum Merging {
     Newest,
     /// An increment has created the value. Concurrent counters are added to the value that is shown.
     Counter,
-    /// SETBIT has created the value. Concurrent bitmaps of this sort are united.
+    /// SETBIT has created the value, or it is the empty string with which other patches begin. Concurrent
+    /// values of this sort are united, and share their patches.
     Bits,
     /// The value is a HyperLogLog. Concurrent ones are united.
     Sketch,
@@ -44,6 +45,11 @@ pub enum Merging {
     /// The value merges like [`Merging::Newest`], but counters are added to it even if it has a fraction.
     /// Only files of the fourth protocol have such values.
     Decimal,
+    /// ZADD GT has put the score, so a greater concurrent one is shown in its place. This sort and the next
+    /// are used from the eighth protocol on.
+    Greatest,
+    /// ZADD LT has put the score, so a lesser concurrent one is shown in its place.
+    Least,
 }
 
 /// A change of a value that commutes with others of its sort.
@@ -53,7 +59,7 @@ pub enum Step {
     /// Adds an amount in the units of [`crate::Content::decimal`].
     AddDecimal(i128),
     /// Sets a bit. This step is used only for strings longer than [`Step::NUMBER_BYTES_MAX`], so that no
-    /// value gets both additions and bits, which would not commute.
+    /// value gets steps of both sorts, which would not commute.
     SetBit(u32),
 }
 
@@ -321,9 +327,17 @@ impl Merging {
     }
 
     pub fn numbered(number: usize) -> Option<Merging> {
-        [Merging::Newest, Merging::Counter, Merging::Bits, Merging::Sketch, Merging::First, Merging::Decimal]
-            .get(number)
-            .copied()
+        use Merging::{Bits, Counter, Decimal, First, Greatest, Least, Newest, Sketch};
+        [Newest, Counter, Bits, Sketch, First, Decimal, Greatest, Least].get(number).copied()
+    }
+
+    /// The score that stays if one that merges in this way meets `other`.
+    pub(crate) fn better_score(self, own: Content, other: &Content) -> Content {
+        match self {
+            Merging::Greatest if other.score() > own.score() => other.clone(),
+            Merging::Least if other.score() < own.score() => other.clone(),
+            _ => own,
+        }
     }
 }
 

@@ -32,10 +32,12 @@ pub enum Protocol {
     Sixth,
     /// Prolongations that are bound to the birth of their key, and that leave the text of a field alone.
     Seventh,
+    /// Scores of which the greatest or the least counts, and patches of integers within a string.
+    Eighth,
 }
 
 impl Protocol {
-    pub const NEWEST: Protocol = Protocol::Seventh;
+    pub const NEWEST: Protocol = Protocol::Eighth;
     /// A site that knows only an earlier version is refused. The rules of those versions remain for stored datasets,
     /// which follow them until they are upgraded.
     pub const OLDEST_ADMITTED: Protocol = Protocol::Seventh;
@@ -51,6 +53,7 @@ impl Protocol {
                 Protocol::Fourth,
                 Protocol::Fifth,
                 Protocol::Sixth,
+                Protocol::Seventh,
             ]
             .get(from.index()?)
             .copied()

@@ -69,3 +69,23 @@ fn files_of_every_earlier_protocol_open_and_merge() {
         assert_eq!(reads.map(|read| say(mesh, B, read)), ["1111", "b c", "0.75", used, used, "v"], "{case}");
     }
 }
+
+/// The folder `protocol-7` is from the release 0.5.0, which sent these changes as whole values during the partition:
+///
+/// ```text
+/// fra:  TOPK.RESERVE top 2 4 2 0.9; TOPK.ADD top a; ZADD z GT 5 m; TOPK.ADD top b
+/// nyc:  APPEND s a; FT.DICTADD d word; BITFIELD b SET u8 0 7
+/// ```
+#[test]
+fn changes_that_were_sent_whole_arrive_and_merge_with_later_ones() {
+    let mesh = &mut open("protocol-7");
+    mesh.isolate(A);
+    say(mesh, A, "ZADD z GT 90 m; APPEND s b; BITFIELD b INCRBY u8 0 1");
+    say(mesh, B, "ZADD z GT 10 m; APPEND s b; BITFIELD b INCRBY u8 0 2");
+    heal(mesh);
+    let reads =
+        ["GET n", "TOPK.QUERY top a b", "FT.DICTDUMP d", "ZSCORE z m", "GET s", "BITFIELD_RO b GET u8 0"];
+    for at in [A, B] {
+        assert_eq!(reads.map(|read| say(mesh, at, read)), ["1111", "1 1", "word", "90", "abb", "10"]);
+    }
+}

@@ -30,6 +30,7 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
     ) -> CommandResult {
+        let is_offered = self.tasks.is_offered;
         let mut own = self.own_site();
         let footprint = match row.command.footprint_finder {
             _ if session.is_primary_link() => Footprint::Nothing,
@@ -46,6 +47,7 @@ impl Engine {
             db: session.db,
             args,
             only_creates,
+            is_offered,
         };
         if !own.admit(request)? {
             return self.run_handler(row, session, output, args, node);

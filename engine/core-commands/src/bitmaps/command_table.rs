@@ -45,7 +45,7 @@ pub const COMMANDS: &[Command] = &[
             .optional(),
         ]),
     bitmap("bitfield", -2, bitfield)
-        .footprint(Footprint::Within(Part::Value))
+        .footprint(Footprint::Within(Part::Integers))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(1, &[KeyFlag::Rw, KeyFlag::Access, KeyFlag::Update, KeyFlag::VariableFlags])])
         .key_finder(find_bitfield_keys)

@@ -3,8 +3,9 @@
 
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::integer;
+use squall_dataset::edits::IntegerWrite;
 use squall_dataset::table::{FoundKey, KeyFlag, KeyFlags};
-use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_resp::Args;
 use squall_store::parse_i64;
 
@@ -63,6 +64,8 @@ pub(super) fn bitfield(context: &mut DataContext<'_>) -> CommandResult {
     let ranges: Vec<_> =
         writes.map(|write| (write.offset / 8) as usize..write.end().div_ceil(8) as usize).collect();
     let (db, key) = (context.db, context.arg(1));
+    let is_observed = context.data.observer.keeps_changes;
+    let mut written = Vec::new();
     context.data.check_size(db, key, ranges.iter().map(|range| range.end).max().unwrap_or(0))?;
     let mut entry = context.data.edit_or_create_string(db, key)?;
     let len = squall_dataset::string_of(&entry)?.len();
@@ -72,7 +75,11 @@ pub(super) fn bitfield(context: &mut DataContext<'_>) -> CommandResult {
     entry.edit_string(&ranges, |bytes| {
         for operation in &operations {
             let old = operation.field.read(bytes, operation.offset);
-            match operation.compute(old) {
+            let result = operation.compute(old);
+            if is_observed {
+                written.extend(operation.describe(bytes, result));
+            }
+            match result {
                 None => context.reply.null(),
                 Some(stored) => {
                     if operation.action != Action::Get {
@@ -92,6 +99,7 @@ pub(super) fn bitfield(context: &mut DataContext<'_>) -> CommandResult {
     // Growing the string is a change that must be propagated, even if no bit was set.
     if changes > 0 || grows {
         context.data.record_change(db, key);
+        context.data.record_elements(db, key, || ElementChange::Integers(written));
         if changes > 0 {
             context.data.notify(EventClass::String, "setbit", db, key);
         }
@@ -146,6 +154,20 @@ fn parse(context: &DataContext<'_>, read_only: bool) -> Result<Vec<Operation>, C
 }
 
 impl Operation {
+    /// Describes a write that is about to store `result` in the string. One that has failed adds zero, because
+    /// it still makes the string longer.
+    fn describe(&self, bytes: &[u8], result: Option<i64>) -> Option<IntegerWrite> {
+        let (number, adds) = match (self.action, result) {
+            (Action::Get, _) => return None,
+            (_, None) => (0, true),
+            (Action::Set(_), Some(stored)) => (stored, false),
+            (Action::Add(_), Some(sum)) => (sum.wrapping_sub(self.field.read(bytes, self.offset)), true),
+        };
+        let (first, count) = self.field.byte_span(self.offset);
+        let old_bytes = bytes[first..first + count].to_vec();
+        Some(IntegerWrite { bit: self.offset, width: self.field.width, number, adds, old_bytes })
+    }
+
     /// The position after the last bit.
     fn end(&self) -> u64 {
         self.offset + u64::from(self.field.width)

@@ -99,6 +99,7 @@ pub const COMMANDS: &[Command] = &[
         )
         .arguments(&[Argument::key("source", 0), Argument::key("destination", 1), TIMEOUT]),
     sorted_set("bzmove", -5, bzmove, BLOCKING_MOVE)
+        .footprint(Footprint::Within(Part::Chosen))
         .keys(crate::sorted_sets::SOURCE_AND_DESTINATION)
         .since("8.12.0")
         .complexity("O(K*(log(N)+log(M))) with K the members moved, and N and M those of the sorted sets")

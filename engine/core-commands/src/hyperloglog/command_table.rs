@@ -27,6 +27,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[Argument::key("key", 0).multiple()])
         .with_flag(Flag::PausedWithWrites),
     hyperloglog("pfdebug", 3, pfdebug)
+        .footprint(Footprint::Within(Part::Registers))
         .flags(&[Flag::Admin, Flag::DenyOom, Flag::Write])
         .keys(&[KeySpec::one(2, &[KeyFlag::Rw, KeyFlag::Access])])
         .complexity("N/A")

@@ -40,11 +40,16 @@ pub(super) fn zadd(context: &mut DataContext<'_>) -> CommandResult {
     add(context, options, pairs)
 }
 
-/// With INCR, ZADD changes what ZINCRBY does.
+/// With INCR, ZADD changes what ZINCRBY does. With GT or LT, it moves scores in one direction.
 pub(super) fn footprint(args: Args<'_>) -> Option<Footprint> {
     let has_options = args.at(2).first().is_some_and(u8::is_ascii_alphabetic);
-    (has_options && AddOptions::parse(args).0.increment)
-        .then_some(Footprint::Within(Part::Number(Some(args.len() - 1))))
+    let options = has_options.then(|| AddOptions::parse(args).0)?;
+    Some(Footprint::Within(match options {
+        AddOptions { increment: true, .. } => Part::Number(Some(args.len() - 1)),
+        AddOptions { only_greater: true, .. } => Part::GreaterScores,
+        AddOptions { only_less: true, .. } => Part::LesserScores,
+        _ => return None,
+    }))
 }
 
 pub(super) fn zincrby(context: &mut DataContext<'_>) -> CommandResult {

@@ -157,6 +157,7 @@ pub const COMMANDS: &[Command] = &[
         .summary("Returns the number of members in a lexicographical range.")
         .arguments(TEXTS),
     sorted_set("zmove", -4, zmove)
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(SOURCE_AND_DESTINATION)
         .since("8.12.0")
@@ -185,6 +186,7 @@ pub const COMMANDS: &[Command] = &[
             Argument::integer("count").token("COUNT").optional(),
         ]),
     sorted_set("zmovemember", -6, zmovemember)
+        .footprint(Footprint::Within(Part::Chosen))
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(SOURCE_AND_DESTINATION)
         .since("8.12.0")

@@ -2,7 +2,7 @@
 
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::positive;
-use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_dataset::{CommandError, CommandResult, DataContext, ElementChange};
 use squall_resp::{Args, DoubleText};
 use squall_store::ZSet;
 
@@ -140,6 +140,9 @@ fn add_removed(context: &mut DataContext<'_>, moved: &Popped) -> Result<bool, Co
     })?;
     context.data.record_write(db, destination, moved.len() as u64, EventClass::ZSet, "zadd");
     context.data.signal_modified(db, source);
+    let members = || moved.iter().map(|(member, _)| member.clone()).collect();
+    context.data.record_elements(db, source, || ElementChange::RemovedMembers(members()));
+    context.data.record_elements(db, destination, || ElementChange::PutMembers(members()));
     context.data.notify_edited(db, source, EventClass::ZSet, "zrem");
     // Older replicas do not know the commands, but what they consist of.
     for part in moved.chunks(PROPAGATED_MEMBERS_MAX) {

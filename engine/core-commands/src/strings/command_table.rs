@@ -121,6 +121,7 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY, Argument::double("increment")]),
     updating("increx", -2, increx)
         .footprint(Footprint::Within(Part::Number(None)))
+        .footprint_finder(increx_footprint)
         .since("8.8.0")
         .summary("Adds to a number within bounds, and sets its expiry time.")
         .arguments(&[

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 use squall_config::EventClass;
 use squall_dataset::arguments::float80::Float80;
+use squall_dataset::table::{Footprint, Part};
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
 use squall_resp::{Args, Reply};
 use squall_store::{Entry, StringRef, StringValue, Value, parse_i64};
@@ -45,6 +46,11 @@ struct Sum {
     change: Number,
     /// False if the number would pass a bound. Then nothing changes, the expiry time neither.
     is_stored: bool,
+}
+
+/// With BYFLOAT, INCREX changes what INCRBYFLOAT does.
+pub(super) fn increx_footprint(args: Args<'_>) -> Option<Footprint> {
+    args.skip(2).position("BYFLOAT").map(|_| Footprint::Within(Part::Float(None)))
 }
 
 pub(super) fn increx(context: &mut DataContext<'_>) -> CommandResult {

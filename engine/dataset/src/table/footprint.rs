@@ -47,6 +47,8 @@ pub enum Part {
     Suffix,
     Bytes,
     Bit,
+    /// Integers within a string, which the handler reports as an [`crate::ElementChange`].
+    Integers,
     /// The number of a string, or of the element with this argument as its name.
     Number(Option<usize>),
     /// The same for a whole number, with the sign of its change. The amount is the last argument, or one if that is the key.
@@ -57,6 +59,9 @@ pub enum Part {
     Pairs,
     /// Elements that arguments name.
     Named,
+    /// The same for members whose scores only rise, or only fall.
+    GreaterScores,
+    LesserScores,
     /// Elements that the handler chooses, and reports as an [`crate::ElementChange`].
     Chosen,
     /// Of a stream: its groups and the entries at its ends; entries that arguments name; its last id.

@@ -181,10 +181,7 @@ fn change_together(
         return false;
     };
     let range = first as usize..last as usize + 1;
-    if siblings.len() < MANY
-        || range.len() > MANY * siblings.len()
-        || document.edits.need_each_of(siblings.len())
-    {
+    if siblings.len() < MANY || range.len() > MANY * siblings.len() || document.edits.are_wanted() {
         return false;
     }
     let children = value_at(document, parent).children().take(range.end).skip(range.start);

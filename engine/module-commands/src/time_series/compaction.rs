@@ -56,7 +56,7 @@ pub(super) fn delete_samples(
 ) -> (usize, CompactedTargets) {
     edits.report(Edit::RemoveSamples { series, from, to });
     let deleted = series.delete(from, to);
-    edits.report(Edit::RemovedSamples { series, count: deleted.0 });
+    edits.report(Edit::RemovedSamples { series });
     deleted
 }
 

@@ -38,9 +38,6 @@ pub(super) fn encode(
             push(edits, Type::Document, &path_to(document, location)?, Operation::Increment { from, by });
         }
         DocumentEdit::Splice { replaced, children } => {
-            if !edits.need_each_of(replaced.len()) {
-                return None;
-            }
             let parent = document.value().at(location)?;
             let path = path_to(document, location)?;
             let is_object = matches!(parent.view(), View::Object(_));

@@ -16,7 +16,7 @@ mod vector_set;
 
 use squall_config::EventClass;
 use squall_dataset::Dataset;
-use squall_dataset::edits::{Edit as Reported, Edits, MATCHES_MAX};
+use squall_dataset::edits::{Edit as Reported, Edits};
 use squall_site::{Edit, Key, Kind, Operation, Patch, Segment};
 use squall_store::document::Document;
 use squall_store::probabilistic::{BloomFilter, CountMinSketch};
@@ -80,12 +80,7 @@ pub(crate) fn encode(edits: &mut Edits, edit: Reported<'_>) {
         }
         Reported::PutSample { series, time } => series::put_sample(edits, series, time),
         Reported::RemoveSamples { series, from, to } => series::remove_samples(edits, series, from, to),
-        Reported::RemovedSamples { series, count } => {
-            // A concurrent series may have a retention, and end with one of these samples. Removing that one
-            // would uncover older samples, which sites drop at different moments.
-            edits.fit_one_value |= count > 0;
-            series::align_rules(edits, series);
-        }
+        Reported::RemovedSamples { series } => _ = series::align_rules(edits, series),
         Reported::PutSettings { series } => series::put_settings(edits, series),
         Reported::AddToFilter { filter, item } => {
             sketches::push_item(edits, Type::Bloom, filter.layers().len() as u64 - 1, item)
@@ -112,7 +107,7 @@ pub(crate) fn encode(edits: &mut Edits, edit: Reported<'_>) {
 
 /// The edits that a command has made, if they may be sent as such. `None` if the whole value has to be sent.
 pub(crate) fn to_send(edits: Edits, author: &Author<'_>, key: Key<'_>) -> Option<Vec<Vec<u8>>> {
-    edits.list.filter(|_| author.is_editable(key) && (!edits.fit_one_value || author.has_one_value(key)))
+    edits.list.filter(|_| author.is_editable(key))
 }
 
 /// Adds an edit at `path` within a value of this type, unless the whole value is to be sent anyway.
@@ -122,12 +117,10 @@ fn push(edits: &mut Edits, of: Type, path: &[Segment<'_>], operation: Operation<
     }
 }
 
-/// Adds a removal for each element that has one of these numbers as its name. With more than [`MATCHES_MAX`]
-/// of them, the whole value is sent instead.
+/// Adds a removal for each element that has one of these numbers as its name.
 fn remove_numbered(edits: &mut Edits, of: Type, numbers: impl Iterator<Item = u64>) {
-    for (count, number) in numbers.take(MATCHES_MAX + 1).enumerate() {
+    for number in numbers {
         push(edits, of, &[Segment::Name(&number.to_be_bytes())], Operation::Remove);
-        edits.list.take_if(|_| count == MATCHES_MAX);
     }
 }
 
@@ -254,7 +247,7 @@ pub(crate) fn event_of(kind: Kind, edit: &[u8]) -> Option<(EventClass, &'static 
     Some(match (kind, operation, Type::split(&path)) {
         (_, Operation::Patch(Patch::Append(_), _), _) => (EventClass::String, "append"),
         (_, Operation::Patch(Patch::Range(..), _), _) => (EventClass::String, "setrange"),
-        (_, Operation::Patch(Patch::Bit(..), _), _) => (EventClass::String, "setbit"),
+        (_, Operation::Patch(Patch::Bit(..) | Patch::Integer { .. }, _), _) => (EventClass::String, "setbit"),
         // A single zero encodes "no expiry time".
         (Kind::Hash, Operation::Set([0]), _) => (EventClass::Hash, "hpersist"),
         (Kind::Hash, ..) => (EventClass::Hash, "hexpire"),

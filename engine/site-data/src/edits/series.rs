@@ -1,7 +1,7 @@
 //! Edits of time series. A sample is named by its time. The empty name stands for options, labels and rules.
 //!
-//! Samples beyond the retention are dropped a chunk at a time, and chunks differ between sites. So a change
-//! that would show such samples again sends the whole series.
+//! Samples beyond the retention are dropped a chunk at a time, and chunks differ between sites. So a site
+//! refuses a change that would show such samples again.
 
 use squall_site::{Operation, Segment};
 use squall_store::time_series::{Sample, TimeSeries};
@@ -31,10 +31,6 @@ fn push_sample(edits: &mut Edits, Sample { time, value }: Sample) {
 /// Encodes the removal of the samples between two times, before the series loses them.
 pub(super) fn remove_samples(edits: &mut Edits, series: &TimeSeries, from: u64, to: u64) {
     remove_numbered(edits, Type::Series, series.samples(from, to).map(|sample| sample.time));
-    // The retention counts back from the last sample, so removing that one can show older samples again.
-    if series.options.retention > 0 && series.last().is_some_and(|last| (from..=to).contains(&last.time)) {
-        edits.give_up();
-    }
 }
 
 /// Encodes the options, labels and rules of a series, after a change of anything but samples and the

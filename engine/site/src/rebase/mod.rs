@@ -387,6 +387,20 @@ impl Rebaser {
             // An element of another type replaces the whole key.
             _ if change.element().is_some_and(|(kind, _)| kind != shown) => false,
             Change::Put { bytes, merging, .. } if self.unite(key, (bytes, merging), out) => return true,
+            Change::Put {
+                kind,
+                element,
+                bytes,
+                merging: merging @ (Merging::Greatest | Merging::Least),
+                ..
+            } if !out.has_replaced(key)
+                && !out.elements.contains(&(key.db, key.name, element))
+                && let Some(stored) = store.get(key, element) =>
+            {
+                let best = merging.better_score(Content::of(bytes), &stored);
+                out.write(key, Change::Put { kind, element, bytes: &best.bytes, expires: None, merging });
+                return true;
+            }
             Change::Put { kind, element, merging: Merging::Counter, .. }
                 if out.has_number(key, kind, element) =>
             {
@@ -404,7 +418,8 @@ impl Rebaser {
                 Operation::Put(_) | Operation::Add(..) => !store.has_place(key, &edit.path),
                 Operation::Set(_)
                 | Operation::Remove
-                | Operation::Patch(Patch::Range(..) | Patch::Bit(..), _) => false,
+                | Operation::Patch(Patch::Range(..) | Patch::Bit(_, false), _) => false,
+                Operation::Patch(Patch::Integer { adds, .. }, _) => adds,
                 _ => true,
             }),
             // The time was given to a predecessor of the stored key, and is left out. It is reported, because the birth
@@ -489,7 +504,9 @@ impl Rebaser {
                     out.edit(key, Kind::String, b"", Stamp(0).next(out.version.unix_ms), &edit.to_bytes());
                 }
                 // A later value of a short bitmap may have cleared a bit.
-                if !self.steps.insert((Version::STABLE, key.db, key.name.to_vec(), Vec::new())) {
+                if !bytes.is_empty()
+                    && !self.steps.insert((Version::STABLE, key.db, key.name.to_vec(), Vec::new()))
+                {
                     self.lose(key, Loser::ThisSite);
                 }
                 self.steps.insert((out.version, key.db, key.name.to_vec(), Vec::new()));

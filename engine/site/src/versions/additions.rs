@@ -15,6 +15,7 @@
 //! | a counter | an increment |
 //! | a HyperLogLog or a short bitmap | the union of both |
 //! | a bitmap beside a long one | patches that set its bits |
+//! | a score of ZADD GT or LT | the better of both |
 //! | a value with edits | edits that add its members |
 //! | anything, by a command with NX | nothing. Its time, increments and edits count for the old value |
 //!
@@ -114,7 +115,11 @@ impl Additions {
             // A plain put would have replaced the old value too, so it stays what it is.
             Change::Put { kind, element, bytes, merging, .. } => {
                 self.added.remove(&(version, kind, element.into()));
-                if merging == Merging::Newest || self.add(merge, (kind, element), bytes, merging).is_none() {
+                let is_plain = match merging {
+                    Merging::Greatest | Merging::Least => !knew_cancelled_expiry,
+                    _ => merging == Merging::Newest,
+                };
+                if is_plain || self.add(merge, (kind, element), bytes, merging).is_none() {
                     merge.apply(change);
                 }
             }
@@ -223,10 +228,11 @@ impl Additions {
             Merging::Bits if old.bytes.len() > Step::NUMBER_BYTES_MAX => {
                 Patch::uniting(&old.bytes, bytes).for_each(|patch| self.patch(merge, patch))
             }
-            Merging::Bits | Merging::Sketch => {
+            Merging::Bits | Merging::Sketch | Merging::Greatest | Merging::Least => {
                 match merging {
                     Merging::Bits => old.set_bits(bytes),
-                    _ => old.bytes = merge.store.unite(merging, &[bytes, &old.bytes])?,
+                    Merging::Sketch => old.bytes = merge.store.unite(merging, &[bytes, &old.bytes])?,
+                    _ => old = merging.better_score(Content::of(bytes), &old),
                 }
                 merge.apply(Change::Put { kind, element, bytes: &old.bytes, expires: None, merging });
                 return Some(());

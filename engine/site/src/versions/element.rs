@@ -5,7 +5,8 @@
 //!
 //! - The **main** value is the newest one that is no counter, or else the newest counter.
 //! - The **shown** values are the main one and those that are combined with it. Counters are added to a
-//!   number, and bitmaps, HyperLogLogs and new documents are united with others of their sort.
+//!   number, and bitmaps, HyperLogLogs and new documents are united with others of their sort. A score of
+//!   ZADD GT or LT gives way to a better one.
 //!
 //! The other values are hidden but kept, because they come back if a site removes the main value without
 //! having seen them.
@@ -67,6 +68,9 @@ impl Element {
             main.is_some_and(|(version, merging)| match merging {
                 Merging::Newest | Merging::Decimal => {
                     value.version == version || value.merging == Merging::Counter
+                }
+                Merging::Greatest | Merging::Least => {
+                    [merging, Merging::Newest, Merging::Counter].contains(&value.merging)
                 }
                 _ => value.merging == merging,
             })
@@ -179,8 +183,21 @@ impl Element {
         let mut others: Vec<&Value> = self.shown_values().filter(|it| it.version != main.version).collect();
         // The values lie in the order of their arrival, which differs between sites.
         others.sort_by_key(|value| Reverse(value.version));
-        let others = others.iter().filter_map(|value| value.content.as_deref());
+        let values = &others;
+        let others = values.iter().filter_map(|value| value.content.as_deref());
         match main.merging {
+            // The result is that of the ZADDs, followed by the increments that have created the member.
+            Merging::Greatest | Merging::Least => {
+                let contents = |are_counters: bool| {
+                    let sort =
+                        values.iter().filter(move |it| (it.merging == Merging::Counter) == are_counters);
+                    sort.filter_map(|it| it.content.as_deref())
+                };
+                shown = contents(false).fold(shown, |best, other| main.merging.better_score(best, other));
+                for amount in contents(true).filter_map(Content::score) {
+                    shown = Content::of_score(shown.score()? + amount);
+                }
+            }
             // A value that is no whole number hides the counters beside it.
             Merging::Newest if shown.number().is_none() => {}
             Merging::Newest | Merging::Counter | Merging::Decimal => {

@@ -1,4 +1,4 @@
-//! The unstable patches of a string, from APPEND, SETRANGE and SETBIT.
+//! The unstable patches of a string, from APPEND, SETRANGE, SETBIT and BITFIELD.
 //!
 //! Patches do not commute: if fra and nyc append to one string, each gets the other's bytes after its own. So
 //! every site applies patches in the order of their ranks. Each patch keeps what undoes it, and a late one
