@@ -70,9 +70,7 @@ pub mod zset;
 
 pub use array::Array;
 pub use collection::{Collection, ExpiringCollection, ReadableCollection};
-pub use db::{
-    Cursor, Db, EntryMut, HeldKinds, Inserted, Prefetch, SegmentWalk, StoredDocument, SweepProgress,
-};
+pub use db::{Cursor, Db, EntryMut, Inserted, Prefetch, SegmentWalk, StoredDocument, SweepProgress};
 pub use defrag::{Defrag, Moves, SizeClasses};
 pub use digest::{Digest, Mixer};
 pub use entry::{DataType, Entry, INLINE_BYTES_MAX, ItemMetadata, Removed, StringRef, StringValue, Value};

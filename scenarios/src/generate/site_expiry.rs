@@ -31,7 +31,7 @@ pub(super) fn replace_prolonged_keys(seed: u64, scenario: &mut Scenario, has_pro
     add_client_at_each_site(scenario, WorkloadKind::Successors, 5.0, lease, has_proxy);
 }
 
-fn add_client_at_each_site(
+pub(super) fn add_client_at_each_site(
     scenario: &mut Scenario,
     kind: WorkloadKind,
     rate: f64,

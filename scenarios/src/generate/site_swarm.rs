@@ -189,6 +189,15 @@ pub fn draw(seed: u64) -> Scenario {
     if story != Story::OneWrite {
         site_expiry::reuse_names(seed, &mut scenario, shape.has_proxy);
         site_expiry::replace_prolonged_keys(seed, &mut scenario, shape.has_proxy);
+        // This workload has no use for a lease.
+        let lease = Span::from_secs(1);
+        site_expiry::add_client_at_each_site(
+            &mut scenario,
+            WorkloadKind::MergedValues,
+            8.0,
+            lease,
+            shape.has_proxy,
+        );
     }
     site_lost_primary::add(seed, &mut scenario, story == Story::Failover);
     scenario

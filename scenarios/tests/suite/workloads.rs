@@ -44,6 +44,7 @@ fn every_workload_runs_without_violations() {
                     | WorkloadKind::Sessions
                     | WorkloadKind::Namesakes
                     | WorkloadKind::Successors
+                    | WorkloadKind::MergedValues
                     | WorkloadKind::Members
                     | WorkloadKind::Queries
                     | WorkloadKind::CompareAndSwap

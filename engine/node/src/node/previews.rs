@@ -1,10 +1,8 @@
-//! The previews that `docs/stability.md` lists, and whether a node uses them. That is read from its settings,
-//! its statistics and its data. The data counts because a node may only load it, or receive it from another
-//! server.
+//! The previews that `docs/stability.md` lists, and whether a node uses them. That is read from its settings
+//! and its statistics.
 
 use squall_cluster::needs_partial_mesh;
 use squall_commands::table::Row;
-use squall_store::Db;
 
 use super::Node;
 
@@ -29,14 +27,7 @@ impl Preview {
             // This site can also lose keys because another site takes writes at risk.
             takes_writes_at_risk(node) || node.engine.site.as_ref().is_some_and(|site| site.losses.keys > 0)
         }),
-        Preview::new("module types between sites", |node| {
-            is_site(node) && any_database(node, |db| db.held_kinds().module_types)
-        }),
         Preview::new("clusters as sites", |node| is_site(node) && node.config().has_cluster_bus()),
-        Preview::new("ZMOVE at sites", |node| {
-            is_site(node)
-                && has_run(node, |row| matches!(row.command.name, "zmove" | "bzmove" | "zmovemember"))
-        }),
     ];
 
     const fn new(name: &'static str, applies_to: fn(&Node) -> bool) -> Preview {
@@ -51,11 +42,6 @@ impl Preview {
 
 fn has_run(Node { engine, .. }: &Node, is_wanted: fn(&Row) -> bool) -> bool {
     engine.table.rows().iter().any(|row| engine.stats.has_ever_run(row.id) && is_wanted(row))
-}
-
-fn any_database(node: &Node, is_wanted: fn(&Db) -> bool) -> bool {
-    let keyspace = &node.engine.data.keyspace;
-    (0..keyspace.databases()).any(|number| is_wanted(keyspace.db(number)))
 }
 
 fn is_site(node: &Node) -> bool {

@@ -7,7 +7,7 @@ use squall_node::Preview;
 use squall_resp::Value;
 
 use crate::client::Client;
-use crate::harness::{Program, Server, eventually, free_port};
+use crate::harness::{Server, eventually, free_port};
 
 /// Makes a test of each case, so that the cases run in parallel, and lists the previews that have one.
 macro_rules! cases {
@@ -30,9 +30,7 @@ cases! {
     partial_mesh: "the partial mesh",
     shards: "shards in a cluster",
     reconciliation: "reconciliation of sites",
-    module_types_between_sites: "module types between sites",
     clusters_as_sites: "clusters as sites",
-    zmove_at_sites: "ZMOVE at sites",
 }
 
 #[test]
@@ -135,27 +133,6 @@ fn site_options(id: &str, ports: [u16; 2]) -> String {
     )
 }
 
-/// One site executes a write of `key`. That site, the site that only receives the key, and a server that only loads the
-/// key from the files of the second site all have to name the preview.
-fn check_write_between_sites(name: &str, write: &[&str]) {
-    let ports = [free_port(), free_port()];
-    let receiver_options = site_options("nyc", ports);
-    let writer = Server::start_at(ports[0], &options(&site_options("fra", ports)));
-    let receiver = Server::start_at(ports[1], &options(&receiver_options));
-    eventually("the sites have met", || !matches!(writer.client().ask(write), Value::Error(_)));
-    eventually("the key has arrived", || receiver.client().ask(&["EXISTS", "key"]) == Value::Integer(1));
-    let data = receiver.directory();
-    assert_eq!(previews_at_exit(writer), [name]);
-    assert_eq!(previews_at_exit(receiver), [name]);
-
-    let loader = Server::start_in(&data, Program::Squall, &options(&receiver_options));
-    assert_eq!(previews_at_exit(loader), [name]);
-}
-
-fn module_types_between_sites(name: &str) {
-    check_write_between_sites(name, &["JSON.SET", "key", "$", "{}"]);
-}
-
 fn reconciliation(name: &str) {
     let careful = site_options("fra", [free_port(), free_port()]);
     assert!(previews_at_exit(start(&careful)).is_empty());
@@ -172,18 +149,6 @@ fn clusters_as_sites(name: &str) {
     assert_eq!(previews_at_exit(server), [name]);
 }
 
-fn zmove_at_sites(name: &str) {
-    let ports = [free_port(), free_port()];
-    let site = Server::start_at(ports[0], &options(&site_options("fra", ports)));
-    let _other = Server::start_at(ports[1], &options(&site_options("nyc", ports)));
-    eventually("the sites have met", || {
-        !matches!(site.client().ask(&["ZMOVE", "from", "to", "MIN"]), Value::Error(_))
-    });
-    // The command leaves nothing in the data, and the reset takes it out of the statistics.
-    call(&site, "CONFIG RESETSTAT");
-    assert_eq!(previews_at_exit(site), [name]);
-}
-
 #[test]
 fn the_stable_features_of_the_proxy_cause_no_warning() {
     let proxy_port = free_port();
@@ -193,16 +158,6 @@ fn the_stable_features_of_the_proxy_cause_no_warning() {
     ));
     call(&server, "CLUSTER ADDSLOTSRANGE 0 16383");
     Client::connect(proxy_port).done(&["CONFIG", "SET", "proxy-split-transactions", "yes"]);
-    assert!(previews_at_exit(server).is_empty());
-}
-
-#[test]
-fn a_server_that_is_no_site_may_have_expiry_times_and_module_types() {
-    let server = start("");
-    call(&server, "SET session value EX 1000");
-    call(&server, "JSON.SET cart $ {}");
-    call(&server, "SADDEX set EX 1000 MEMBERS 1 member");
-    call(&server, "ZMOVE from to MIN");
     assert!(previews_at_exit(server).is_empty());
 }
 

@@ -11,7 +11,7 @@ use super::field_expiry::FieldExpiryIndex;
 use super::series_index::SeriesIndex;
 use crate::collection::Collection;
 use crate::defrag::Defrag;
-use crate::entry::{Entry, Value};
+use crate::entry::Entry;
 use crate::rdb::RDB_VERSION;
 use crate::time_series::Labels;
 
@@ -22,27 +22,8 @@ pub(super) struct DbStats {
     pub expiring_fields: FieldExpiryIndex,
     pub series: SeriesIndex,
     pub blessed: BlessedIndex,
-    pub held_kinds: HeldKinds,
     /// How many entries need each RDB version after the common one.
     newer_entries: BTreeMap<u16, usize>,
-}
-
-/// The kinds of data that a database has ever held, whether a command, a file or another server has brought them.
-/// No flag is cleared, so a caller that looks only now and then also learns of keys that are gone again.
-#[derive(Clone, Copy, Default, Debug)]
-pub struct HeldKinds {
-    /// A JSON document, a time series, a probabilistic type, an array or a vector set.
-    pub module_types: bool,
-}
-
-impl HeldKinds {
-    /// Notes the value of an entry.
-    #[inline]
-    fn note_value(&mut self, entry: &Entry) {
-        if matches!(entry.object(), Some(Value::Module(_) | Value::Array(_))) {
-            self.module_types = true;
-        }
-    }
 }
 
 /// Totals over all entries.
@@ -72,7 +53,6 @@ impl DbStats {
         self.add_expiry(entry.expire_at());
         let field_expiry = entry.next_field_expiry();
         self.expiring_fields.insert(field_expiry, entry.key());
-        self.held_kinds.note_value(entry);
         self.count_version(entry.rdb_version());
         if let Some(labels) = entry.series_labels() {
             self.series.replace(None, Some(labels), entry.key());
@@ -112,7 +92,6 @@ impl DbStats {
     #[inline]
     pub fn update(&mut self, before: &EntryStats, after: &EntryStats, entry: &Entry) {
         self.totals.bytes = self.totals.bytes + after.bytes - before.bytes;
-        self.held_kinds.note_value(entry);
         if after.field_expiry != before.field_expiry {
             self.update_field_expiry(before, after, entry.key());
         }

@@ -19,7 +19,6 @@ mod series_index;
 mod snapshot;
 
 use db_stats::DbStats;
-pub use db_stats::HeldKinds;
 pub use entry_mut::EntryMut;
 pub use expire::SweepProgress;
 use partition_lens::PartitionLens;
@@ -95,14 +94,7 @@ impl Db {
 
     /// An empty database with the same settings.
     pub(crate) fn empty_like(&self) -> Db {
-        let mut db = Db { new_entry_access: self.new_entry_access, ..Db::empty(self.locator.clone()) };
-        db.stats.held_kinds = self.stats.held_kinds;
-        db
-    }
-
-    /// The kinds of data that this database holds or has held.
-    pub fn held_kinds(&self) -> HeldKinds {
-        self.stats.held_kinds
+        Db { new_entry_access: self.new_entry_access, ..Db::empty(self.locator.clone()) }
     }
 
     /// Changes the order of keys. The database is empty.
