@@ -602,6 +602,7 @@ fn compare_with_one_server(
         let sites: Vec<Site> =
             (0..3).map(|at| Site::of_patterns(at, random, |it| it.pick(patterns))).collect();
         let mut alone = Site::new(0, &[], Vec::new());
+        alone.upgrade();
         sites.iter().flat_map(|site| site.requests.iter().rev()).for_each(|words| drop(alone.ask(words)));
         let lines = |site: &mut Site| {
             let mut lines: Vec<String> = site.ask(&parse_command(read)).lines().map(str::to_owned).collect();
