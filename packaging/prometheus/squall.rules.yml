@@ -110,7 +110,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} has used half of site-log-max-size; two sites with full logs can lose concurrent changes"
+          summary: "{{ $labels.instance }} has used half of site-log-max-size; at three quarters it refuses writes"
       - alert: SquallSiteLostWrites
         expr: increase(squall_site_reconciled_keys_total[1h]) > 0
         labels: { severity: critical }

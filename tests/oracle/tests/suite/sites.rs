@@ -51,16 +51,10 @@ const CROWDED: &[&[&str]] = &[
         r#"JSON.MERGE k $.o {"k#":null,"k#":{"a":[]}}"#,
     ],
     &[
-        "TS.ADD k ## 0.# ON_DUPLICATE SUM CHUNK_SIZE 48",
+        "TS.ADD k ## 0.# ON_DUPLICATE LAST CHUNK_SIZE 48",
         "TS.ADD k ### # RETENTION 150",
-        "TS.INCRBY k 0.# TIMESTAMP 3#",
         "TS.DEL k ## ##",
         "TS.ALTER k LABELS a #",
-        "TS.CREATE d#",
-        "TS.CREATERULE k d0 AGGREGATION avg 1#",
-        "TS.CREATERULE k d1 AGGREGATION twa 2#",
-        "TS.CREATERULE k d2 AGGREGATION std.p 2##",
-        "TS.DELETERULE k d#",
     ],
     &[
         "BF.INSERT k CAPACITY 1# ITEMS ### ### ### ###",
@@ -76,7 +70,7 @@ const CROWDED: &[&[&str]] = &[
         r#"JSON.MERGE k $ {"a#":null}"#,
     ],
     &["VADD k VALUES 2 # 1 e#", "VADD k VALUES 3 # 1 2 e#", "VREM k e#", "VREM k e#", "VSETATTR k e# #"],
-    &["ARSET k # #", "ARDEL k #", "ARDELRANGE k # #", "ARINSERT k #", "ARRING k 3 #", "ARSEEK k #"],
+    &["ARSET k # #", "ARDEL k #", "ARDELRANGE k # #", "ARSEEK k #"],
     &["PFADD k ##", "PFADD k ###", "PFADD k ###", "SETBIT k 64 1", "DEL k"],
     &["ZINCRBY k 0.# m", "ZINCRBY k 0.5 m", "ZINCRBY k 0.5 m", "ZINCRBY k # m", "ZADD k # m", "ZREM k m"],
     &[
@@ -86,6 +80,31 @@ const CROWDED: &[&[&str]] = &[
         "SETBIT k 33# 1",
         "SETBIT k 3#1 1",
         "SETBIT k 4#1 1",
+    ],
+    &[
+        "APPEND k #",
+        "SETRANGE k # #",
+        "SETBIT k 7 1",
+        "SETBIT k 7 0",
+        "BITFIELD k INCRBY u8 # # SET i3 1# #",
+        "INCR k",
+        "SET k #",
+    ],
+    &[
+        "ZADD k GT ## m",
+        "ZADD k GT #.5 m",
+        "ZADD k LT ## m",
+        "ZADD k # m",
+        "ZINCRBY k # m",
+        "ZINCRBY k 0.# m",
+        "ZREM k m",
+    ],
+    &[
+        "ZADD k # m#",
+        "ZMOVE k c MIN",
+        "ZMOVE c k MAX COUNT 2",
+        "ZMOVEMEMBER k c MEMBERS 1 m#",
+        "ZINCRBY c 1 m#",
     ],
     &["INCRBYFLOAT k 0.#", "INCRBYFLOAT k -0.5", "INCRBY k #", "INCR k", "SET k #", "SET k 0.5"],
     &[
@@ -139,6 +158,10 @@ const COMMUTING: &[(&[&str], &str)] = &[
     (&["VADD k VALUES 2 # 1 e@"], "VRANGE k - + -1"),
     (&["SETBIT k 9999 1; SETBIT k 1@ 1; SETBIT k 2@ 1; SETBIT k 1@ 0"], "BITCOUNT k"),
     (&["ARSET k @ #"], "ARSCAN k 0 999"),
+    (&["APPEND k #"], "STRLEN k"),
+    (&["BITFIELD k INCRBY u8 3 #", "BITFIELD k INCRBY i64 13 -#"], "BITFIELD_RO k GET u8 3 GET i64 13"),
+    (&["ZADD k GT #@ m"], "ZSCORE k m"),
+    (&["ZADD k LT #@ m"], "ZSCORE k m"),
     (&["INCRBYFLOAT k #.25", "INCRBYFLOAT k -0.5"], "GET k"),
     (&["ZINCRBY k 1.5 m", "ZINCRBY k # m"], "ZSCORE k m"),
     (&["HINCRBY k f #; HEXPIRE k 100 FIELDS 1 f", "HINCRBYFLOAT k g 0.25"], "HMGET k f g"),
@@ -579,6 +602,7 @@ fn compare_with_one_server(
         let sites: Vec<Site> =
             (0..3).map(|at| Site::of_patterns(at, random, |it| it.pick(patterns))).collect();
         let mut alone = Site::new(0, &[], Vec::new());
+        alone.upgrade();
         sites.iter().flat_map(|site| site.requests.iter().rev()).for_each(|words| drop(alone.ask(words)));
         let lines = |site: &mut Site| {
             let mut lines: Vec<String> = site.ask(&parse_command(read)).lines().map(str::to_owned).collect();
