@@ -17,7 +17,9 @@ use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
 use super::{Workload, WorkloadKind, WriteConfirmation};
-use super::{cross_slot, list_append, members, merging, mixed_commands, namesakes, successors, user};
+use super::{
+    cross_slot, list_append, members, merged_values, merging, mixed_commands, namesakes, successors, user,
+};
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::{CallError, Client};
@@ -387,6 +389,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             WorkloadKind::Namesakes => {
                 return vec![namesakes::request(&mut self.rng, &self.workload, key, id.0)];
             }
+            WorkloadKind::MergedValues => return vec![merged_values::request(&mut self.rng, key, id.0)],
             WorkloadKind::Successors => {
                 return vec![successors::request(&mut self.rng, &self.workload, key, id.0)];
             }

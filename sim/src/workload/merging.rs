@@ -54,6 +54,9 @@ pub(super) const EDIT_RACES: &[&[&str]] = &[
     &["ARSET k 0 #", "ARSET k 1 #", "ARDEL k 0", "ARDEL k 1"],
     &["ZINCRBY k 0.# m", "ZINCRBY k 1 m"],
     &["SETRANGE k 50 #", "APPEND k #", "APPEND k #", "APPEND k #", "SETBIT k 400 1", "DEL k"],
+    &["APPEND k #", "SETBIT k 6 1", "SETBIT k 6 0", "BITFIELD k INCRBY u8 3 #", "DEL k"],
+    &["ZADD k GT # m", "ZADD k LT -# m", "ZADD k # m", "ZINCRBY k 1 m"],
+    &["TS.ADD k 1# #", "TS.ADD k 1 # ON_DUPLICATE LAST", "TS.DEL k 1 1", "TS.ALTER k LABELS a #"],
 ];
 
 /// A promise that is broken with this reason has lost a prolonged key, or some writes of it. The keys that disagree follow. An operation
@@ -244,12 +247,14 @@ pub(super) fn session(rng: &mut ChaCha8Rng, workload: &Workload, key: &str, id: 
     ])
 }
 
-/// Whether an error only says that another client has changed the key.
+/// Whether an error only says that another client has changed the key, or that not all sites have it yet.
 pub(super) fn is_lost_race(error: &str) -> bool {
     error.starts_with("WRONGTYPE")
         || error == "ERR no such key"
         || error.ends_with("at the root")
         || error.ends_with("doesn't exist")
+        || error.ends_with("does not exist")
+        || error.contains("Try again")
 }
 
 /// Keys that begin with this are in the slot of `key`.

@@ -13,6 +13,7 @@ mod items;
 mod keys;
 mod list_append;
 mod members;
+mod merged_values;
 mod merging;
 mod mixed_commands;
 mod namesakes;
@@ -224,6 +225,8 @@ pub enum WorkloadKind {
     Namesakes,
     /// Scripts that prolong keys, delete them and create them again, and check that a new key keeps its own time.
     Successors,
+    /// Scripts that write each number to a sorted set and to a value of another type, and compare the two.
+    MergedValues,
     /// As `transactions`, with further writes to keys of other slots in each MULTI.
     CrossSlotTransactions,
     /// Scripts that let members of sets expire, move members of sorted sets and bless keys, and check the results.
@@ -424,6 +427,7 @@ impl WorkloadKind {
         WorkloadKind::ListAppend,
         WorkloadKind::Namesakes,
         WorkloadKind::Successors,
+        WorkloadKind::MergedValues,
         WorkloadKind::CrossSlotTransactions,
         WorkloadKind::Members,
         WorkloadKind::Appends,
@@ -518,6 +522,10 @@ impl WorkloadKind {
                 "namesakes",
                 "scripts write keys and fields that expire after a `lease`, and use their names again: old elements stay gone, new ones stay",
             ),
+            WorkloadKind::MergedValues => (
+                "merged-values",
+                "scripts write numbers to a sorted set and to a module type, a string or moved members: both have the same numbers",
+            ),
             WorkloadKind::Successors => (
                 "successors",
                 "scripts prolong keys and fields, delete them, and create keys of the same names: a new key keeps its own TTL, a deleted field stays gone",
@@ -583,6 +591,7 @@ impl WorkloadKind {
             | WorkloadKind::Sessions
             | WorkloadKind::Namesakes
             | WorkloadKind::Successors
+            | WorkloadKind::MergedValues
             | WorkloadKind::Members
             | WorkloadKind::Queries
             | WorkloadKind::MixedCommands => Action::Change,
@@ -641,6 +650,7 @@ impl WorkloadKind {
             WorkloadKind::Sessions => "session",
             WorkloadKind::Namesakes => "namesake",
             WorkloadKind::Successors => "successor",
+            WorkloadKind::MergedValues => "merged",
             WorkloadKind::Queries => "query",
             WorkloadKind::ListAppend => "txn",
         }

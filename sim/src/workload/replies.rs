@@ -21,6 +21,7 @@ pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Ou
             | WorkloadKind::Sessions
             | WorkloadKind::Namesakes
             | WorkloadKind::Successors
+            | WorkloadKind::MergedValues
             | WorkloadKind::Members,
             _,
             Value::Bulk(broken),

@@ -42,6 +42,7 @@ mod settings;
 mod shared_settings;
 mod site_caches;
 mod site_clusters;
+mod site_commands;
 mod site_expiry;
 mod site_files;
 mod site_generations;
