@@ -7,6 +7,7 @@ mod clients;
 mod cluster_identity;
 mod common;
 mod damaged_log;
+mod data_files;
 mod dataset_guard;
 mod decisions;
 mod drains;

@@ -233,6 +233,7 @@ impl PersistenceControl for Subsystems {
     }
 
     fn drop_background_save(&mut self, engine: &mut Engine) {
+        self.note_flush(engine);
         if self.persistence.is_saving_in_background() {
             self.persistence.abort_snapshot(engine, &mut self.effects);
         }
@@ -322,7 +323,7 @@ impl ConfigControl for Subsystems {
             self.cron = Cron::new(engine);
         }
         if config.appendonly != before.appendonly {
-            self.persistence.log.set_wanted(config.appendonly, &mut self.effects);
+            self.persistence.set_log_wanted(config.appendonly, &mut self.effects);
         }
         let wanted = options::options(config);
         if wanted != options::options(before) {

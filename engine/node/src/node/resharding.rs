@@ -27,7 +27,9 @@ impl Node {
         } else if engine.config.cluster_enabled {
             subsystems.cluster_state.start(&mut engine, &mut subsystems.effects);
         }
-        subsystems.persistence.start_loading(&mut engine, &mut subsystems.effects);
+        // A reader must not begin a log, even if it loads a snapshot.
+        subsystems.persistence.log.set_wanted(false, &mut subsystems.effects);
+        subsystems.persistence.start_survey(&mut engine, &mut subsystems.effects);
         Node { engine, subsystems }
     }
 
@@ -66,7 +68,6 @@ impl Node {
 
 impl Subsystems {
     pub(super) fn start_with_part(&mut self, engine: &mut Engine, part: Part) {
-        self.persistence.has_begun_loading = true;
         let Part { keyspace, aux, users, is_logged, is_unsaved, .. } = part;
         (engine.data.keyspace, engine.data.loading) = (keyspace, true);
         let users = users.map_or(Ok(()), |text| engine.load_users("the users", &text).map(drop));

@@ -13,6 +13,9 @@
 //! - the replies to SETSLOT IMPORTING and MIGRATING, and to the RESTORE that MIGRATE sends;
 //! - the manager's order to take a copy from a shard.
 //!
+//! The reply to FLUSHALL waits here too, at a server that has only snapshots. It waits for the next one, because a
+//! crash would otherwise bring back all keys of the last.
+//!
 //! Each of them makes a numbered **request**. One **cycle** runs at a time, and serves all requests that were
 //! made before it began. A cycle waits until this node's dataset (`persistence::securing`) and its nodes.conf
 //! are on disk. At a primary it also waits for the replicas to secure theirs, because any of them may be
@@ -42,6 +45,10 @@ pub(crate) struct Securing {
     /// What the next cycle has to secure: the most that any request since the start of the last cycle asks
     /// for.
     next: Option<ToSecure>,
+    /// The next cycle has to save a snapshot.
+    needs_snapshot: bool,
+    /// The current batch of requests has a FLUSHALL whose reply has to wait for a snapshot.
+    pub has_flushed: bool,
     /// The link over which this replica's primary has sent the latest request for the next cycle.
     asked_over: Option<LinkId>,
     cycle: Option<Cycle>,
@@ -52,7 +59,10 @@ pub(crate) struct Securing {
 struct Cycle {
     /// The number of the latest request that this cycle serves.
     serves: u64,
-    what: ToSecure,
+    /// What the shard has to secure. `None` if the cycle only saves a snapshot.
+    what: Option<ToSecure>,
+    /// The goal of the snapshot that has to be saved. `None` once it is.
+    snapshot: Option<u64>,
     /// What the disk has to reach for the dataset. `None` once it has, or if the cycle needs no keys.
     dataset: Option<DiskGoal>,
     /// The generation of nodes.conf that has to be saved. `None` once it is.
@@ -66,7 +76,12 @@ struct Cycle {
 impl Securing {
     #[inline]
     pub fn is_busy(&self) -> bool {
-        self.next.is_some() || self.cycle.is_some()
+        self.next.is_some() || self.needs_snapshot || self.cycle.is_some()
+    }
+
+    #[inline]
+    pub fn awaits_snapshot(&self) -> bool {
+        self.cycle.as_ref().is_some_and(|cycle| cycle.snapshot.is_some())
     }
 }
 
@@ -92,6 +107,23 @@ impl Subsystems {
         engine.has_taken_moved_key = false;
         let request = self.request_securing(ToSecure::Keys);
         self.effects.gate.hold_until_secured(session, request);
+    }
+
+    /// Notes that FLUSHALL has been executed. A log keeps it as it keeps any write.
+    pub(super) fn note_flush(&mut self, engine: &Engine) {
+        let has_only_snapshots = !engine.config.appendonly && !engine.config.save.is_empty();
+        let is_of_client = !engine.data.loading && !self.replication.is_following();
+        self.securing.has_flushed |= has_only_snapshots && is_of_client;
+    }
+
+    /// Holds back the replies to a batch with FLUSHALL until a snapshot has replaced the one with the flushed keys.
+    #[cold]
+    pub(super) fn hold_until_saved(&mut self, session: &mut Session) {
+        self.securing.has_flushed = false;
+        self.securing.needs_snapshot = true;
+        self.securing.requested += 1;
+        self.due.mark(Phase::Persist);
+        self.effects.gate.hold_until_secured(session, self.securing.requested);
     }
 
     /// Handles a request to secure that this replica's primary has sent over `link`.
@@ -125,12 +157,17 @@ impl Subsystems {
 
     fn begin_cycle(&mut self, engine: &Engine) -> Option<Cycle> {
         // A suspended script has changed the dataset, and no log has its writes yet.
-        let what = self.securing.next.take_if(|_| !engine.scripts.is_suspended())?;
+        if !self.securing.is_busy() || engine.scripts.is_suspended() {
+            return None;
+        }
+        let what = self.securing.next.take();
         self.securing.began = engine.data.now.mono;
         Some(Cycle {
             serves: self.securing.requested,
             what,
-            dataset: (what == ToSecure::Keys).then(|| self.persistence.begin_securing()),
+            snapshot: std::mem::take(&mut self.securing.needs_snapshot)
+                .then(|| self.persistence.snapshot_goal()),
+            dataset: (what == Some(ToSecure::Keys)).then(|| self.persistence.begin_securing()),
             nodes_conf: self.cluster_state.protocol().and_then(|cluster| cluster.pending_save()),
             asked: None,
             answer: self.securing.asked_over.take().map(|link| (link, self.replication.offset())),
@@ -143,10 +180,19 @@ impl Subsystems {
         {
             cycle.dataset = None;
         }
+        if let Some(goal) = cycle.snapshot
+            && self.persistence.poll_snapshot(goal)?.is_ready()
+        {
+            cycle.snapshot = None;
+        }
         let cluster = self.cluster_state.protocol();
         cycle.nodes_conf.take_if(|generation| cluster.is_none_or(|it| !it.is_saving(*generation)));
         let have_replicas_secured = self.replication.is_following() || self.poll_replicas(engine, cycle);
-        if cycle.dataset.is_none() && cycle.nodes_conf.is_none() && have_replicas_secured {
+        if cycle.dataset.is_none()
+            && cycle.snapshot.is_none()
+            && cycle.nodes_conf.is_none()
+            && have_replicas_secured
+        {
             Poll::Ready(Ok(()))
         } else {
             Poll::Pending
@@ -156,6 +202,7 @@ impl Subsystems {
     /// Sends the replicas the request to secure, if it is due. Returns true when enough of them have
     /// answered.
     fn poll_replicas(&mut self, engine: &mut Engine, cycle: &mut Cycle) -> bool {
+        let Some(what) = cycle.what else { return true };
         let now = engine.data.now.mono;
         // No earlier answer of a replica may count before this cycle has asked.
         let awaited = cycle.asked.map_or(u64::MAX, |(offset, _)| offset);
@@ -173,7 +220,7 @@ impl Subsystems {
         let may_ask = !replicas.is_empty() && cycle.asked.is_none_or(|(_, at)| now >= at + ASK_PERIOD);
         if !is_done
             && may_ask
-            && let Some(offset) = self.replication.ask_to_secure(engine, &mut self.effects, cycle.what)
+            && let Some(offset) = self.replication.ask_to_secure(engine, &mut self.effects, what)
         {
             // The first offset stays the goal. If each repetition moved it, a slow replica might never reach
             // it.

@@ -47,6 +47,8 @@ enum Stage {
     LeavingPrimaryToOthers {
         deadline: Mono,
     },
+    /// The node waits until it knows that the files of its log still exist, or has written new ones.
+    CheckingLog,
     /// The node waits until its replicas have acknowledged everything, or until the deadline.
     WaitingForReplicas {
         deadline: Mono,
@@ -83,7 +85,8 @@ impl Shutdown {
             }
             // After the deadline, the cluster's own timeouts apply.
             Stage::FailingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
-            Stage::WaitingForBase
+            Stage::CheckingLog
+            | Stage::WaitingForBase
             | Stage::Saving
             | Stage::SyncingLog
             | Stage::WaitingForFirstShard
@@ -190,6 +193,15 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         }
         Stage::LeavingPrimaryToOthers { deadline } if subsystems.group_state.leads() && now < deadline => {}
         Stage::Asked | Stage::LeavingPrimaryToOthers { .. } => {
+            set_stage(subsystems, Stage::CheckingLog);
+            subsystems.persistence.log.check_names_now(&mut subsystems.effects, now);
+            advance(engine, subsystems);
+        }
+        Stage::CheckingLog if !options.force && subsystems.persistence.log.stays_lost() => {
+            refuse(engine, subsystems, "the append-only file was removed, and no new one can be written");
+        }
+        Stage::CheckingLog if !options.force && may_lack_log(subsystems) => {}
+        Stage::CheckingLog => {
             let timeout = if options.now { 0 } else { engine.config.shutdown_timeout_seconds };
             subsystems.replication.ask_replicas();
             let deadline = now + Nanos::from_secs(timeout);
@@ -294,6 +306,12 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
     if let Err(reason) = started {
         saved(engine, subsystems, Err(reason));
     }
+}
+
+/// Whether the files of the log in use are being checked, or are known to be gone.
+fn may_lack_log(subsystems: &Subsystems) -> bool {
+    let log = &subsystems.persistence.log;
+    log.is_published() && log.is_checking_names() || log.is_lost()
 }
 
 /// Whether the append-only file does not contain the dataset yet, but will.

@@ -209,10 +209,7 @@ impl Subsystems {
             return;
         }
         self.group_state.start(engine, &mut self.effects);
-        match self.given_part.take() {
-            Some(part) => self.start_with_part(engine, *part),
-            None => self.persistence.start_loading(engine, &mut self.effects),
-        }
+        self.persistence.start_survey(engine, &mut self.effects);
     }
 
     /// Continues the start once the dataset is loaded.
@@ -470,6 +467,13 @@ impl Subsystems {
     /// Continues whatever has waited for a load or a save.
     pub fn persistence_outcome(&mut self, engine: &mut Engine, outcome: Outcome) {
         match outcome {
+            Outcome::Surveyed(found) => match self.given_part.take() {
+                Some(part) => {
+                    self.persistence.replace_files(&engine.config, &found);
+                    self.start_with_part(engine, *part);
+                }
+                None => self.persistence.load_newest(engine, &mut self.effects, *found),
+            },
             Outcome::Loaded(_) if self.log_reload.is_some() => self.log_reloaded(engine),
             Outcome::Loaded(loaded) => {
                 self.replication.restore(engine, &mut self.effects, loaded.as_deref());

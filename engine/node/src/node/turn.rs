@@ -285,6 +285,9 @@ impl Subsystems {
         if let Some(session) = session.filter(|session| !session.is_replica()).filter(may_show_data) {
             if let Some((offset, position)) = written {
                 session.wrote(offset, position);
+                if self.securing.has_flushed {
+                    self.hold_until_saved(session);
+                }
             }
             self.effects.gate.hold(session, log, commit);
             if engine.has_taken_moved_key {
@@ -330,7 +333,7 @@ impl Subsystems {
         if self.persistence.wants_base(engine) {
             self.queue_for_cursor(CursorUser::Base);
         }
-        if self.persistence.wants_snapshot_for_imports(engine) {
+        if self.persistence.wants_snapshot_for_imports(engine) || self.securing.awaits_snapshot() {
             self.queue_for_cursor(CursorUser::Save);
         }
         if self.log_reload.is_some() {

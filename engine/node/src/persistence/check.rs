@@ -8,7 +8,7 @@ use squall_cluster::{Cluster, Options, SlotSet};
 use squall_group::Stored;
 use squall_replication::ReplId;
 use squall_store::access_clock::AccessClock;
-use squall_store::rdb::{LoadOptions, Loader, Loading, NO_DATASET_ID};
+use squall_store::rdb::{Aux, LoadOptions, Loader, Loading, NO_DATASET_ID};
 use squall_store::{Keyspace, Partitioning, Slot};
 
 use super::Mark;
@@ -252,13 +252,7 @@ impl BaseHeader {
             let created = leading_annotation(front, b"#CREATED:").and_then(parse_seconds).unwrap_or(0);
             return BaseHeader { created, position, id_without_offset, ..header };
         }
-        // The header precedes all keys, so it does not matter that those of other databases are refused.
-        let mut entries = Keyspace::new(1, 0, Partitioning::ByHash);
-        let mut loader = Loader::new(LOAD_OPTIONS);
-        let aux = match loader.feed(&mut BytesMut::from(front), &mut entries) {
-            Ok(Loading::Done(loaded)) => loaded.aux,
-            _ => loader.progress().aux.clone(),
-        };
+        let aux = aux_in(front);
         BaseHeader {
             is_beside_log: Mark::BesideLog.of(&aux).is_some(),
             abandoned_log: Mark::AfterLog.of(&aux).and_then(|sequence| sequence.parse().ok()),
@@ -285,8 +279,19 @@ impl BaseHeader {
     }
 }
 
+/// The auxiliary fields that lie within the first bytes of an RDB file.
+pub(super) fn aux_in(front: &[u8]) -> Aux {
+    // The header precedes all keys, so it does not matter that those of other databases are refused.
+    let mut entries = Keyspace::new(1, 0, Partitioning::ByHash);
+    let mut loader = Loader::new(LOAD_OPTIONS);
+    match loader.feed(&mut BytesMut::from(front), &mut entries) {
+        Ok(Loading::Done(loaded)) => loaded.aux,
+        _ => loader.progress().aux.clone(),
+    }
+}
+
 /// The value of the first annotation with this prefix, among those that precede the first command.
-fn leading_annotation<'a>(front: &'a [u8], prefix: &[u8]) -> Option<&'a [u8]> {
+pub(super) fn leading_annotation<'a>(front: &'a [u8], prefix: &[u8]) -> Option<&'a [u8]> {
     let mut annotations = front.split(|byte| *byte == b'\n').take_while(|line| line.starts_with(b"#"));
     annotations.find_map(|line| line.trim_ascii_end().strip_prefix(prefix))
 }

@@ -44,6 +44,9 @@ impl Persistence {
         fields.add("rdb_last_load_keys_expired", self.last_load_expired_keys);
         fields.add("rdb_last_load_keys_loaded", self.last_load_keys);
         fields.add("backup_in_progress", self.backup.is_in_progress());
+        if let Some(path) = self.log.not_loaded.as_ref().or(self.own_files.not_loaded.as_ref()) {
+            fields.add("squall_not_loaded_file", path.as_str());
+        }
         self.backup_status.info(engine, &mut fields);
         self.log.info(text, engine.data.now.mono);
         text.push_str("module_fork_in_progress:0\r\nmodule_fork_last_cow_size:0\r\n");

@@ -22,6 +22,8 @@ pub(crate) enum Mark {
     BesideLog,
     /// The server had switched off the append-only file whose first file has this sequence number.
     AfterLog,
+    /// The place of a snapshot or a base among the files of its directory (`order`).
+    Place,
 }
 
 impl Mark {
@@ -34,6 +36,7 @@ impl Mark {
             Mark::OpenLog => "open-log",
             Mark::BesideLog => "beside-log",
             Mark::AfterLog => "after-log",
+            Mark::Place => "place",
         }
     }
 

@@ -12,12 +12,12 @@
 //!
 //! # The normal course
 //!
-//! 1. A starting server loads the log if `appendonly` is on and a log exists, and otherwise the snapshot in
-//!    `dbfilename` (`load`).
+//! 1. A starting server looks at the log and at the snapshot in `dbfilename` (`survey`), and loads the one with
+//!    the newest data, whatever `appendonly` says (`order`, `start`, `load`).
 //! 2. The node passes the writes of each turn to [`Persistence::record`], and holds their replies until the
 //!    log has them.
 //! 3. A save point, a command or a rewrite of the log starts a save, which runs in slices while clients are
-//!    served (`save`).
+//!    served (`save`). It replaces no file that the server has neither loaded nor written (`own_files`).
 //!
 //! The keyspace has only one snapshot cursor, which saves share with full syncs. While it is in use, BGSAVE
 //! and BGREWRITEAOF are refused or scheduled, and replicas wait.
@@ -36,10 +36,14 @@ mod expired_keys;
 mod info;
 mod load;
 mod marks;
+mod order;
+mod own_files;
 mod save;
 mod securing;
 mod set_aside;
 mod snapshot_reader;
+mod start;
+mod survey;
 pub(crate) mod test_delays;
 
 use squall_clock::{Mono, UnixMs, soonest};
@@ -61,14 +65,20 @@ pub(crate) use info::IncomingSync;
 use load::Load;
 pub(crate) use load::NOTE_PERIOD;
 pub(crate) use marks::Mark;
+use order::LastSave;
+use own_files::OwnFiles;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};
 pub(crate) use securing::DiskGoal;
 use set_aside::SetAside;
+pub(crate) use survey::Findings;
+use survey::Survey;
 use test_delays::DelayedLoad;
 
 /// A result of disk work on which the node has to act.
 pub(crate) enum Outcome {
+    /// The start has looked at the files, and goes on with `load_newest` or `replace_files`.
+    Surveyed(Box<Findings>),
     /// The dataset is loaded. None if there was no file.
     Loaded(Option<Box<Loaded>>),
     /// The file exists and cannot be used. The reason has been logged.
@@ -87,6 +97,8 @@ pub(crate) struct Persistence {
     import_log: ImportLog,
     pub backup: Backup,
     pub backup_status: BackupStatus,
+    own_files: OwnFiles,
+    survey: Option<Survey>,
     log_loading: Option<Box<LogLoad>>,
     loading: Option<Load>,
     saving: Option<Save>,
@@ -116,14 +128,14 @@ pub(crate) struct Persistence {
     pub has_begun_loading: bool,
     /// The dataset has come from the append-only file.
     pub has_loaded_log: bool,
-    /// This process has loaded a snapshot, or saved one.
+    /// A restart would find data, because this process has loaded a snapshot or an unused log, or has saved a snapshot.
     has_snapshot: bool,
     /// A full sync has replaced the dataset, and no snapshot has been saved since.
     has_unsaved_dataset: bool,
     /// The latest save has begun after the latest sync.
     saves_current_dataset: bool,
-    /// `appendonly` was on when this process began.
-    has_started_with_log: bool,
+    /// The number of the latest snapshot to `dbfilename` that has ended, in the order of files.
+    last_ended_snapshot: u64,
     set_aside: Option<SetAside>,
 }
 
@@ -140,6 +152,8 @@ impl Persistence {
             import_log: ImportLog::new(engine),
             backup: Backup::new(&engine.config),
             backup_status: BackupStatus::default(),
+            own_files: OwnFiles::new(engine),
+            survey: None,
             log_loading: None,
             loading: None,
             saving: None,
@@ -161,25 +175,9 @@ impl Persistence {
             has_snapshot: false,
             has_unsaved_dataset: false,
             saves_current_dataset: false,
-            has_started_with_log: engine.config.appendonly,
+            last_ended_snapshot: 0,
             set_aside: None,
         }
-    }
-
-    pub fn start_loading(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        self.has_begun_loading = true;
-        if !engine.config.preload_file.is_empty() {
-            engine.data.loading = true;
-            self.loading_from = engine.data.now.mono;
-            self.log_loading = Some(Box::new(LogLoad::begin_preload(engine, effects)));
-            return;
-        }
-        if engine.config.appendonly {
-            return self.start_loading_log(engine, effects);
-        }
-        engine.data.loading = true;
-        self.loading_from = engine.data.now.mono;
-        self.loading = Some(Load::begin(engine, effects));
     }
 
     pub fn start_loading_log(&mut self, engine: &mut Engine, effects: &mut Effects) {
@@ -248,12 +246,19 @@ impl Persistence {
         if let Some(sequence) = self.log.abandoned_sequence() {
             Mark::AfterLog.put(&mut aux, &sequence.to_string());
         }
+        let place = self.own_files.next_snapshot(self.log.is_recording());
+        Mark::Place.put(&mut aux, &place.text());
         let target = SaveTarget {
             path: engine.config.dbfilename.clone(),
             as_commands: false,
             sync_often: engine.config.rdb_save_incremental_fsync,
         };
-        let save = Save::begin(engine, effects, &aux, purpose, target)?;
+        let mut save = Save::begin(engine, effects, &aux, purpose, target)?;
+        save.number = Some(place.number);
+        if self.log.has_files() {
+            let last = LastSave { series: place.series, number: place.number, second: aux.created_s };
+            save.note = Some((LastSave::path(&engine.config), last.text(&engine.config).into()));
+        }
         self.dirty_at_start = engine.data.dirty;
         self.saves_current_dataset = true;
         self.saving = Some(save);
@@ -313,7 +318,7 @@ impl Persistence {
         self.has_unsaved_dataset
             && !config.appendonly
             && (!config.save.is_empty()
-                || is_plain(engine) && self.has_snapshot
+                || is_plain(engine) && self.leaves_data()
                 || config.imitates_sync_file())
     }
 
@@ -416,6 +421,7 @@ impl Persistence {
         let written = result.as_ref().map(|()| save.written_bytes()).map_err(String::as_str);
         self.import_log.snapshot_ended(written, engine, effects);
         self.has_snapshot |= result.is_ok();
+        self.last_ended_snapshot = save.number.unwrap_or_default();
         self.last_save_ok = result.is_ok();
         self.failed_saves = if result.is_ok() { 0 } else { self.failed_saves + 1 };
         self.last_save_seconds = Some(engine.data.now.mono.since(save.started).as_secs());
@@ -457,6 +463,15 @@ impl Persistence {
         self.log.record(recorded, engine, saving, effects);
         self.import_log.record(recorded, effects, engine.data.now.mono);
         self.backup.record(recorded, effects);
+    }
+
+    /// Applies a new value of `appendonly`.
+    pub fn set_log_wanted(&mut self, is_wanted: bool, effects: &mut Effects) {
+        self.log.set_wanted(is_wanted, effects);
+        // A restart prefers the log to a snapshot that was saved beside it, so imported keys need a new snapshot.
+        if !is_wanted {
+            self.import_log.end(effects);
+        }
     }
 
     /// Notes in both logs that the replication offset has advanced without a logged write.
@@ -530,7 +545,11 @@ impl Persistence {
     /// Starts a rewrite that was scheduled, or that is due because of the file's size or an error.
     pub fn start_due_rewrite(&mut self, engine: &Engine, effects: &mut Effects) {
         let reading = self.log_loading.is_some() || self.loading.is_some();
-        if !reading && !self.is_saving() && self.log.wants_rewrite(&engine.config, engine.data.now.mono) {
+        if self.has_begun_loading
+            && !reading
+            && !self.is_saving()
+            && self.log.wants_rewrite(&engine.config, engine.data.now.mono)
+        {
             self.log.begin_rewrite(&engine.config, effects, engine.data.now.mono);
         }
     }
@@ -556,6 +575,9 @@ impl Persistence {
         let (purpose, target) = if self.log.wants_cursor() {
             // The field tells a reader that this server wrote the commands after the base.
             aux.dataset_id.get_or_insert_with(|| NO_DATASET_ID.to_owned());
+            Mark::Place.put(&mut aux, &self.own_files.next_base(self.log.is_recording()).text());
+            // A restart will prefer this base to the last snapshot, and so will not read its import log.
+            self.import_log.end(effects);
             (SaveFor::LogBase, self.log.switch(&engine.config, Stamp::of(engine), engine.data.now.mono))
         } else {
             // A restored dataset begins a history of its own.
@@ -584,6 +606,10 @@ impl Persistence {
         let saving = self.is_saving();
         self.log.flush(&engine.config, saving, effects, engine.data.now.mono);
         self.log.publish_saved_base(effects);
+        // A load may still move the log's files.
+        if self.log_loading.is_none() {
+            self.log.check_names(effects, engine.data.now.mono);
+        }
         self.log.report_unlogged(engine);
         engine.data.observer.unwritten.set_enabled(self.log.is_recording());
         self.report_written(engine, effects);
@@ -624,6 +650,15 @@ impl Persistence {
         effects: &mut Effects,
         done: DiskDone,
     ) -> Option<Outcome> {
+        if let Some(survey) = self.survey.as_mut().filter(|survey| survey.owns(done.ticket)) {
+            let result = survey.advance(&engine.config, effects, done)?;
+            let found = self.survey.take()?.found;
+            if let Err(reason) = result {
+                effects.fatal(format!("{reason}. The files are left as they are. Exiting."));
+                return Some(Outcome::LoadFailed);
+            }
+            return Some(Outcome::Surveyed(Box::new(found)));
+        }
         if let Some(mut load) = self.log_loading.take_if(|load| load.owns(done.ticket)) {
             let step = load.advance(engine, &mut self.log, effects, done);
             return self.log_load_advanced(engine, effects, load, step);
@@ -663,13 +698,20 @@ impl Persistence {
                     engine.latency_monitor.record_delay(event, now.since(began), &engine.data);
                 }
             }
-            if let Err(reason) = self.log.disk_done(&engine.config, saving, effects, done, now) {
+            if let Err(reason) = self.log.disk_done(&engine.config, saving, effects, done, engine.data.now) {
                 effects.fatal(reason);
+            }
+            // The log gives up its rewrite when it loses its files.
+            if self.saving.as_ref().is_some_and(|save| save.purpose == SaveFor::LogBase)
+                && self.log.is_lost()
+                && !self.log.is_rewriting()
+            {
+                self.abort_snapshot(engine, effects);
             }
             return None;
         }
         let save = self.saving.as_mut().filter(|save| save.owns(done.ticket))?;
-        let result = save.advance(engine, effects, done)?;
+        let result = save.advance(engine, &mut self.own_files, effects, done)?;
         let save = self.saving.take().expect("looked at a line above");
         self.finish_saving(engine, effects, save, result)
     }

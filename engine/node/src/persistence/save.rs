@@ -1,7 +1,12 @@
 //! Saves one snapshot. The snapshot is written to a temporary file in slices and synced. Then the file is
 //! renamed over the target, and the directory is synced. A failed save therefore never damages the old file.
+//!
+//! A save to `dbfilename` first sets aside a file that this server has neither loaded nor written.
+
+use std::io::ErrorKind;
 
 use bytes::Bytes;
+use squall_base::FileIdentity;
 use squall_clock::Mono;
 use squall_commands::config::Config;
 use squall_commands::{Engine, ReplyTicket};
@@ -9,9 +14,12 @@ use squall_store::SnapshotState;
 use squall_store::rdb::Aux;
 
 use super::aof::CommandEncoder;
+use super::own_files::{OwnFiles, not_loaded_name};
 use super::test_delays;
 use crate::atomic_file::directory_of;
-use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects, FileId, OpenFor};
+use crate::effect::{
+    DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
+};
 use crate::slice;
 use crate::snapshot::{self, UNWRITTEN_BYTES_MAX};
 
@@ -48,6 +56,10 @@ pub(crate) struct SaveTarget {
 pub(crate) struct Save {
     pub purpose: SaveFor,
     pub started: Mono,
+    /// The number of a snapshot to `dbfilename` in the order of files.
+    pub number: Option<u64>,
+    /// The path and the content of a note that is written once the snapshot is durable.
+    pub note: Option<(String, Bytes)>,
     /// The number of keys at the start of the save, for `rdb-key-save-delay`.
     keys: u64,
     file: FileId,
@@ -71,8 +83,14 @@ enum Stage {
     /// The cursor has reached the end. The last appends are under way.
     Draining,
     Syncing,
+    IdentifyingNew,
+    /// The target is identified. The value is the identity of the new file.
+    IdentifyingOld(FileIdentity),
+    /// The target is renamed to this path.
+    SettingAside(String),
     Renaming,
     SyncingDirectory,
+    Noting,
     /// The temporary file of a failed save is being removed.
     Failed(String),
 }
@@ -103,6 +121,8 @@ impl Save {
         };
         let mut save = Save {
             purpose,
+            number: None,
+            note: None,
             started: engine.data.now.mono,
             keys: engine.data.keyspace.len() as u64,
             file,
@@ -160,6 +180,7 @@ impl Save {
     pub fn advance(
         &mut self,
         engine: &mut Engine,
+        own_files: &mut OwnFiles,
         effects: &mut Effects,
         done: DiskDone,
     ) -> Option<Result<(), String>> {
@@ -168,8 +189,36 @@ impl Save {
             self.unsynced_bytes += written;
         }
         self.syncing.take_if(|ticket| *ticket == done.ticket);
+        match (&self.stage, &done.result) {
+            (Stage::IdentifyingNew, Ok(DiskResult::Identity(new))) => {
+                self.stage = Stage::IdentifyingOld(*new);
+                self.request(effects, DiskOp::Identify { path: self.target.clone() }, 0);
+            }
+            (&Stage::IdentifyingOld(new), Ok(DiskResult::Identity(old))) => {
+                let is_own = own_files.has_snapshot(&self.target, *old);
+                own_files.add_snapshot(&self.target, new, Some(*old));
+                if !is_own {
+                    let to = not_loaded_name(engine.data.now, "rdb");
+                    self.stage = Stage::SettingAside(to.clone());
+                    self.request(effects, DiskOp::Rename { from: self.target.clone(), to }, 0);
+                }
+            }
+            (&Stage::IdentifyingOld(new), Err(error)) if error.kind == ErrorKind::NotFound => {
+                own_files.add_snapshot(&self.target, new, None);
+                return self.step(effects);
+            }
+            (Stage::SettingAside(path), Ok(_)) => {
+                let name = &self.target;
+                effects.warning(format!(
+                    "This server has neither loaded nor written '{name}', so that file is kept as '{path}'. To load \
+                     a snapshot, put it in place while the server is stopped"
+                ));
+                own_files.not_loaded = Some(path.clone());
+            }
+            _ => {}
+        }
         if let Err(error) = done.result
-            && !matches!(self.stage, Stage::Failed(_))
+            && !matches!(self.stage, Stage::Failed(_) | Stage::Noting)
         {
             // In later stages this save has released the snapshot cursor, which may have another user by now.
             if self.stage == Stage::Writing {
@@ -205,7 +254,11 @@ impl Save {
         let (stage, op) = match &self.stage {
             Stage::Writing => return None,
             Stage::Draining => (Stage::Syncing, DiskOp::Sync { file: self.file }),
-            Stage::Syncing => {
+            Stage::Syncing if self.number.is_some() => {
+                (Stage::IdentifyingNew, DiskOp::Identify { path: self.temporary.clone() })
+            }
+            Stage::IdentifyingNew => unreachable!("the identity is followed by that of the target"),
+            Stage::Syncing | Stage::IdentifyingOld(_) | Stage::SettingAside(_) => {
                 let from = self.temporary.clone();
                 let to = self.target.clone();
                 (Stage::Renaming, DiskOp::Rename { from, to })
@@ -216,8 +269,13 @@ impl Save {
             }
             Stage::SyncingDirectory => {
                 effects.disk(DiskOwner::Snapshot, DiskQueue::Snapshot, DiskOp::Close { file: self.file });
-                return Some(Ok(()));
+                let Some((path, data)) = self.note.take() else { return Some(Ok(())) };
+                let file = effects.next_file();
+                self.request(effects, DiskOp::Open { file, path, mode: OpenFor::Replacing }, 0);
+                self.request(effects, DiskOp::Append { file, data }, 0);
+                (Stage::Noting, DiskOp::Close { file })
             }
+            Stage::Noting => return Some(Ok(())),
             Stage::Failed(reason) => return Some(Err(reason.clone())),
         };
         self.stage = stage;

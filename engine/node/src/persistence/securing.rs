@@ -23,7 +23,26 @@ impl Persistence {
 
     /// Whether a restart may find a snapshot. Even a node without save points has one after SAVE.
     fn keeps_snapshots(&self, engine: &Engine) -> bool {
-        !engine.config.save.is_empty() || self.has_snapshot
+        !engine.config.save.is_empty() || self.leaves_data()
+    }
+
+    /// Whether a restart would find data even without `appendonly` and save points. Only a snapshot can replace it.
+    pub(super) fn leaves_data(&self) -> bool {
+        self.has_snapshot || self.log.has_files()
+    }
+
+    /// The number that any snapshot exceeds which begins from now on.
+    pub fn snapshot_goal(&self) -> u64 {
+        self.own_files.last_number()
+    }
+
+    /// Polls whether a snapshot has been saved since `snapshot_goal` returned `goal`, and asks for one if need be.
+    pub fn poll_snapshot(&mut self, goal: u64) -> Poll<Result<(), String>> {
+        if self.last_ended_snapshot > goal {
+            return progress(self.last_save_ok, Some("the snapshot cannot be saved"));
+        }
+        self.scheduled |= self.saving.as_ref().and_then(|save| save.number) <= Some(goal);
+        Poll::Pending
     }
 
     /// Begins to secure all writes that have been recorded.
@@ -37,12 +56,7 @@ impl Persistence {
     pub fn poll_securing(&mut self, engine: &Engine, goal: DiskGoal) -> Poll<Result<(), String>> {
         let config = &engine.config;
         let now = engine.data.now.mono;
-        // A log that was switched on at run time is not enough:
-        // 1. CONFIG SET turns `appendonly` on, but the configuration file still has it off.
-        // 2. The node logs imported keys, and their source deletes them.
-        // 3. The node restarts, ignores the log, and loads a snapshot that lacks the keys.
-        let may_load_snapshot =
-            !(config.appendonly && self.has_started_with_log) && self.keeps_snapshots(engine);
+        let may_load_snapshot = !config.appendonly && self.keeps_snapshots(engine);
         let in_log = if config.appendonly {
             let no_base = self.log.has_failed_to_begin().then_some("the append-only file cannot be created");
             progress(self.log.durable() >= Some(goal.log), self.log.write_error().or(no_base))?

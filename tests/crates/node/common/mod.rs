@@ -24,7 +24,9 @@ pub struct MemoryDisk {
     /// The inodes of the files that a node has created. A file that a test has put into `files` has the inode 0.
     pub inodes: BTreeMap<String, u64>,
     open: BTreeMap<FileId, String>,
-    /// Names of the operations so far.
+    /// Takes the appends to open files that have been removed.
+    unnamed: Vec<u8>,
+    /// Names of the operations so far, except for `Identify`.
     pub log: Vec<String>,
     /// The operation with this number (counted from zero) fails.
     pub fail_at: Option<usize>,
@@ -356,6 +358,10 @@ impl World {
 
 impl MemoryDisk {
     pub fn perform(&mut self, op: DiskOp) -> Result<DiskResult, DiskError> {
+        // A log's names are checked each second, which would shift the numbers of all other operations.
+        if matches!(op, DiskOp::Identify { .. }) {
+            return self.carry_out(op);
+        }
         let number = self.log.len();
         self.log.push(name_of(&op));
         if self.fail_at == Some(number) {
@@ -437,7 +443,7 @@ impl MemoryDisk {
 
     fn file(&mut self, file: FileId) -> &mut Vec<u8> {
         let path = self.open.get(&file).expect("the file is open");
-        self.files.get_mut(path).expect("an open file exists")
+        self.files.get_mut(path).unwrap_or(&mut self.unnamed)
     }
 }
 

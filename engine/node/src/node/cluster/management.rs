@@ -89,7 +89,7 @@ impl Subsystems {
                 self.group_state = GroupPart::Absent;
             }
         }
-        self.persistence.start_loading(engine, &mut self.effects);
+        self.persistence.start_survey(engine, &mut self.effects);
     }
 
     fn set_group_members(&mut self, engine: &mut Engine, members: Vec<Address>) {

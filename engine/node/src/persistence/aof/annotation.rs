@@ -1,5 +1,5 @@
 //! Annotations: the lines of the log that are not commands. Redis skips every line that begins with `#`, so
-//! it can still load a log that has them. This server writes eleven kinds:
+//! it can still load a log that has them. This server writes twelve kinds:
 //!
 //! ```text
 //! #TS:1700000000                     Redis's own: what follows was written in this second
@@ -7,7 +7,8 @@
 //! #ROLE:<primary or replica>         after the first #TS of a run: the server's role during that run
 //! #ENDED:1700000000                  the last line of a log that the server gave up in this second
 //! #LINEAGE:<40 hex digits, or ->     at the front of a base that is no RDB file: which dataset it is
-//! #CREATED:1700000000                after #LINEAGE: the second in which that base was begun. Only backups read it
+//! #CREATED:1700000000                after #LINEAGE: the second in which that base was begun
+//! #PLACE:<numbers>                   after #CREATED: the place of that base among the files of its directory
 //! #RECORD:<text>                     a piece of a consensus group's record; an empty piece ends the record
 //! #IDS:<text>                        a piece of a plain server's lineage, which ends in the same way
 //! #SYNCED:<16 hex digits>            a frame begins; the file's durable length when it was written
@@ -140,6 +141,10 @@ pub(crate) fn put_dataset_id(log: &mut BytesMut, dataset_id: &str) {
 
 pub(crate) fn put_created(log: &mut BytesMut, unix_seconds: u64) {
     log.extend_from_slice(format!("#CREATED:{unix_seconds}\r\n").as_bytes());
+}
+
+pub(crate) fn put_place(log: &mut BytesMut, place: &str) {
+    log.extend_from_slice(format!("#PLACE:{place}\r\n").as_bytes());
 }
 
 pub(crate) fn put_history(log: &mut BytesMut, id: Option<ReplId>) {

@@ -127,6 +127,7 @@ impl AppendLog {
             .map(|path| effects.disk(DiskOwner::AppendLog, DiskQueue::Meta, DiskOp::Remove { path }))
             .collect();
         self.cleanup = Some(Cleanup { removals, forgetting: None });
+        self.expect_own_manifest();
     }
 }
 

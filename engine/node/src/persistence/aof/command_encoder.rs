@@ -8,7 +8,9 @@ use squall_store::Keyspace;
 use squall_store::access_clock::AccessClock;
 use squall_store::rdb::{Attachments, Aux, LoadOptions, Loader, Loading, RdbError, ReplicationAux};
 
-use super::annotation::{begin_frame, end_frame, put_created, put_dataset_id, put_history, put_lineage};
+use super::annotation::{
+    begin_frame, end_frame, put_created, put_dataset_id, put_history, put_lineage, put_place,
+};
 use crate::key_copy::{Form, put_entry};
 use crate::persistence::Mark;
 
@@ -37,6 +39,9 @@ impl CommandEncoder {
         if let Some(dataset_id) = aux.dataset_id.as_deref() {
             put_dataset_id(&mut commands, dataset_id);
             put_created(&mut commands, aux.created_s);
+        }
+        if let Some(place) = Mark::Place.of(aux) {
+            put_place(&mut commands, place);
         }
         if let Some(history) = Mark::History.of(aux) {
             put_position(history, None, &mut commands);

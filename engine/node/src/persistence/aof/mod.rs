@@ -12,7 +12,8 @@
 //! - A **frame** is a run of commands with one checksum (`annotation`, `scanner`).
 //! - The log is **published** when the manifest on disk names its files, so that a restart would load it.
 //!   Only then is `appendfsync` in force.
-//! - The log is **distrusted** from a failed sync until it has a new base (`unsynced_note`).
+//! - The log is **distrusted** from a failed sync (`unsynced_note`) or the loss of a file (`name_check`) until it
+//!   has a new base.
 //!
 //! # The normal course
 //!
@@ -27,18 +28,20 @@
 //! For backups, `time_notes` records when commands were written, `reader` finds where to cut a log, and
 //! `flushes` finds the flushes that a restore can undo.
 //! `import_log` is the short-lived log of a node that has only snapshots, while keys move to it. `first_log`
-//! creates the files that replace those of shards.
+//! creates the files that replace those of shards. `earlier_log` keeps a log that this process has not loaded.
 
 mod annotation;
 mod cleanup;
 mod command_encoder;
 mod disk_wait;
+mod earlier_log;
 mod first_log;
 pub(super) mod flushes;
 mod import_log;
 mod info;
 mod load;
 pub(super) mod manifest;
+mod name_check;
 pub(super) mod reader;
 mod recorded;
 mod replay;
@@ -49,15 +52,13 @@ mod unlogged;
 mod unsynced_note;
 mod writer;
 
-use std::io::ErrorKind;
-
-use squall_clock::Mono;
+use squall_clock::{Mono, Now};
 use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
 use squall_replication::Position;
 
-use crate::atomic_file::{AtomicWrite, FileRead};
-use crate::effect::{DiskDone, DiskOwner, DiskQueue, DiskTicket, Effects, FileId};
+use crate::atomic_file::{AtomicWrite, FileWork};
+use crate::effect::{DiskDone, DiskOwner, DiskTicket, Effects, FileId};
 use crate::group::position_file::Extent;
 use crate::persistence::save::SaveTarget;
 use crate::probes::Probe;
@@ -69,6 +70,7 @@ pub(crate) use import_log::{ImportLog, LogName};
 pub(crate) use load::{LoadStep, LogLoad, LogLoaded, Replayed};
 use manifest::LogFile;
 pub(crate) use manifest::Manifest;
+use name_check::NameCheck;
 pub(crate) use recorded::Recorded;
 use recorded::SyncPolicy;
 use rewrite::{Kind, Rewrite, Step};
@@ -85,10 +87,13 @@ pub(crate) struct AppendLog {
     names: FileNames,
     /// The manifest as it is on disk.
     manifest: Manifest,
-    /// The running read of an earlier process's manifest. A server that did not load the log has to read it
-    /// before a rewrite, or it could reuse the name of a file that the manifest still needs.
-    reading: Option<FileRead>,
+    /// The search for a log that this process has not loaded. It precedes the first rewrite, which could otherwise
+    /// overwrite that log's files.
+    earlier_log: Option<FileWork>,
     manifest_known: bool,
+    /// The manifest of the latest such log, once it has been set aside.
+    pub not_loaded: Option<String>,
+    name_check: NameCheck,
     writer: Option<Writer>,
     /// The position at which the next writer starts, so that positions never go back.
     last_end: LogPosition,
@@ -150,7 +155,9 @@ impl AppendLog {
             unsynced_note: UnsyncedNote::of(&names),
             names,
             manifest: Manifest::default(),
-            reading: None,
+            earlier_log: None,
+            not_loaded: None,
+            name_check: NameCheck::default(),
             manifest_known: false,
             writer: None,
             last_end: LogPosition::default(),
@@ -276,6 +283,11 @@ impl AppendLog {
     /// off now.
     pub fn abandoned_sequence(&self) -> Option<u64> {
         self.manifest.files().next().filter(|_| !self.wanted).map(|file| file.sequence)
+    }
+
+    /// Whether a restart would find a log that this process has loaded or written.
+    pub fn has_files(&self) -> bool {
+        self.manifest.files().next().is_some()
     }
 
     /// Whether there are files to read, or will be when the current work is done.
@@ -467,10 +479,7 @@ impl AppendLog {
         if !self.manifest_known {
             // The rewrite starts when the manifest has been read.
             self.scheduled = true;
-            let path = self.names.manifest();
-            self.reading.get_or_insert_with(|| {
-                FileRead::begin(effects, DiskOwner::AppendLog, DiskQueue::Meta, &path)
-            });
+            self.look_for_earlier_log(effects);
             return;
         }
         self.stats.last_attempt = Some(now);
@@ -479,7 +488,7 @@ impl AppendLog {
 
     /// Whether a rewrite is running, or the files that it replaced are being removed.
     pub fn is_busy(&self) -> bool {
-        self.rewrite.is_some() || self.cleanup.is_some() || self.reading.is_some()
+        self.rewrite.is_some() || self.cleanup.is_some() || self.earlier_log.is_some()
     }
 
     pub fn is_rewriting(&self) -> bool {
@@ -564,6 +573,7 @@ impl AppendLog {
     fn published(&mut self, effects: &mut Effects, now: Mono) {
         self.end_rewrite(true, now);
         self.rewrite = None;
+        self.name_check.is_lost = false;
         effects.probe(Probe::LogRewritten);
         effects.notice(if self.published {
             "Background AOF rewrite finished successfully"
@@ -594,7 +604,8 @@ impl AppendLog {
     pub fn owns(&self, ticket: DiskTicket) -> bool {
         self.writer.as_ref().is_some_and(|writer| writer.owns(ticket))
             || self.rewrite.as_ref().is_some_and(|rewrite| rewrite.owns(ticket))
-            || self.reading.as_ref().is_some_and(|reading| reading.owns(ticket))
+            || self.earlier_log.as_ref().is_some_and(|work| work.owns(ticket))
+            || self.name_check.owns(ticket)
             || self.cleanup.as_ref().is_some_and(|cleanup| cleanup.owns(ticket))
             || self.unsynced_note.owns(ticket)
     }
@@ -612,8 +623,9 @@ impl AppendLog {
         saving: bool,
         effects: &mut Effects,
         done: DiskDone,
-        now: Mono,
+        clocks: Now,
     ) -> Result<(), String> {
+        let now = clocks.mono;
         if let Some(reason) = self.unsynced_note.done(done.ticket) {
             return Err(reason);
         }
@@ -622,8 +634,10 @@ impl AppendLog {
             let verdict = writer.disk_done(policy(config, saving), effects, done, now);
             return if is_failed_sync { self.sync_failed(verdict, effects) } else { verdict };
         }
-        if self.reading.is_some() {
-            self.manifest_read(effects, done, now);
+        if self.name_check.owns(done.ticket) {
+            self.name_checked(effects, done);
+        } else if self.earlier_log.is_some() {
+            self.earlier_log_disk_done(effects, done, clocks);
         } else if let Some(cleanup) = &mut self.cleanup {
             if cleanup.advance(&self.names, &mut self.manifest, effects, done) {
                 self.cleanup = None;
@@ -635,6 +649,7 @@ impl AppendLog {
                 Step::Failed(reason) => self.rewrite_failed(&reason, effects, now),
             }
         }
+        self.expect_own_manifest();
         Ok(())
     }
 
@@ -647,30 +662,11 @@ impl AppendLog {
         }
     }
 
-    fn manifest_read(&mut self, effects: &mut Effects, done: DiskDone, now: Mono) {
-        let reading = self.reading.as_mut().expect("looked at by the caller");
-        let Some(result) = reading.advance(effects, done) else { return };
-        self.reading = None;
-        let path = self.names.manifest();
-        let manifest = match result {
-            Ok(text) => Manifest::parse(&text).map_err(|error| error.to_string()),
-            Err(error) if error.kind == ErrorKind::NotFound => Ok(Manifest::default()),
-            Err(error) => Err(error.message),
-        };
-        match manifest {
-            Ok(manifest) => {
-                // The previous process may have left a note about these files.
-                self.unsynced_note.may_be_there |= manifest.files().count() > 0;
-                self.take_manifest(manifest);
-            }
-            Err(reason) => {
-                effects.warning(format!("Can't use the manifest {path}: {reason}. It is left as it is."));
-                self.scheduled = false;
-                self.failed_to_begin = self.is_beginning();
-                self.stats.last_rewrite_ok = false;
-                self.stats.last_attempt = Some(now);
-            }
-        }
+    /// Takes over a log that is not continued, so that the next rewrite replaces its files.
+    pub fn take_over(&mut self, manifest: Manifest) {
+        // The previous process may have left a note about these files.
+        self.unsynced_note.may_be_there = true;
+        self.take_manifest(manifest);
     }
 
     fn take_manifest(&mut self, manifest: Manifest) {

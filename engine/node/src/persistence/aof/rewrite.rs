@@ -33,8 +33,8 @@ pub(super) enum Kind {
     Continuing,
     /// There is no log, or only one of another dataset.
     Beginning,
-    /// The log is in use, but a sync has failed. Writes are refused, and the new increment must not continue
-    /// the old files, which may have lost data.
+    /// The log is in use, but a sync has failed or a file is gone. Writes are refused, and the new increment must
+    /// not continue the old files, which may have lost data.
     Renewing,
     /// BGREWRITEAOF runs while `appendonly` is off, so only a base is written.
     RewriteOnly,
@@ -85,7 +85,7 @@ impl Rewrite {
     ) -> Rewrite {
         let as_commands = !config.aof_use_rdb_preamble;
         let mut rest = VecDeque::new();
-        if matches!(kind, Kind::Beginning | Kind::RewriteOnly) {
+        if kind != Kind::Continuing {
             rest.push_back(DiskOp::CreateDir { path: names.directory.clone() });
             rest.push_back(DiskOp::SyncDir { path: ".".to_owned() });
         }
@@ -138,6 +138,10 @@ impl Rewrite {
     /// Whether creating the first files may still fail.
     pub fn is_preparing(&self) -> bool {
         matches!(self.stage, Stage::Preparing { .. })
+    }
+
+    pub fn is_writing_manifest(&self) -> bool {
+        matches!(self.stage, Stage::Naming(..) | Stage::Publishing(..))
     }
 
     pub fn is_settling(&self) -> bool {
@@ -263,6 +267,7 @@ impl AppendLog {
             rewrite.history_bytes_max = 0;
         }
         rewrite.publish(&self.names, &self.manifest, &self.increment_sizes, effects);
+        self.expect_own_manifest();
     }
 
     /// Ends a rewrite that has failed or is no longer wanted.

@@ -147,14 +147,15 @@ impl Writer {
         }
     }
 
-    /// Treats the durable length of the file as unknown, because a sync has failed in an earlier process or
-    /// during the load.
+    /// Lets nothing more count as durable, because the files have lost their names, or because a sync has failed in
+    /// an earlier process or during the load.
     pub fn distrust(&mut self, reason: &str) {
-        let durable = self.synced;
+        let durable = self.durable();
+        let position = self.durable_position();
         let last = self.last();
         last.durable_bytes = 0;
         let file = last.file;
-        self.failed_sync = Some(FailedSync { file, reason: reason.to_owned(), durable, position: None });
+        self.failed_sync = Some(FailedSync { file, reason: reason.to_owned(), durable, position });
     }
 
     /// The path and the size of the last file.

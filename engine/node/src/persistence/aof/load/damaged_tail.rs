@@ -10,6 +10,9 @@
 //! transaction and zeros are cut off. Other bytes are cut off if they are at most
 //! `aof-load-corrupt-tail-max-size` and no complete command follows them. Nothing is cut off if another file
 //! with content follows.
+//!
+//! A file that something else has shortened looks the same, and its last frame may hold many acknowledged writes. So
+//! the bytes that are cut off are kept in a file beside it.
 
 use super::super::scanner::{begins_with_whole_frame, holds_whole_command, last_synced_bytes};
 use super::*;
@@ -30,6 +33,27 @@ pub(super) struct TailCheck {
 impl TailCheck {
     pub fn owns(&self, ticket: DiskTicket) -> bool {
         self.ticket == ticket
+    }
+}
+
+/// A cut that waits for the copy of the bytes that it removes.
+pub(super) struct Cut {
+    len: u64,
+    then: Then,
+    stage: CutStage,
+}
+
+enum CutStage {
+    Reading(DiskTicket),
+    Writing(AtomicWrite),
+}
+
+impl Cut {
+    pub fn owns(&self, own: DiskTicket) -> bool {
+        match &self.stage {
+            CutStage::Reading(ticket) => *ticket == own,
+            CutStage::Writing(copy) => copy.owns(own),
+        }
     }
 }
 
@@ -168,13 +192,56 @@ impl LogLoad {
         self.sources[self.current + 1..].iter().all(|source| source.size_bytes == 0)
     }
 
+    /// Begins to remove all that follows the first `len` bytes of the current file.
+    fn cut(&mut self, effects: &mut Effects, len: u64, then: Then) -> Option<LogLoaded> {
+        effects.probe(Probe::LogTailCut);
+        let Source { file, size_bytes, .. } = self.sources[self.current];
+        if self.origin == Origin::Unused {
+            self.readable = Some((self.current, len));
+            self.take_steps(effects, [DiskOp::Close { file }], then);
+            return None;
+        }
+        let read = DiskOp::Read { file, offset: len, len: size_bytes.saturating_sub(len) as usize };
+        let stage = CutStage::Reading(effects.disk(DiskOwner::LogLoad, DiskQueue::Load, read));
+        self.stage = Stage::Keeping(Cut { len, then, stage });
+        None
+    }
+
+    pub(super) fn keep_more(&mut self, effects: &mut Effects, mut cut: Cut, done: DiskDone) {
+        let path = format!("{}.cut-at-{}", self.sources[self.current].path, cut.len);
+        let result = match &mut cut.stage {
+            CutStage::Reading(_) => match done.result {
+                Ok(DiskResult::Bytes(tail)) if tail.iter().any(|byte| *byte != 0) => {
+                    effects.notice(format!("What is cut off is kept in {path}"));
+                    cut.stage = CutStage::Writing(AtomicWrite::begin(
+                        effects,
+                        DiskOwner::LogLoad,
+                        path.clone(),
+                        tail,
+                    ));
+                    None
+                }
+                result => Some(result.map(drop)),
+            },
+            CutStage::Writing(copy) => copy.advance(effects, done),
+        };
+        let Some(result) = result else {
+            self.stage = Stage::Keeping(cut);
+            return;
+        };
+        // A full disk is a common cause of a torn end, and the server has to start on it.
+        if let Err(error) = result {
+            effects.warning(format!("Can't write {path}: {}", error.message));
+        }
+        self.truncate(effects, cut.len, cut.then);
+    }
+
     /// Truncates the current file to `len` bytes. Merely skipping the torn end would not be enough:
     ///
     /// 1. The loader skips half a command at the end of the file.
     /// 2. The server appends new writes behind it.
     /// 3. The next load finds damage in the middle of the file.
-    fn cut(&mut self, effects: &mut Effects, len: u64, then: Then) -> Option<LogLoaded> {
-        effects.probe(Probe::LogTailCut);
+    fn truncate(&mut self, effects: &mut Effects, len: u64, then: Then) {
         let source = &mut self.sources[self.current];
         source.size_bytes = len;
         effects.disk(DiskOwner::LogLoad, DiskQueue::Load, DiskOp::Close { file: source.file });
@@ -188,7 +255,6 @@ impl LogLoad {
         ];
         self.offset = len;
         self.take_steps(effects, steps, then);
-        None
     }
 }
 

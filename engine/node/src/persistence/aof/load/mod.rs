@@ -17,7 +17,7 @@
 //! 5. It opens the last increment, in which the log continues (`resume`).
 //!
 //! If the files cannot be read, the process exits and leaves them unchanged. The exception is a torn end,
-//! which is cut off (`damaged_tail`).
+//! which is moved to a file of its own (`damaged_tail`).
 
 mod damaged_tail;
 mod other_files;
@@ -43,7 +43,7 @@ use crate::effect::{
 };
 use crate::persistence::load::NOTE_PERIOD;
 use crate::probes::Probe;
-use damaged_tail::TailCheck;
+use damaged_tail::{Cut, TailCheck};
 
 /// A running load of the append-only file, or of other files in its format.
 pub(crate) struct LogLoad {
@@ -54,6 +54,8 @@ pub(crate) struct LogLoad {
     stage: Stage,
     manifest: Manifest,
     sources: Vec<Source>,
+    /// The source at whose torn end a load stops that must not cut it, and the length before that end.
+    readable: Option<(usize, u64)>,
     /// The index of the source that is being measured or read.
     current: usize,
     /// The offset of the next read in the current source.
@@ -72,6 +74,8 @@ enum Origin {
     AppendOnlyFile,
     /// The files of `preload-file`, which must not be changed.
     Preload,
+    /// The append-only file of a server with `appendonly no`. It is not changed either.
+    Unused,
     /// A snapshot, and the import log that begins with this file.
     ImportLog(LogName),
 }
@@ -122,6 +126,8 @@ enum Stage {
     },
     /// The file is damaged. Its rest is read, to see whether it is a torn end.
     Judging(TailCheck),
+    /// The torn end is copied to a file of its own, before it is cut off.
+    Keeping(Cut),
     /// Looks for the note that a sync has failed in an earlier process.
     Asking {
         ticket: DiskTicket,
@@ -187,6 +193,7 @@ impl LogLoad {
             stage: Stage::Over,
             manifest: Manifest::default(),
             sources: Vec::new(),
+            readable: None,
             current: 0,
             offset: 0,
             input: BytesMut::new(),
@@ -208,6 +215,7 @@ impl LogLoad {
             | Stage::Asking { ticket, .. }
             | Stage::Reading { ticket } => *ticket == own,
             Stage::Judging(judging) => judging.owns(own),
+            Stage::Keeping(cut) => cut.owns(own),
             Stage::Over => false,
         }
     }
@@ -287,6 +295,7 @@ impl LogLoad {
             }
             Stage::Reading { .. } => unreachable!("`advance` has taken what was read"),
             Stage::Judging(judging) => return self.judge_more(effects, judging, done.result),
+            Stage::Keeping(cut) => self.keep_more(effects, cut, done),
             Stage::Asking { file, .. } => {
                 // Any other error counts as a note that exists. At worst, that causes a needless rewrite.
                 let is_missing = done.result.is_err_and(|error| error.kind == ErrorKind::NotFound);
@@ -403,6 +412,12 @@ impl LogLoad {
         let file = self.sources[self.current].file;
         let len =
             if let Content::Dataset(loader) = &self.content { loader.chunk_bytes() } else { CHUNK_BYTES };
+        let len = match self.readable {
+            Some((source, bytes)) if source == self.current => {
+                len.min(bytes.saturating_sub(self.offset) as usize)
+            }
+            _ => len,
+        };
         effects.disk(DiskOwner::LogLoad, DiskQueue::Load, DiskOp::Read { file, offset: self.offset, len })
     }
 

@@ -1,5 +1,5 @@
-//! Files that are loaded in the place of the log: a single append-only file of Redis 6, `preload-file`, and a
-//! snapshot with its import log.
+//! Files that are loaded in the place of the log: a single append-only file of Redis 6, `preload-file`, a
+//! snapshot with its import log, and a log that the server will not continue.
 
 use super::*;
 use crate::atomic_file::directory_of;
@@ -21,6 +21,19 @@ impl LogLoad {
             return load.read_manifest(effects);
         }
         load.manifest.base = Some(LogFile::new(name.to_owned(), 1));
+        load.measure_all(effects);
+        load
+    }
+
+    /// Loads the log in `folder` for a server with `appendonly no`.
+    pub fn begin_unused(
+        engine: &mut Engine,
+        effects: &mut Effects,
+        folder: String,
+        manifest: Manifest,
+    ) -> LogLoad {
+        let mut load = LogLoad { origin: Origin::Unused, manifest, ..LogLoad::new(engine) };
+        load.names.directory = folder;
         load.measure_all(effects);
         load
     }
@@ -58,7 +71,7 @@ impl LogLoad {
         None
     }
 
-    /// Ends the load of `preload-file` or of an import log. Nothing is appended to such files, so with
+    /// Ends the load of files to which nothing is appended. With
     /// `appendonly yes` a new base follows.
     pub(super) fn end_other(&mut self, engine: &Engine, effects: &mut Effects) -> LogLoaded {
         let keys = engine.data.keyspace.len() as u64;
@@ -67,6 +80,8 @@ impl LogLoad {
             // The dataset continues no history.
             loaded.aux.replication = None;
             effects.notice(format!("DB loaded from preload-file: {keys} keys"));
+        } else if self.origin == Origin::Unused {
+            effects.notice(format!("DB loaded from append only file: {keys} keys"));
         } else {
             effects.notice(format!("DB loaded from disk, with the log of imported keys: {keys} keys"));
         }

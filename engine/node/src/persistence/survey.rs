@@ -1,0 +1,177 @@
+//! Looks at the data files when a server starts, before anything is loaded or written. It reads only their first bytes.
+
+use std::io::ErrorKind;
+
+use bytes::Bytes;
+use squall_base::FileIdentity;
+use squall_commands::config::Config;
+
+use super::aof::manifest::LogFile;
+use super::aof::{FileNames, Manifest};
+use super::order::{FoundLog, Front, LastSave};
+use super::own_files::NOT_LOADED_PREFIX;
+use crate::effect::{
+    DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
+};
+
+/// Enough for the header of a snapshot up to its marks.
+const FRONT_BYTES: u64 = 64 << 10;
+
+pub(super) struct Survey {
+    subject: Subject,
+    path: String,
+    ticket: DiskTicket,
+    /// The file that is being read.
+    open: Option<(FileId, FileIdentity)>,
+    pub found: Findings,
+}
+
+#[derive(Default)]
+pub(crate) struct Findings {
+    pub(super) snapshot: Option<(Front, FileIdentity)>,
+    /// The folder of the log's files, and their names.
+    pub log_files: Option<(String, Manifest)>,
+    pub(super) log: Option<FoundLog>,
+    /// Why a log that exists cannot be read.
+    pub log_fault: Option<String>,
+    /// The files that earlier processes have set aside.
+    pub not_loaded: Vec<String>,
+}
+
+/// What is looked at, in this order.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Directory,
+    Snapshot,
+    Manifest,
+    FirstFile,
+    /// The single append-only file of Redis 6.
+    Predecessor,
+    LastSave,
+    UnusedNote,
+}
+
+impl Survey {
+    pub fn begin(effects: &mut Effects) -> Survey {
+        let path = ".".to_owned();
+        let ticket = request(effects, DiskOp::List { path: path.clone() });
+        Survey { subject: Subject::Directory, path, ticket, open: None, found: Findings::default() }
+    }
+
+    pub fn owns(&self, ticket: DiskTicket) -> bool {
+        self.ticket == ticket
+    }
+
+    /// Handles a finished disk operation. Returns the result once the survey has ended.
+    pub fn advance(
+        &mut self,
+        config: &Config,
+        effects: &mut Effects,
+        done: DiskDone,
+    ) -> Option<Result<(), String>> {
+        let content = match (done.result, self.open) {
+            (Ok(DiskResult::Names(names)), _) => {
+                self.found.not_loaded = names;
+                self.found.not_loaded.retain(|name| name.starts_with(NOT_LOADED_PREFIX));
+                None
+            }
+            (Ok(DiskResult::Identity(identity)), _) => {
+                let file = effects.next_file();
+                self.open = Some((file, identity));
+                self.ticket =
+                    request(effects, DiskOp::Open { file, path: self.path.clone(), mode: OpenFor::Reading });
+                return None;
+            }
+            (Ok(DiskResult::Bytes(bytes)), Some((file, identity))) => {
+                request(effects, DiskOp::Close { file });
+                Some((bytes, identity))
+            }
+            (Ok(_), open) => {
+                let (file, identity) = open.expect("a file has been opened");
+                let len = if self.subject == Subject::Manifest {
+                    identity.len
+                } else {
+                    identity.len.min(FRONT_BYTES)
+                };
+                self.ticket = request(effects, DiskOp::Read { file, offset: 0, len: len as usize });
+                return None;
+            }
+            (Err(error), _) if matches!(error.kind, ErrorKind::NotFound | ErrorKind::NotADirectory) => None,
+            // The listing only serves a reminder.
+            (Err(_), _) if self.subject == Subject::Directory => None,
+            (Err(error), _) => return Some(Err(format!("Can't load {}: {}", self.path, error.message))),
+        };
+        self.open = None;
+        let Some((subject, path)) = self.take(config, content) else { return Some(Ok(())) };
+        self.ticket = request(effects, DiskOp::Identify { path: path.clone() });
+        self.subject = subject;
+        self.path = path;
+        None
+    }
+
+    /// Notes what the current file holds, if it exists. Returns the next file to look at.
+    fn take(&mut self, config: &Config, content: Option<(Bytes, FileIdentity)>) -> Option<(Subject, String)> {
+        let found = &mut self.found;
+        let predecessor = Some((Subject::Predecessor, config.appendfilename.clone()));
+        match (self.subject, content) {
+            (Subject::Directory, _) => Some((Subject::Snapshot, config.dbfilename.clone())),
+            (Subject::Snapshot, content) => {
+                found.snapshot =
+                    content.map(|(bytes, identity)| (Front::read(&bytes, identity.len), identity));
+                Some((Subject::Manifest, FileNames::of(config).manifest()))
+            }
+            (Subject::Manifest, None) => predecessor,
+            (Subject::Manifest, Some((text, _))) => match Manifest::parse(&text) {
+                Ok(manifest) => {
+                    let path = format!("{}/{}", config.appenddirname, manifest.files().next()?.name);
+                    found.log_files = Some((config.appenddirname.clone(), manifest));
+                    Some((Subject::FirstFile, path))
+                }
+                Err(error) => {
+                    found.log_fault = Some(format!("{}: {error}", self.path));
+                    None
+                }
+            },
+            (Subject::FirstFile, None) => {
+                found.log_fault = Some(format!("{} is missing", self.path));
+                // A crash may have come between the manifest that names a predecessor and the move of that file.
+                let base = found.log_files.as_ref()?.1.base.as_ref()?;
+                predecessor.filter(|_| base.name == config.appendfilename)
+            }
+            (Subject::Predecessor, None) => None,
+            (Subject::FirstFile | Subject::Predecessor, Some((bytes, identity))) => {
+                if self.subject == Subject::Predecessor {
+                    let base = Some(LogFile::new(config.appendfilename.clone(), 1));
+                    found.log_files = Some((".".to_owned(), Manifest { base, ..Manifest::default() }));
+                    found.log_fault = None;
+                }
+                let (_, manifest) = found.log_files.as_ref()?;
+                let first = manifest.files().next()?;
+                // Redis may write a log without a base. Its first file grows, so only the name can stand for it.
+                let base = match manifest.base {
+                    Some(_) => Front::read(&bytes, identity.len),
+                    None => Front::read(first.name.as_bytes(), 0),
+                };
+                let first_sequence = first.sequence;
+                found.log =
+                    Some(FoundLog { base, first_sequence, last_save: None, is_noted_as_unused: false });
+                Some((Subject::LastSave, LastSave::path(config)))
+            }
+            (Subject::LastSave, content) => {
+                found.log.as_mut()?.last_save = content.and_then(|(text, _)| LastSave::parse(&text, config));
+                Some((
+                    Subject::UnusedNote,
+                    format!("{}/{}.unused", config.appenddirname, config.appendfilename),
+                ))
+            }
+            (Subject::UnusedNote, content) => {
+                found.log.as_mut()?.is_noted_as_unused = content.is_some();
+                None
+            }
+        }
+    }
+}
+
+fn request(effects: &mut Effects, op: DiskOp) -> DiskTicket {
+    effects.disk(DiskOwner::DatasetLoad, DiskQueue::Load, op)
+}
