@@ -285,13 +285,13 @@ impl Subsystems {
         if let Some(session) = session.filter(|session| !session.is_replica()).filter(may_show_data) {
             if let Some((offset, position)) = written {
                 session.wrote(offset, position);
-                if self.securing.has_flushed {
-                    self.hold_until_saved(session);
-                }
             }
             self.effects.gate.hold(session, log, commit);
             if engine.has_taken_moved_key {
                 self.hold_until_secured(engine, session);
+            }
+            if self.securing.has_flushed {
+                self.hold_until_saved(session);
             }
         }
     }

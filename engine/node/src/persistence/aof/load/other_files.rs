@@ -71,8 +71,7 @@ impl LogLoad {
         None
     }
 
-    /// Ends the load of files to which nothing is appended. With
-    /// `appendonly yes` a new base follows.
+    /// Ends the load of files to which nothing is appended. With `appendonly yes` a new base follows.
     pub(super) fn end_other(&mut self, engine: &Engine, effects: &mut Effects) -> LogLoaded {
         let keys = engine.data.keyspace.len() as u64;
         let mut loaded = Loaded { aux: self.replay.aux(), keys, ..Loaded::default() };
