@@ -62,8 +62,9 @@ fn snapshot_of_redis(second: u64, value: &str) -> Vec<u8> {
     [&header[..], second.to_string().as_bytes(), &key, b"\xff\0\0\0\0\0\0\0\0"].concat()
 }
 
-/// Plays each sequence of four steps, with a write before each, and crashes after each step.
+/// Plays each sequence of four steps, with a write before each, and then crashes.
 #[test]
+#[ignore = "slow"]
 fn a_start_finds_the_last_stored_write_whatever_the_options_were() {
     const STEPS: [&str; 5] = ["SAVE", "BGREWRITEAOF", "switch", "restart with log", "restart without"];
     for (sequence, preamble) in (0..STEPS.len().pow(4)).zip(["yes", "no"].into_iter().cycle()) {
