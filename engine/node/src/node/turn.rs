@@ -290,6 +290,9 @@ impl Subsystems {
             if engine.has_taken_moved_key {
                 self.hold_until_secured(engine, session);
             }
+            if self.securing.has_flushed {
+                self.hold_until_saved(session);
+            }
         }
     }
 
@@ -330,7 +333,7 @@ impl Subsystems {
         if self.persistence.wants_base(engine) {
             self.queue_for_cursor(CursorUser::Base);
         }
-        if self.persistence.wants_snapshot_for_imports(engine) {
+        if self.persistence.wants_snapshot_for_imports(engine) || self.securing.awaits_snapshot() {
             self.queue_for_cursor(CursorUser::Save);
         }
         if self.log_reload.is_some() {
