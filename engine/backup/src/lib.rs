@@ -95,5 +95,5 @@ pub use summary::Summary;
 #[cfg(feature = "object-store")]
 pub use target::objects::{Objects, Patience, Settings};
 pub use target::{Listing, NameFilter, Target, folder::Folder};
-pub use unused_log::{check_log_before_start, note_whether_log_is_used};
+pub use unused_log::note_whether_log_is_used;
 pub use verify::{Verified, verify};

@@ -1,4 +1,4 @@
-//! An append-only file that its server has left behind, and that neither a backup nor a start may take for the data.
+//! An append-only file that its server has left behind, and that no backup may take for the data.
 //!
 //! A server that runs without the log in its directory leaves a note beside the manifest. The note is one line with
 //! the hash of the manifest, the size of the increments, and the server's `dbfilename`. It lapses when the log changes,
@@ -14,7 +14,7 @@ use squall_node::resharding::Layout;
 use crate::error::{About, Result};
 use crate::host::{DynDisk, DynHost};
 use crate::key::hash;
-use crate::source::{Source, SourceFiles, ended_at, read_small_file};
+use crate::source::{Source, SourceFiles, read_small_file};
 
 /// For a server that has started in the directory of `disk`. If it does not use the append-only file that lies there,
 /// this leaves the note. Otherwise it removes the note.
@@ -33,49 +33,6 @@ pub async fn note_whether_log_is_used(disk: &dyn DynDisk, config: &Config) -> Re
     let line = format!("{} {}", state_of_log(disk, &manifest, &text).await, config.dbfilename);
     let note = disk.open(&path, OpenMode::Truncate).await.about(&path)?;
     note.append(line.into()).await.about(&path)
-}
-
-/// For a server that is about to load the append-only file in the directory of `host`. The error says that this would
-/// lose the writes of a later snapshot. The warnings are about later snapshots of other datasets.
-///
-/// Files that cannot be read give neither, since the server reports them when it loads.
-pub async fn check_log_before_start(
-    host: &dyn DynHost,
-    config: &Config,
-) -> std::result::Result<Vec<String>, String> {
-    if !config.appendonly || !config.preload_file.is_empty() {
-        return Ok(Vec::new());
-    }
-    let layout = read_small_file(host.disk(), Layout::FILE).await.ok().flatten();
-    let layout = layout.and_then(|text| Layout::parse(&text).ok()).unwrap_or(Layout::SINGLE);
-    let mut refusals = Vec::new();
-    let mut warnings = Vec::new();
-    for folder in layout.folders() {
-        let prefix = if folder.is_empty() { folder } else { folder + "/" };
-        let source = Source { directory: format!("./{prefix}."), ..Source::of(config, None) };
-        let log = format!("{prefix}{}", config.appenddirname);
-        let snapshot = format!("{prefix}{}", config.dbfilename);
-        match source.later_snapshot(host).await {
-            Some(LaterSnapshot::OfSameDataset) => refusals.push(format!(
-                "'{snapshot}' was saved by a server that had ceased to use the append-only file in '{log}'. Loading that \
-                 file would lose the writes since then. To start from the snapshot, move '{log}' away. To start from \
-                 the append-only file all the same, move '{snapshot}' away."
-            )),
-            Some(LaterSnapshot::OfOtherDataset) => warnings.push(format!(
-                "'{snapshot}' was saved by a server that ran without the append-only file in '{log}'. It has another \
-                 dataset, and is not loaded. If you need it, copy it before the next save replaces it."
-            )),
-            None => {}
-        }
-    }
-    if refusals.is_empty() { Ok(warnings) } else { Err(refusals.join("\n")) }
-}
-
-/// A snapshot that a server has saved after it had ceased to use the log.
-enum LaterSnapshot {
-    OfSameDataset,
-    /// A server that is started without its configuration by mistake begins empty, and saves that when it ends.
-    OfOtherDataset,
 }
 
 impl Source {
@@ -105,30 +62,6 @@ impl Source {
         }
         let state = state_of_log(disk, &path, manifest).await + " ";
         Ok(String::from_utf8_lossy(&note).strip_prefix(&state).map(str::to_owned))
-    }
-
-    /// None if the snapshot has nothing that the log lacks, or if one of them cannot be read.
-    async fn later_snapshot(&self, host: &dyn DynHost) -> Option<LaterSnapshot> {
-        let manifest = read_small_file(host.disk(), &self.path_of(&self.manifest)).await.ok()??;
-        let snapshot = self.open_snapshot(host).await.ok()?;
-        let log = self.open_as_named(host, &manifest).await?;
-        let first_file = log.base.iter().chain(&log.increments).next()?;
-        if snapshot.header.abandoned_log == Some(first_file.entry.sequence) {
-            // A log that has begun in an empty folder can have the number of the abandoned one, but is younger.
-            let is_later = match ended_at(&log).await.ok()? {
-                Some(second) => snapshot.header.created >= second,
-                None => log.header.created > 0 && snapshot.is_later_than(&log),
-            };
-            if is_later {
-                return Some(LaterSnapshot::OfSameDataset);
-            }
-        }
-        let noted_snapshot = self.noted_snapshot(host.disk(), &manifest).await.ok()??;
-        if noted_snapshot != self.snapshot || !snapshot.is_later_than(&log) {
-            return None;
-        }
-        let is_same = snapshot.header.dataset_ids.iter().any(|id| log.header.dataset_ids.contains(id));
-        Some(if is_same { LaterSnapshot::OfSameDataset } else { LaterSnapshot::OfOtherDataset })
     }
 
     /// The files that a `manifest` names. None if they cannot be read.

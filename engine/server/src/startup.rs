@@ -2,9 +2,7 @@
 
 use std::fs::File;
 
-use squall_driver::{
-    Config, Launcher, LogLevel, LogLine, ProcessInfo, RunningServer, ServerOptions, start_shards,
-};
+use squall_driver::{Config, Launcher, LogLine, ProcessInfo, RunningServer, ServerOptions, start_shards};
 use squall_net::Host;
 use squall_net::real::{RealHost, platform};
 
@@ -35,9 +33,6 @@ pub async fn start_nodes(
     log: impl Fn(LogLine<'_>) + Clone + Send + 'static,
     spawn_tasks: fn(&RealHost, &RunningServer<RealHost>),
 ) -> Result<RunningServer<RealHost>, String> {
-    for message in squall_backup::check_log_before_start(host, config).await? {
-        log(LogLine { at: host.now(), role: 'M', level: LogLevel::Warning, message: &message });
-    }
     let node_log = log.clone();
     let start = move |host: RealHost, config, launcher: Launcher| {
         let options =

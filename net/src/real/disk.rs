@@ -164,6 +164,9 @@ impl Disk for RealDisk {
         let path = self.resolve(path);
         blocking(move || {
             let file = fs::metadata(path)?;
+            if file.is_dir() {
+                return Err(io::ErrorKind::IsADirectory.into());
+            }
             let nanoseconds = |time: io::Result<SystemTime>| {
                 let age = time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
                 age.map_or(0, |age| age.as_nanos() as u64)

@@ -42,20 +42,6 @@ pub fn faults(config: &Config, base: &Path) -> Vec<String> {
     directories.iter().filter_map(complaint).collect()
 }
 
-/// A warning if the server starts empty although its directory has an append-only file, as it does after a restore.
-pub fn unused_log(config: &Config) -> Option<String> {
-    let base = Path::new(&config.dir);
-    let manifest = base.join(&config.appenddirname).join(format!("{}.manifest", config.appendfilename));
-    let starts_empty =
-        !config.appendonly && config.preload_file.is_empty() && !base.join(&config.dbfilename).exists();
-    (starts_empty && manifest.exists()).then(|| {
-        format!(
-            "The server starts empty, although there is '{}'. Start it with 'appendonly yes' to load that data",
-            manifest.display()
-        )
-    })
-}
-
 fn remedy() -> String {
     let owner = "Make that user the owner of the directory, choose another one with 'dir', or keep nothing with \
                  \"save ''\" and 'appendonly no'";

@@ -139,9 +139,6 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
         faults.iter().for_each(|fault| log::say(LogLevel::Warning, fault));
         return Err(faults.join("\n"));
     }
-    if let Some(warning) = directories::unused_log(config) {
-        log::say(LogLevel::Warning, &warning);
-    }
     // Each thread needs open files of its own.
     config.set_cores(startup::cores());
     if let Some(warning) = open_files::raise_limit(config) {

@@ -495,6 +495,10 @@ impl Page {
             &format!("{}, {changes} changes since", at(info.number("rdb_last_save_time"))),
         );
         self.append_only_file(info);
+        let not_loaded = info.get("squall_not_loaded_file");
+        if !not_loaded.is_empty() {
+            self.line("set aside", &format!("{not_loaded}, which this server has not loaded"));
+        }
         match info.number("squall_last_backup_time") {
             0 => self.line("last backup", "none with --backup"),
             time => self.line("last backup", &at(time)),
