@@ -250,8 +250,36 @@ pub trait Disk: Clone + 'static {
     /// The identity of the file that has the name `path` now.
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static;
 
-    /// Makes the names in the directory `path` durable.
+    /// Makes the names in the directory `path` durable, as far as its file system can.
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static;
+
+    /// Locks the file `path`, which is created if it is missing. Fails with `WouldBlock` while anybody else has that
+    /// lock, even in the same process.
+    fn lock(&self, path: &str, afterwards: LockFile) -> impl Future<Output = io::Result<FileLock>> + 'static;
+
+    /// Whether anybody has the lock of the file `path`. This creates nothing.
+    fn is_locked(&self, path: &str) -> impl Future<Output = io::Result<bool>> + 'static;
+}
+
+/// What becomes of a file when its [`FileLock`] is dropped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LockFile {
+    /// The file stays, with what was written to it.
+    Stays,
+    /// The file is removed. It stays if the process is killed.
+    IsRemoved,
+}
+
+/// The lock of a file. It ends when it is dropped, or with its process.
+pub struct FileLock {
+    _guard: Box<dyn Send>,
+}
+
+impl FileLock {
+    /// For a [`Disk`] whose lock ends when `guard` is dropped.
+    pub fn new(guard: impl Send + 'static) -> FileLock {
+        FileLock { _guard: Box::new(guard) }
+    }
 }
 
 /// An open file. A clone is another handle to the same file. The order of concurrent operations is undefined, so the

@@ -29,6 +29,8 @@ pub mod real;
 mod tls;
 
 pub use address::{Address, Endpoint};
-pub use host::{DetachedStream, Disk, DiskFile, Host, Listener, OpenMode, RawWriter, Stream};
+pub use host::{
+    DetachedStream, Disk, DiskFile, FileLock, Host, Listener, LockFile, OpenMode, RawWriter, Stream,
+};
 pub use squall_base::FileIdentity;
 pub use tls::{CertificateExpiry, CertifiedNames, ClientCertificates, Identity, SessionCache, TlsSettings};

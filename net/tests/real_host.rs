@@ -8,8 +8,8 @@ use bytes::Bytes;
 use squall_clock::Nanos;
 use squall_net::real::RealHost;
 use squall_net::{
-    Address, ClientCertificates, Disk, DiskFile, Endpoint, Host, Identity, Listener, OpenMode, Stream,
-    TlsSettings,
+    Address, ClientCertificates, Disk, DiskFile, Endpoint, Host, Identity, Listener, LockFile, OpenMode,
+    Stream, TlsSettings,
 };
 use squall_testkit::Authority;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -180,6 +180,23 @@ fn a_file_that_replaces_another_has_its_permissions() {
         disk.rename("temp-1.rdb", "dump.rdb").await.expect("renamed");
         disk.open("other", OpenMode::Append).await.expect("opened");
         assert_eq!(mode_of("dump.rdb"), mode_of("other"));
+    });
+}
+
+#[test]
+fn a_lock_has_one_holder_until_it_is_dropped() {
+    in_host(async |host, directory| {
+        let disk = host.disk();
+        for (afterwards, stays) in [(LockFile::IsRemoved, false), (LockFile::Stays, true)] {
+            assert!(!disk.is_locked("a.lock").await.expect("known"));
+            let lock = disk.lock("a.lock", afterwards).await.expect("it is free");
+            let second = disk.lock("a.lock", afterwards).await.map(drop).map_err(|error| error.kind());
+            assert_eq!(second, Err(std::io::ErrorKind::WouldBlock));
+            assert!(disk.is_locked("a.lock").await.expect("known"));
+            drop(lock);
+            assert_eq!(directory.join("a.lock").exists(), stays);
+        }
+        assert!(!disk.is_locked("a.lock").await.expect("known"));
     });
 }
 

@@ -11,7 +11,7 @@ use std::io;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use squall_clock::{Mono, Now};
-use squall_net::{Disk, DiskFile, Host, OpenMode};
+use squall_net::{Disk, DiskFile, FileIdentity, FileLock, Host, LockFile, OpenMode};
 
 /// An operation that is under way. It does not borrow what it was begun on.
 type Operation<T> = LocalBoxFuture<'static, io::Result<T>>;
@@ -38,7 +38,10 @@ pub trait DynDisk {
     fn remove(&self, path: &str) -> Operation<()>;
     fn create_dir(&self, path: &str) -> Operation<()>;
     fn list(&self, path: &str) -> Operation<Vec<String>>;
+    fn identify(&self, path: &str) -> Operation<FileIdentity>;
     fn sync_dir(&self, path: &str) -> Operation<()>;
+    fn lock(&self, path: &str, afterwards: LockFile) -> Operation<FileLock>;
+    fn is_locked(&self, path: &str) -> Operation<bool>;
 }
 
 /// A [`DiskFile`].
@@ -106,8 +109,20 @@ impl<D: Disk> DynDisk for D {
         Box::pin(Disk::list(self, path))
     }
 
+    fn identify(&self, path: &str) -> Operation<FileIdentity> {
+        Box::pin(Disk::identify(self, path))
+    }
+
     fn sync_dir(&self, path: &str) -> Operation<()> {
         Box::pin(Disk::sync_dir(self, path))
+    }
+
+    fn lock(&self, path: &str, afterwards: LockFile) -> Operation<FileLock> {
+        Box::pin(Disk::lock(self, path, afterwards))
+    }
+
+    fn is_locked(&self, path: &str) -> Operation<bool> {
+        Box::pin(Disk::is_locked(self, path))
     }
 }
 

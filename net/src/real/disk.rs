@@ -2,18 +2,18 @@
 //! a plain `write(2)` on the main thread, because the page cache takes it. The caller orders the operations on one
 //! file: it awaits each one before it starts the next.
 //!
-//! A file that replaces another one gets its permissions. While it is written under a temporary name, only its owner can
-//! read it, because it may hold passwords.
+//! Other users cannot read a new file. A file that replaces another one gets its permissions. While it is written under a
+//! temporary name, only its owner can read it, because it may hold passwords.
 //! It is also locked for as long as it has that name, so that a server which starts in the same directory can tell it from
 //! the files of a killed one.
 #![allow(clippy::disallowed_methods, reason = "this is where real files are reached")]
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::future::Future;
 use std::io::{self, Write};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -21,17 +21,20 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use rustix::fd::OwnedFd;
 use rustix::fs::{Mode, OFlags, fstat, open};
+use rustix::io::Errno;
 
+use super::lock;
 use super::platform::{drop_cached_pages, file_creation_mask};
-use crate::{Disk, DiskFile, FileIdentity, OpenMode};
+use crate::{Disk, DiskFile, FileIdentity, FileLock, LockFile, OpenMode};
 
 /// Bytes of page cache that are freed in one step, which takes some hundredths of a millisecond.
 const CACHE_DROP_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(512 * 1024).expect("more than nothing");
 
 /// Of a file that only its owner can read.
 const PRIVATE_MODE: u32 = 0o600;
-/// Of any other new file, less the bits of the umask.
-const NEW_FILE_MODE: u32 = 0o666;
+/// Of any other new file, less the bits of the umask. The group may read it, so that another user can make backups.
+const NEW_FILE_MODE: u32 = 0o640;
+const NEW_DIRECTORY_MODE: u32 = 0o750;
 
 /// The file system as seen from one directory.
 #[derive(Clone)]
@@ -97,9 +100,7 @@ impl Disk for RealDisk {
             if mode != OpenMode::Read {
                 options.append(true).create(true);
             }
-            if is_new_temporary {
-                options.mode(PRIVATE_MODE);
-            }
+            options.mode(if is_new_temporary { PRIVATE_MODE } else { NEW_FILE_MODE });
             let file = Arc::new(options.open(&path)?);
             if is_new_temporary {
                 temporaries.lock(path, &file);
@@ -142,7 +143,7 @@ impl Disk for RealDisk {
 
     fn create_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let path = self.resolve(path);
-        blocking(move || match fs::create_dir(&path) {
+        blocking(move || match DirBuilder::new().mode(NEW_DIRECTORY_MODE).create(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
             outcome => outcome,
         })
@@ -179,7 +180,26 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let path = self.resolve(path);
-        blocking(move || File::open(path)?.sync_all())
+        blocking(move || match File::open(path)?.sync_all() {
+            // The shared folders of virtual machines and some network file systems cannot sync a directory.
+            Err(error)
+                if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported) =>
+            {
+                Ok(())
+            }
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::BADF) => Ok(()),
+            synced => synced,
+        })
+    }
+
+    fn lock(&self, path: &str, afterwards: LockFile) -> impl Future<Output = io::Result<FileLock>> + 'static {
+        let path = self.resolve(path);
+        blocking(move || lock::lock(path, afterwards))
+    }
+
+    fn is_locked(&self, path: &str) -> impl Future<Output = io::Result<bool>> + 'static {
+        let path = self.resolve(path);
+        blocking(move || lock::is_locked(&path))
     }
 }
 

@@ -3,6 +3,7 @@
 //!
 //! This file has the clocks, random numbers and tasks; [`network`], [`stream`], [`tls`] and [`disk`] have the rest.
 mod disk;
+mod lock;
 mod network;
 // For `squall-server`. It is no stable interface.
 #[doc(hidden)]

@@ -1,7 +1,8 @@
 //! A machine's disk as its processes see it: `squall_net::Disk` with latencies and faults. [`store`] decides what
-//! survives a power loss.
+//! survives a power loss, and [`locks`] who has the lock of a file.
 
 mod fault;
+mod locks;
 mod store;
 
 use std::cell::RefCell;
@@ -11,7 +12,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_net::{Disk, DiskFile, FileIdentity, OpenMode};
+use squall_net::{Disk, DiskFile, FileIdentity, FileLock, LockFile, OpenMode};
 
 use crate::machine::MachineId;
 use crate::world::World;
@@ -170,6 +171,26 @@ impl Disk for SimDisk {
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
         let name = store::normalise(path);
         self.apply_now(DiskOp::Len, name.as_str().into(), 0, move |state| state.identify(&name))
+    }
+
+    fn lock(
+        &self,
+        path: &str,
+        _afterwards: LockFile,
+    ) -> impl Future<Output = io::Result<FileLock>> + 'static {
+        let (disk, name) = (self.clone(), store::normalise(path));
+        async move {
+            let start = disk.world.start_count(disk.machine);
+            disk.state().borrow_mut().locks.take(name, start)
+        }
+    }
+
+    fn is_locked(&self, path: &str) -> impl Future<Output = io::Result<bool>> + 'static {
+        let (disk, name) = (self.clone(), store::normalise(path));
+        async move {
+            let start = disk.world.start_count(disk.machine);
+            Ok(disk.state().borrow().locks.is_held(&name, start))
+        }
     }
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {

@@ -30,6 +30,7 @@ use rand_core::Rng;
 use squall_net::{FileIdentity, OpenMode};
 
 use super::fault::{DiskFault, DiskOp, TornTail};
+use super::locks::Locks;
 use crate::random::{below, seeded_rng};
 
 /// The unit that a disk writes atomically.
@@ -37,6 +38,7 @@ const BLOCK_BYTES: usize = 512;
 
 pub(crate) struct DiskState {
     pub(crate) faults: DiskFault,
+    pub(super) locks: Locks,
     name_table: NameTable,
     durable_names: NameTable,
     /// Changes of names since the last sync of their directory, in order.
@@ -104,6 +106,7 @@ impl DiskState {
     pub(crate) fn empty(seed: u64, number: u64) -> DiskState {
         DiskState {
             faults: DiskFault::default(),
+            locks: Locks::default(),
             name_table: NameTable::new(),
             durable_names: NameTable::new(),
             pending_changes: Vec::new(),

@@ -92,13 +92,10 @@ pub(crate) async fn create_durable_dir(disk: &dyn DynDisk, path: &str) -> io::Re
     };
     match disk.sync_dir(parent).await {
         // An administrator has made the folder, in a parent that this user may not read or that is on a read-only image.
-        // A file system that cannot sync folders answers with `InvalidInput`.
         Err(error)
             if matches!(
                 error.kind(),
-                io::ErrorKind::PermissionDenied
-                    | io::ErrorKind::ReadOnlyFilesystem
-                    | io::ErrorKind::InvalidInput
+                io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem
             ) =>
         {
             Ok(())

@@ -5,7 +5,7 @@ use std::io;
 use std::rc::Rc;
 
 use squall_backup::{Folder, Target};
-use squall_net::{Disk, FileIdentity, OpenMode};
+use squall_net::{Disk, FileIdentity, FileLock, LockFile, OpenMode};
 
 use crate::machine::{MemoryDisk, MemoryFile, on_machine};
 
@@ -44,6 +44,14 @@ impl Disk for WatchedDisk {
 
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
         self.disk.identify(path)
+    }
+
+    fn lock(&self, path: &str, afterwards: LockFile) -> impl Future<Output = io::Result<FileLock>> + 'static {
+        self.disk.lock(path, afterwards)
+    }
+
+    fn is_locked(&self, path: &str) -> impl Future<Output = io::Result<bool>> + 'static {
+        self.disk.is_locked(path)
     }
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {

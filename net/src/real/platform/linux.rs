@@ -6,8 +6,9 @@ use std::io::{self, PipeWriter, Write};
 use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -68,25 +69,62 @@ pub fn command_line_of_init() -> Option<Vec<u8>> {
     fs::read("/proc/1/cmdline").ok()
 }
 
-/// The id of a process that has a file of this folder open.
-pub fn process_with_file_in(folder: &Path) -> Option<u32> {
-    let folder = fs::canonicalize(folder).ok()?;
-    process_with(|path| path.parent() == Some(&folder))
+/// The id of another process that writes this file, or one whose name continues it with an extension.
+pub fn process_writing(file: &Path) -> Option<u32> {
+    let file = fs::canonicalize(file.parent()?).ok()?.join(file.file_name()?);
+    let is_wanted = |path: &Path| {
+        let rest = path.as_os_str().as_bytes().strip_prefix(file.as_os_str().as_bytes());
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(b"."))
+    };
+    // The link of a descriptor has the permissions with which the file was opened.
+    let is_writing = |link: &fs::DirEntry| link.metadata().is_ok_and(|link| !link.permissions().readonly());
+    let mut others = processes().filter(|(id, _)| *id != std::process::id());
+    let writes = |link: fs::DirEntry| {
+        fs::read_link(link.path()).is_ok_and(|path| is_wanted(&path)) && is_writing(&link)
+    };
+    others.find(|(_, process)| descriptors(process).any(writes)).map(|(id, _)| id)
+}
+
+/// The id of a server of Redis or Valkey that works in this directory. Such a server changes to its `dir`.
+pub fn redis_working_in(directory: &Path) -> Option<u32> {
+    let directory = fs::canonicalize(directory).ok()?;
+    let is_server = |process: &Path| -> Option<bool> {
+        // The name of the process alone does not tell, since Squall can be installed as `redis-server`.
+        let program = fs::read_link(process.join("exe")).ok()?;
+        let program_name = program.file_name()?.to_string_lossy();
+        let name = fs::read_to_string(process.join("comm")).ok()?;
+        let is_of = |product: &&str| {
+            program_name.starts_with(product) && name.starts_with(&format!("{product}-server"))
+        };
+        let is_sentinel =
+            String::from_utf8_lossy(&fs::read(process.join("cmdline")).ok()?).contains("[sentinel]");
+        Some(
+            ["redis", "valkey"].iter().any(is_of)
+                && !is_sentinel
+                && program != std::env::current_exe().ok()?,
+        )
+    };
+    let mut inside =
+        processes().filter(|(_, process)| fs::read_link(process.join("cwd")).is_ok_and(|it| it == directory));
+    inside.find(|(_, process)| is_server(process) == Some(true)).map(|(id, _)| id)
 }
 
 /// The id of a process that has this file open.
 pub fn process_with_file(file: &Path) -> Option<u32> {
     let file = fs::canonicalize(file).ok()?;
-    process_with(|path| path == file)
+    let is_wanted = |link: fs::DirEntry| fs::read_link(link.path()).is_ok_and(|path| path == file);
+    processes().find(|(_, process)| descriptors(process).any(is_wanted)).map(|(id, _)| id)
 }
 
-fn process_with(is_wanted: impl Fn(&Path) -> bool) -> Option<u32> {
-    let has_file = |process: &fs::DirEntry| {
-        let mut files = fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten();
-        files.any(|file| fs::read_link(file.path()).is_ok_and(|path| is_wanted(&path)))
-    };
-    let mut processes = fs::read_dir("/proc").ok()?.flatten().filter(has_file);
-    processes.find_map(|process| process.file_name().to_str()?.parse().ok())
+/// The id of each process, and its folder in `/proc`.
+fn processes() -> impl Iterator<Item = (u32, PathBuf)> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path())))
+}
+
+/// The links to the open files of a process. Those of another user cannot be read.
+fn descriptors(process: &Path) -> impl Iterator<Item = fs::DirEntry> {
+    fs::read_dir(process.join("fd")).into_iter().flatten().flatten()
 }
 
 /// The process's umask. The system call that returns it also changes it, for all threads.

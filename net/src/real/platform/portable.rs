@@ -53,7 +53,11 @@ pub fn command_line_of_init() -> Option<Vec<u8>> {
     None
 }
 
-pub fn process_with_file_in(_folder: &Path) -> Option<u32> {
+pub fn process_writing(_file: &Path) -> Option<u32> {
+    None
+}
+
+pub fn redis_working_in(_directory: &Path) -> Option<u32> {
     None
 }
 

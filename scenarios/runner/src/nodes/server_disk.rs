@@ -2,7 +2,7 @@
 
 use std::io;
 
-use squall_net::{Disk, FileIdentity, OpenMode};
+use squall_net::{Disk, FileIdentity, FileLock, LockFile, OpenMode};
 use squall_sim::{SimDisk, SimFile};
 
 #[derive(Clone)]
@@ -50,6 +50,14 @@ impl Disk for ServerDisk {
 
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
         self.disk.identify(path)
+    }
+
+    fn lock(&self, path: &str, afterwards: LockFile) -> impl Future<Output = io::Result<FileLock>> + 'static {
+        self.disk.lock(path, afterwards)
+    }
+
+    fn is_locked(&self, path: &str) -> impl Future<Output = io::Result<bool>> + 'static {
+        self.disk.is_locked(path)
     }
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
