@@ -11,6 +11,7 @@ use crate::host::DynHost;
 use crate::names::fresh_session;
 use crate::origin::Origin;
 use crate::standing::Standing;
+use crate::users::UserFiles;
 
 /// The format that this version writes. Formats 1 to 3 are those of one server, a cluster and a server with shards, with
 /// pieces that are not compressed, and without a `standing`.
@@ -36,6 +37,9 @@ pub struct Backup {
     pub sharding: Option<Sharding>,
     #[serde(default)]
     pub standing: Standing,
+    /// None in the backup of a cluster, and in one of release 0.5.0 or earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<UserFiles>,
     /// Random digits that no other index has; empty in those of earlier releases. The name of an index is a hash of
     /// its content, so two processes that copy the same files at once would otherwise share a name. One of them could
     /// then remove the backup that the other has confirmed, or bring it back after retention has removed its pieces.
@@ -152,6 +156,7 @@ impl Backup {
             shards: Vec::new(),
             sharding: None,
             standing: Standing::default(),
+            users: None,
             nonce: fresh_session(host),
             is_encrypted,
         }
@@ -209,7 +214,8 @@ impl Backup {
         let of_datasets = self.datasets.iter().flat_map(|dataset| {
             dataset.files().map(|file| &file.name).chain(&dataset.manifest).chain([&dataset.folder])
         });
-        of_datasets.chain(self.sharding.iter().map(|sharding| &sharding.snapshot))
+        let of_users = self.users.iter().flat_map(UserFiles::all).map(|file| &file.name);
+        of_datasets.chain(of_users).chain(self.sharding.iter().map(|sharding| &sharding.snapshot))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Backups of a server, made while it runs and without its help: a process of its own copies the files that the server
+//! Backups of a server, made while it runs: a process of its own copies the files that the server
 //! writes. A dataset can be restored as of any second that the log's time notes cover.
 //!
 //! ```text
@@ -16,9 +16,11 @@
 //! no index needs. `standing` explains *timelines*, and `order` explains *histories*.
 //!
 //! - `source`: opens the files of one moment; `make`: copies what the target lacks; `follow`: does so continuously;
+//! - `ownership`: the locks and records that say which server a file belongs to;
 //! - `unused_log`, `cut_off`: the notes by which a server tells that its log, or all its data, is out of date;
 //! - `copy`: one file, in pieces; `upload`: pieces on their way, and the index that publishes them;
 //! - `index`: what a backup consists of; `origin`: whose it is; `standing`: its timeline and its history;
+//! - `users`: the ACL file and the shared settings in a backup;
 //! - `summary`: an index without its pieces; `order`: which backup has the newest state;
 //! - `catalog`: the backups of a target; `choice`: which one a restore takes; `inventory`: the pieces of a target;
 //! - `verify`, `restore`, `retention`: reading, restoring and removing backups; `read`: pieces, checked;
@@ -57,6 +59,7 @@ mod make;
 mod names;
 mod order;
 mod origin;
+pub mod ownership;
 mod pace;
 mod read;
 mod repository;
@@ -70,6 +73,7 @@ mod survey;
 mod target;
 mod unused_log;
 mod upload;
+mod users;
 mod verify;
 
 pub use choice::{Alternatives, RestorePoint, RestoreRequest};
@@ -96,4 +100,5 @@ pub use summary::Summary;
 pub use target::objects::{Objects, Patience, Settings};
 pub use target::{Listing, NameFilter, Target, folder::Folder};
 pub use unused_log::{check_log_before_start, note_whether_log_is_used};
+pub use users::{SmallFile, UserFiles};
 pub use verify::{Verified, verify};

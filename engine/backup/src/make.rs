@@ -24,6 +24,7 @@ use crate::source::{OpenFile, Source, SourceFiles};
 use crate::standing::{Branch, Change, Standing, Timeline, restore_time_in};
 use crate::summary::Summary;
 use crate::upload::Uploader;
+use crate::users::UserFiles;
 
 /// A backup begins again if another process removes its pieces. Its own lease protects those of the next attempt.
 pub(crate) const ATTEMPTS_MAX: usize = 3;
@@ -135,6 +136,7 @@ impl<'a> Session<'a> {
         let is_other_dataset = origin.replaces(newest, repository.name(), source.is_new_dataset)?;
 
         let mut backup = Backup::new(repository.host, shards[0].opened_at, origin, repository.key.is_some());
+        backup.users = Some(UserFiles::read(disk, source).await?);
         backup.sharding = (layout.count > 1)
             .then(|| Sharding { layout: layout.to_string(), snapshot: source.snapshot.clone() });
         let previous = self.previous.as_ref().map(|(_, previous)| previous);

@@ -30,6 +30,9 @@ pub struct Source {
     pub manifest: String,
     pub snapshot: String,
     pub nodes_conf: String,
+    /// `aclfile` and `shared-settings-file` in the configuration, if it names them.
+    pub acl_file: Option<String>,
+    pub shared_settings_file: Option<String>,
     /// `--new-dataset`: the target may hold the backups of another dataset.
     pub is_new_dataset: bool,
     /// `--new-timeline`: the operator declares that this server has the newest state.
@@ -79,6 +82,10 @@ impl Source {
             manifest: format!("{}/{}.manifest", config.appenddirname, config.appendfilename),
             snapshot: config.dbfilename.clone(),
             nodes_conf: config.cluster_config_file.clone(),
+            acl_file: config.names("aclfile").then(|| config.aclfile.clone()),
+            shared_settings_file: config
+                .names("shared-settings-file")
+                .then(|| config.shared_settings_file.clone()),
             is_new_dataset: false,
             begins_timeline: false,
             has_log,

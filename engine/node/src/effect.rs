@@ -310,6 +310,17 @@ pub(crate) struct Effects {
     log_level_min: LogLevel,
 }
 
+/// Temporary files are named after their ids, so two servers in one directory must not count through the same ids. They
+/// have different names for their snapshots.
+fn file_ids_begin(config: &Config) -> u64 {
+    if config.dbfilename == "dump.rdb" {
+        return 0;
+    }
+    let hash =
+        config.dbfilename.bytes().fold(0_u32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+    u64::from(hash) << 24
+}
+
 impl Effects {
     pub fn new(config: &Config) -> Effects {
         let mut effects = Effects {
@@ -317,7 +328,7 @@ impl Effects {
             gate: ReplyGate::new(),
             links: Links::default(),
             last_ticket: 0,
-            last_file: 0,
+            last_file: file_ids_begin(config),
             last_link: 0,
             probes: Probes::default(),
             role: 'M',

@@ -47,7 +47,7 @@ pub(crate) async fn keep<H: Host>(
             (false, _) => {
                 cut_off_since = None;
                 match std::mem::take(&mut may_have_note) {
-                    true => squall_backup::note_not_cut_off(host.disk()).await,
+                    true => squall_backup::note_not_cut_off(host.disk(), &config).await,
                     false => Ok(()),
                 }
             }

@@ -35,7 +35,7 @@ pub trait Socket {
     async fn read(&mut self, to: &mut BytesMut) -> io::Result<()>;
 }
 
-struct Link {
+pub(crate) struct Link {
     socket: Box<dyn Socket>,
     input: BytesMut,
     /// For messages.
@@ -43,12 +43,12 @@ struct Link {
 }
 
 impl Link {
-    async fn open(dialer: &dyn Dialer, to: Option<&Address>) -> Result<Link> {
+    pub(crate) async fn open(dialer: &dyn Dialer, to: Option<&Address>) -> Result<Link> {
         let name = to.map_or("the named node".to_owned(), Address::to_string);
         Ok(Link { socket: dialer.dial(to).await.about(&name)?, input: BytesMut::new(), name })
     }
 
-    fn failed(&self, why: &str) -> BackupError {
+    pub(crate) fn failed(&self, why: &str) -> BackupError {
         BackupError::Failed(format!("{}: {why}", self.name))
     }
 
@@ -79,7 +79,7 @@ impl Link {
     }
 
     /// The text of the reply. An error reply is an error.
-    async fn ask<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<String> {
+    pub(crate) async fn ask<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Result<String> {
         self.send(words).await?;
         match self.reply().await? {
             Value::Error(error) => {
@@ -90,16 +90,16 @@ impl Link {
         }
     }
 
-    async fn info(&mut self) -> Result<Info> {
+    pub(crate) async fn info(&mut self) -> Result<Info> {
         self.ask(&["INFO"]).await.map(Info)
     }
 }
 
 /// The reply to INFO.
-struct Info(String);
+pub(crate) struct Info(String);
 
 impl Info {
-    fn get(&self, name: &str) -> &str {
+    pub(crate) fn get(&self, name: &str) -> &str {
         self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).unwrap_or_default()
     }
 

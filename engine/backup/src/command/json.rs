@@ -103,6 +103,7 @@ fn of_restore(restored: &Restored) -> Value {
         "of_replica": restored.is_of_replica,
         "bytes": restored.bytes,
         "appendonly": restored.manifest.is_some(),
+        "user_files": restored.users.as_ref().map(|users| Vec::from_iter(users.all().map(|file| &file.name))),
         "flushes": restored.flushes.as_ref().map(of_flushes),
         "alternatives": restored.alternatives,
     })

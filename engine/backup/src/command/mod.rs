@@ -2,7 +2,7 @@
 //! machine, and prints the results.
 //!
 //! `options` reads the command line. `following` is the process of a continuous backup. Each result is a `report`, which
-//! `output` prints for people and `json` for programs. `notes` tells the server of its backups.
+//! `output` prints for people and `json` for programs. `notes` tells the server of its backups, and `saving` has it save.
 
 mod following;
 mod json;
@@ -10,6 +10,7 @@ mod notes;
 mod options;
 mod output;
 mod report;
+mod saving;
 pub mod time;
 
 use std::fs::{File, TryLockError};
@@ -26,6 +27,7 @@ use crate::error::{About, BackupError, Result};
 use crate::key::Key;
 use crate::list::list;
 use crate::make::{Made, back_up};
+use crate::ownership::with_names_in_use;
 use crate::pace::{Pace, Progress};
 use crate::repository::Repository;
 use crate::restore::{count_keys, plan_restore, restore};
@@ -36,7 +38,7 @@ use crate::target::folder::Folder;
 use crate::verify::verify;
 use following::keep_following;
 pub use notes::{followed_until, last_backup};
-pub use options::{Command, Task, is_about_backups, read};
+pub use options::{Command, Server, Task, is_about_backups, read};
 use report::{Printer, Report, advise_pruning};
 
 /// The exit statuses.
@@ -119,6 +121,8 @@ async fn perform(
     match &command.task {
         Task::BackUp { source, keep } => {
             let lock = lock(&source.directory)?;
+            let source = &with_own_files(host, source, &command.server).await;
+            saving::save_if_needed(host, source, &command.server, dialer_for).await?;
             // The server goes first. The priority may already be as low as it can be.
             let _ = rustix::process::nice(NICENESS);
             // The link may come back while the files, which were opened before, are copied.
@@ -141,6 +145,7 @@ async fn perform(
             apply_keep(*keep, &made).await?;
         }
         Task::Follow { source, options } => {
+            let source = &with_own_files(host, source, &command.server).await;
             keep_following(repository, &on_machine(source, machine)?, *options, pace, printer).await?;
         }
         Task::Prune { keep, .. } => {
@@ -187,6 +192,13 @@ async fn perform(
         }
     }
     Ok(DONE)
+}
+
+/// The source with the names that its server has taken, if it shares its directory with another one.
+async fn with_own_files(host: &RealHost, source: &Source, server: &Server) -> Source {
+    let config = with_names_in_use(host.disk(), server.config.clone()).await;
+    let Source { manifest, snapshot, nodes_conf, .. } = Source::of(&config, None);
+    Source { manifest, snapshot, nodes_conf, ..source.clone() }
 }
 
 /// The source with the name of its server.

@@ -15,10 +15,12 @@ use crate::retention::Keep;
 use crate::source::Source;
 
 /// What the command line asks for.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct Command {
     pub target: String,
     pub task: Task,
+    /// The server that is backed up. Other tasks leave the default here.
+    pub server: Box<Server>,
     /// `--limit`
     pub bytes_per_second: Option<u64>,
     /// `--key-file`
@@ -27,6 +29,13 @@ pub struct Command {
     pub prints_json: bool,
     /// `--dry-run`
     pub is_dry_run: bool,
+}
+
+/// The arguments that a server has too, and the configuration that they give.
+#[derive(Clone, Debug, Default)]
+pub struct Server {
+    pub words: Vec<String>,
+    pub config: Config,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -113,6 +122,11 @@ pub fn read(
     if is_dry_run && name != RESTORE && name != PRUNE {
         return Err(format!("'--dry-run' goes only with {RESTORE} and {PRUNE}.\n{USAGE}"));
     }
+    let mut server = Box::<Server>::default();
+    let configure = |words: &[String]| {
+        *server = Server { words: words.to_vec(), config: configure(words)? };
+        Ok(server.config.clone())
+    };
     let task = match name {
         BACKUP => read_backup(&mut arguments, configure)?,
         RESTORE => read_restore(&mut arguments)?,
@@ -125,6 +139,7 @@ pub fn read(
         None => Ok(Command {
             target,
             task,
+            server,
             bytes_per_second: bytes_per_second.transpose()?,
             key_file,
             prints_json,

@@ -144,6 +144,7 @@ fn restored_cluster(restored: &RestoredCluster) {
         say(&format!("Left out: {expired_keys} keys that have expired since. --keep-expired keeps them."));
     }
     kept(*kept_keys);
+    say("Not in the backup of a cluster: users and settings. This cluster keeps its own.");
 }
 
 fn kept(keys: u64) {
@@ -269,6 +270,7 @@ fn restored(restored: &Restored, directory: &str, request: &RestoreRequest) {
             text(left_out.newest)
         ));
     }
+    users(restored);
     kept(restored.kept_keys);
     other_choices(restored);
     if restored.has_nodes_conf() {
@@ -288,6 +290,26 @@ fn restored(restored: &Restored, directory: &str, request: &RestoreRequest) {
     say(&format!("Start a server with it: squall-server --dir {directory}{}", file_options(restored)));
 }
 
+/// What decides who may read the restored data.
+fn users(restored: &Restored) {
+    let Some(users) = &restored.users else {
+        return say(
+            "Not in this backup: the configuration, the ACL file and the shared settings, and so no user or password.",
+        );
+    };
+    if let Some(file) = &users.acl_file {
+        say(&format!("The users of 'aclfile' are in {}, as they were when the backup was made.", file.name));
+    }
+    if let Some(file) = &users.shared_settings {
+        say(&format!(
+            "The shared settings are in {}, as they were when the backup was made. Their users and passwords apply only \
+             with a 'proxy-port'.",
+            file.name
+        ));
+    }
+    say("Not in any backup: the configuration, with its 'requirepass' and its 'user' lines.");
+}
+
 /// The options with which a server finds the restored files.
 fn file_options(restored: &Restored) -> String {
     let mut options = String::new();
@@ -304,6 +326,13 @@ fn file_options(restored: &Restored) -> String {
     add("cluster-enabled", if restored.origin.slots.is_empty() { "no" } else { "yes" }, "no");
     add("threads", &restored.layout.count.to_string(), "1");
     add("dbfilename", restored.snapshot.as_deref().unwrap_or("dump.rdb"), "dump.rdb");
+    if let Some(file) = restored.users.as_ref().and_then(|users| users.acl_file.as_ref()) {
+        add("aclfile", &file.name, "");
+    }
+    if let Some(file) = restored.users.as_ref().and_then(|users| users.shared_settings.as_ref()) {
+        add("shared-settings-file", &file.name, "shared-settings.dat");
+        add("proxy-port", "PORT", "");
+    }
     options
 }
 

@@ -30,6 +30,7 @@ use crate::repository::Repository;
 use crate::source::read_small_file;
 use crate::standing::{BRANCH_FILE, Branch};
 use crate::target::folder::create_durable_dir;
+use crate::users::UserFiles;
 use files::{ShardRestore, write_whole};
 pub use flushes::Flushes;
 use flushes::choose_flush;
@@ -54,6 +55,8 @@ pub struct Restored {
     pub left_out: LeftOut,
     /// Keys that had expired in whole or in part, and were kept.
     pub kept_keys: u64,
+    /// None if the backup was made without a look at the files of users.
+    pub users: Option<UserFiles>,
     pub origin: Origin,
     pub layout: Layout,
     pub alternatives: Alternatives,
@@ -225,6 +228,7 @@ impl Plan {
             commands: 0,
             left_out: LeftOut::default(),
             kept_keys: 0,
+            users: backup.users.clone(),
             origin: backup.origin.clone(),
             layout: self.layout.clone(),
             alternatives: self.chosen.alternatives.clone(),
@@ -301,6 +305,9 @@ async fn carry_out(
     write_whole(disk, &format!("{directory}/{BRANCH_FILE}"), json(&branch)).await?;
     if let Some(sharding) = &backup.sharding {
         write_whole(disk, &format!("{directory}/{}", Layout::FILE), sharding.layout.clone().into()).await?;
+    }
+    for file in backup.users.iter().flat_map(UserFiles::all) {
+        write_whole(disk, &format!("{directory}/{}", file.name), file.content()?).await?;
     }
     if restored.has_nodes_conf() {
         let text = nodes_conf_with(&restored.origin.slots, repository.salt(), host.now());

@@ -22,6 +22,8 @@ fn a_backup_takes_the_arguments_of_the_server() {
             manifest: "appendonlydir/appendonly.aof.manifest".to_owned(),
             snapshot: "dump.rdb".to_owned(),
             nodes_conf: "nodes.conf".to_owned(),
+            acl_file: None,
+            shared_settings_file: None,
             is_new_dataset: false,
             begins_timeline: false,
             has_log,

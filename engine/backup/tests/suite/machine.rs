@@ -13,7 +13,7 @@ use squall_backup::{
 };
 use squall_clock::{Mono, Now};
 use squall_net::real::{RealHost, RealListener, RealStream};
-use squall_net::{Address, Disk, DiskFile, Endpoint, FileIdentity, Host, OpenMode};
+use squall_net::{Address, Disk, DiskFile, Endpoint, FileIdentity, FileLock, Host, LockFile, OpenMode};
 
 #[derive(Clone)]
 pub struct Machine {
@@ -95,6 +95,8 @@ impl Machine {
             manifest: "log/a.manifest".to_owned(),
             snapshot: "dump.rdb".to_owned(),
             nodes_conf: "nodes.conf".to_owned(),
+            acl_file: None,
+            shared_settings_file: None,
             is_new_dataset: false,
             begins_timeline: false,
             has_log: None,
@@ -249,6 +251,18 @@ impl Disk for MemoryDisk {
             len: content.borrow().len() as u64,
             ..FileIdentity::default()
         }))
+    }
+
+    fn lock(
+        &self,
+        _path: &str,
+        _afterwards: LockFile,
+    ) -> impl Future<Output = io::Result<FileLock>> + 'static {
+        ready(Err(ErrorKind::Unsupported.into()))
+    }
+
+    fn is_locked(&self, _path: &str) -> impl Future<Output = io::Result<bool>> + 'static {
+        ready(Ok(false))
     }
 
     fn sync_dir(&self, _path: &str) -> impl Future<Output = io::Result<()>> + 'static {

@@ -9,6 +9,7 @@ use std::task::Poll;
 
 use send_wrapper::SendWrapper;
 use squall_analysis::node_config::parsed_config;
+use squall_backup::ownership::{NoOtherPrograms, claim_files};
 use squall_clock::Nanos;
 use squall_driver::{
     Config, Launcher, LogLevel, LogLine, Node, Probes, ProcessInfo, RunningServer, ServerOptions,
@@ -227,6 +228,10 @@ pub(crate) fn server_program(
                 Err(complaint) => return process.refuse_start(&complaint),
             };
             config.set_cores(CORES);
+            let _ownership = match claim_files(&host, &mut config, &NoOtherPrograms).await {
+                Ok(ownership) => ownership,
+                Err(complaint) => return process.refuse_start(&complaint),
+            };
             if process.samples.held_states.is_some() || has_procedures {
                 // As in `squall-server`, a failure does not prevent the start.
                 let _ = squall_backup::note_whether_log_is_used(host.disk(), &config).await;
