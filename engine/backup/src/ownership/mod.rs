@@ -157,11 +157,13 @@ pub async fn record_ownership(disk: &dyn DynDisk, config: &Config) -> Result<()>
 
 /// The names under which the server with this configuration has its files, for a tool that takes no locks.
 pub(crate) async fn with_names_in_use(disk: &dyn DynDisk, mut config: Config) -> Config {
+    let directory = config.dir.clone();
+    let path_of = |name: &str| format!("{directory}/{name}");
     for file in Named::ALL {
         let labelled = file.with_label(&config, &label_of(&config));
-        let path_of = |name: &str| format!("{}/{name}", config.dir);
-        let has_label = disk.identify(&path_of(file.name(&labelled))).await.is_ok()
-            || Owner::read(disk, &path_of(&file.lock_file(&labelled))).await.is_some();
+        let exists = async |config: &Config| disk.identify(&path_of(file.name(config))).await.is_ok();
+        let has_label = Owner::read(disk, &path_of(&file.lock_file(&labelled))).await.is_some()
+            || (exists(&labelled).await && !exists(&config).await);
         if has_label && file.may_have_label(&config) {
             config = labelled;
         }
@@ -221,10 +223,9 @@ impl Claim<'_> {
         let may_give_way = may_have_label && (!is_used || !config.names("dir"));
         let label = label_of(config);
         let mut labelled = file.with_label(config, &label);
-        let had_label = may_have_label
-            && (self.has(file.name(&labelled))
-                || self.owner_in(&file.lock_file(&labelled)).await.is_some_and(|it| it.reserves_name));
-        let takes_label = had_label || (may_give_way && follows_snapshot);
+        let is_own = self.owner_in(&file.lock_file(config)).await.is_some_and(|owner| owner.label == label);
+        let had_label = may_have_label && self.had_label(file, config, &labelled, is_own).await?;
+        let takes_label = had_label || (may_give_way && follows_snapshot && !is_own);
         let mut cause = None;
         if !takes_label {
             match self.take(file, config, may_give_way).await {
@@ -254,6 +255,33 @@ impl Claim<'_> {
         }
         *config = labelled;
         Ok(())
+    }
+
+    /// Whether an earlier process has kept the file under its `labelled` name. `is_own` says that the record of the usual
+    /// name is this server's.
+    async fn had_label(
+        &self,
+        file: Named,
+        config: &Config,
+        labelled: &Config,
+        is_own: bool,
+    ) -> std::result::Result<bool, String> {
+        if self.owner_in(&file.lock_file(labelled)).await.is_some_and(|owner| owner.reserves_name) {
+            return Ok(true);
+        }
+        let (usual, own) = (file.name(config), file.name(labelled));
+        if is_own || !self.has(own) || !file.is_locked(config) || file.is_named_by_user(config) {
+            return Ok(false);
+        }
+        // Either somebody has removed the lock files, or the file is a copy that happens to have this name.
+        if keeps_data(config) && self.has(usual) && self.owner_in(&file.lock_file(config)).await.is_none() {
+            return Err(format!(
+                "The directory has both {usual} and {own}, and no lock file says which is this server's. Move the other \
+                 one away, or name the right one with '{}'",
+                file.parameters()[0]
+            ));
+        }
+        Ok(true)
     }
 
     /// Locks a file under the name that it has in `config`.

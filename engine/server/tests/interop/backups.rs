@@ -323,8 +323,11 @@ fn a_backup_takes_the_files_that_the_server_uses() {
 
 #[test]
 fn a_start_that_fails_leaves_no_note() {
-    let server = Server::squall(&LOG);
-    let taken_port = ["--port", &server.port().to_string()];
+    let (mut server, other) = (Server::squall(&LOG), Server::squall(&[]));
+    server.client().done(&["SET", "orders", "1"]);
+    server.signal("KILL");
+    server.await_exit();
+    let taken_port = ["--port", &other.port().to_string()];
     assert!(!Server::fail_to_start(&server.directory(), Program::Squall, &taken_port).0.success());
     assert!(!server.file(UNUSED_NOTE).exists());
 
@@ -342,15 +345,14 @@ fn a_second_server_in_the_directory_does_not_make_backups_stale() {
         client.done(&["SET", "orders", "1"]);
         client.done(&["SAVE"]);
         client.done(&["SET", "orders", "2"]);
-        let _second =
+        let second =
             Server::start_in(&server.directory(), Program::Squall, &["--dbfilename", second_snapshot]);
-        eventually("it leaves a note", || {
-            fs::read(server.file(UNUSED_NOTE)).is_ok_and(|note| !note.is_empty())
-        });
+        eventually("it has loaded", || second.info("loading") == "0");
+        second.client().done(&["SAVE"]);
         target.back_up(&server, &["--appendonly", "yes"]).expect("a backup");
         assert_eq!(target.restored_value(&[], "orders"), value("2"), "{second_snapshot}");
 
-        // A log that has grown is in use, also if the backup does not know the configuration.
+        // The backup need not know the configuration.
         client.done(&["SET", "orders", "3"]);
         target.back_up(&server, &[]).expect("a backup");
         assert_eq!(target.restored_value(&[], "orders"), value("3"), "{second_snapshot}");

@@ -96,6 +96,18 @@ fn a_server_that_is_started_twice_does_not_move_to_other_files() {
 }
 
 #[test]
+fn a_server_does_not_guess_between_two_snapshots_without_records() {
+    let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
+    InFolder::start(folder.path(), port, &SNAPSHOTS).store("older");
+    fs::copy(folder.path().join("dump.rdb"), folder.path().join(format!("dump-{port}.rdb"))).expect("copied");
+    InFolder::start(folder.path(), port, &SNAPSHOTS).store("newer");
+    fs::remove_file(folder.path().join("dump.rdb.lock")).expect("removed");
+    assert!(!InFolder::spawn(folder.path(), port, &SNAPSHOTS).process.wait().expect("it ends").success());
+    let named = [&SNAPSHOTS[..], &["--dbfilename", "dump.rdb"]].concat();
+    assert_eq!(InFolder::start(folder.path(), port, &named).value().as_deref(), Some("newer"));
+}
+
+#[test]
 fn servers_that_share_a_dir_need_names_of_their_own() {
     let first = Server::squall(&SNAPSHOTS);
     first.client().done(&["SET", "whose", "first"]);
