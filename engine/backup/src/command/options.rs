@@ -123,12 +123,12 @@ pub fn read(
         return Err(format!("'--dry-run' goes only with {RESTORE} and {PRUNE}.\n{USAGE}"));
     }
     let mut server = Box::<Server>::default();
-    let configure = |words: &[String]| {
-        *server = Server { words: words.to_vec(), config: configure(words)? };
-        Ok(server.config.clone())
-    };
     let task = match name {
-        BACKUP => read_backup(&mut arguments, configure)?,
+        BACKUP => read_backup(&mut arguments, |words| {
+            let config = configure(words)?;
+            *server = Server { words: words.to_vec(), config: config.clone() };
+            Ok(config)
+        })?,
         RESTORE => read_restore(&mut arguments)?,
         PRUNE => read_pruning(&mut arguments)?,
         VERIFY => Task::Verify,

@@ -71,12 +71,12 @@ impl Named {
         }
     }
 
-    /// What the paths of its files begin with.
+    /// Its files, as [`super::OtherPrograms::writer_of`] takes them.
     pub fn paths(self, config: &Config) -> Vec<String> {
         match self {
             // Redis 6 has a single file in `dir`.
             Named::Log => vec![
-                format!("{}/{}", config.appenddirname, config.appendfilename),
+                format!("{}/{}.", config.appenddirname, config.appendfilename),
                 config.appendfilename.clone(),
             ],
             _ => vec![self.name(config).to_owned()],

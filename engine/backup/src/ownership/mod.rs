@@ -55,7 +55,7 @@ pub struct Ownership {
 
 /// Finds servers that take no locks, such as Redis. Each answer is a process id.
 pub trait OtherPrograms {
-    /// Who writes a file whose path in `dir` is this one, or continues it with an extension.
+    /// Who writes this file of `dir`. A path that ends with a dot stands for all that begin with it.
     fn writer_of(&self, path: &str) -> Option<u32>;
     /// A server whose working directory is `dir`.
     fn server_in_directory(&self) -> Option<u32>;
@@ -157,13 +157,13 @@ pub async fn record_ownership(disk: &dyn DynDisk, config: &Config) -> Result<()>
 
 /// The names under which the server with this configuration has its files, for a tool that takes no locks.
 pub(crate) async fn with_names_in_use(disk: &dyn DynDisk, mut config: Config) -> Config {
-    let directory = config.dir.clone();
-    let path_of = |name: &str| format!("{directory}/{name}");
+    let entries = disk.list(&config.dir).await.unwrap_or_default();
     for file in Named::ALL {
         let labelled = file.with_label(&config, &label_of(&config));
-        let exists = async |config: &Config| disk.identify(&path_of(file.name(config))).await.is_ok();
-        let has_label = Owner::read(disk, &path_of(&file.lock_file(&labelled))).await.is_some()
-            || (exists(&labelled).await && !exists(&config).await);
+        let exists = |config: &Config| entries.iter().any(|entry| entry == file.name(config));
+        let lock_file = format!("{}/{}", config.dir, file.lock_file(&labelled));
+        let has_label =
+            Owner::read(disk, &lock_file).await.is_some() || (exists(&labelled) && !exists(&config));
         if has_label && file.may_have_label(&config) {
             config = labelled;
         }

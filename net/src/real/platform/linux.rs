@@ -69,13 +69,12 @@ pub fn command_line_of_init() -> Option<Vec<u8>> {
     fs::read("/proc/1/cmdline").ok()
 }
 
-/// The id of another process that writes this file, or one whose name continues it with an extension.
+/// The id of another process that writes this file. A name that ends with a dot stands for all that begin with it.
 pub fn process_writing(file: &Path) -> Option<u32> {
     let file = fs::canonicalize(file.parent()?).ok()?.join(file.file_name()?);
-    let is_wanted = |path: &Path| {
-        let rest = path.as_os_str().as_bytes().strip_prefix(file.as_os_str().as_bytes());
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(b"."))
-    };
+    let name = file.as_os_str().as_bytes();
+    let is_wanted =
+        |path: &Path| path == file || (name.ends_with(b".") && path.as_os_str().as_bytes().starts_with(name));
     // The link of a descriptor has the permissions with which the file was opened.
     let is_writing = |link: &fs::DirEntry| link.metadata().is_ok_and(|link| !link.permissions().readonly());
     let mut others = processes().filter(|(id, _)| *id != std::process::id());
