@@ -48,6 +48,7 @@ mod memory_limit;
 mod moving;
 mod one_server;
 mod openssl;
+mod ownership;
 mod password_files;
 mod persistence;
 mod previews;

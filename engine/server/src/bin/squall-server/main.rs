@@ -5,7 +5,6 @@
 mod certificate_check;
 mod check;
 mod client;
-mod cluster_lock;
 mod command_line;
 mod config_check;
 mod daemon;
@@ -144,8 +143,7 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     if let Some(warning) = open_files::raise_limit(config) {
         log::say(LogLevel::Warning, &warning);
     }
-    let _lock = cluster_lock::take(config).inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
-    let _shards_lock = startup::prepare(config, |line| log::say(LogLevel::Notice, line))
+    let _ownership = startup::prepare(config, |line| log::say(LogLevel::Notice, line))
         .inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
     let _pidfile = daemon::write_pidfile(config);
     loop {
