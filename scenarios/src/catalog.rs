@@ -14,9 +14,9 @@ use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 use crate::generate::compared::compared;
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
-    add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, group_swarm, loss_age, managed_swarm,
-    past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm, shard_swarm,
-    site_swarm, swarm,
+    add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_swarm, loss_age,
+    managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm,
+    shard_swarm, site_swarm, swarm,
 };
 use crate::report::recording::Recording;
 
@@ -96,6 +96,13 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "cluster-primary-is-replaced-during-a-script",
     "cluster-of-busy-groups",
     "group-power-loss",
+    "default-group-is-killed",
+    "default-group-loses-power",
+    "group-member-from-an-older-copy",
+    "second-server-in-the-directory",
+    "log-is-switched-on-and-off",
+    "snapshot-is-copied-into-place",
+    "log-is-removed-under-its-server",
     "group-restart-from-an-old-snapshot",
     "group-renumbered-member",
     "group-member-without-a-vote-stands",
@@ -313,7 +320,10 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "swarm",
         title: "Each seed generates nodes, configuration, links, clients, faults and failovers",
         is_clustered: false,
-        draw: |seed| past::instead_of(seed, compared(loss_age::bounded(swarm::draw(seed)))),
+        draw: |seed| {
+            file_handling::of_server(seed)
+                .unwrap_or_else(|| past::instead_of(seed, compared(loss_age::bounded(swarm::draw(seed)))))
+        },
     },
     GeneratedScenario {
         name: "cluster-swarm",
@@ -325,7 +335,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: GROUP_SWARM,
         title: "Each seed generates a group that elects its primary, its configuration, clients, faults and hand-overs",
         is_clustered: false,
-        draw: group_swarm::draw,
+        draw: |seed| file_handling::of_group(seed).unwrap_or_else(|| group_swarm::draw(seed)),
     },
     GeneratedScenario {
         name: "cluster-group-swarm",

@@ -66,6 +66,7 @@ mod disk;
 mod event_queue;
 pub mod experiment;
 mod fault;
+mod former_files;
 mod handshake;
 mod held_output;
 mod history;
@@ -100,6 +101,7 @@ pub use cluster_bus::{BusFault, BusMessage, Vote};
 pub use connection::{ConnectionId, TcpKeepalive};
 pub use disk::{DiskFault, DiskOp, SimDisk, SimFile, TornTail};
 pub use fault::{Fault, FaultPlan, FaultStep, RandomPlanOptions};
+pub use former_files::FormerFile;
 pub use history::{
     Action, Answer, Dispatch, FailedAttempt, FinalData, History, ListAccess, OpId, Operation, Outcome,
     PipelinePlace,

@@ -200,6 +200,7 @@ impl World {
 
     /// Replaces the disk by an empty one. The process must have ended.
     pub fn replace_disk(&self, id: MachineId) {
+        self.note_removal(id, "");
         let mut state = self.state();
         let mut empty = DiskState::empty(state.seed, u64::from(id.0));
         empty.last_inode = state.machine(id).disk.borrow().last_inode;
@@ -340,12 +341,14 @@ impl World {
 
     /// Creates a durable file on the machine's disk, as an installer would before the first start.
     pub fn install_file(&self, id: MachineId, path: &str, content: &[u8]) {
+        self.note_removal(id, path);
         let mut state = self.state();
         state.machine(id).disk.borrow_mut().install_file(path, content);
     }
 
-    /// Removes a file, or a directory with all that is in it, for good. The process must have ended.
+    /// Removes a file, or a directory with all that is in it, for good. A process that has it open can go on using it.
     pub fn remove_from_disk(&self, id: MachineId, path: &str) {
+        self.note_removal(id, path);
         let mut state = self.state();
         state.annotate(id, format_args!("{path} is removed"));
         state.machine(id).disk.borrow_mut().remove_tree(path);

@@ -23,6 +23,7 @@ use crate::clock::{Sleep, round_up};
 use crate::cluster_bus::BusState;
 use crate::connection::{ConnectionId, Connections};
 use crate::event_queue::{Event, EventQueue};
+use crate::former_files::FormerFiles;
 use crate::held_output::HeldOutput;
 use crate::link::LinkSettings;
 use crate::machine::{Machine, MachineId};
@@ -79,6 +80,8 @@ pub(crate) struct WorldState {
     pub(crate) timeline: Option<Timeline>,
     pub(crate) paths: NetworkPaths,
     pub(crate) machines: Vec<Machine>,
+    /// Set if the files that leave the disks are kept.
+    pub(crate) former_files: Option<FormerFiles>,
     pub(crate) connections: Connections,
     /// Set while a task runs whose work takes time.
     pub(crate) held_output: Option<HeldOutput>,
@@ -189,6 +192,7 @@ impl World {
             paths: NetworkPaths::new(seed, options.links),
             machines: Vec::new(),
             connections: Connections::default(),
+            former_files: None,
             held_output: None,
             taps: BTreeMap::new(),
             listener_serial: 0,

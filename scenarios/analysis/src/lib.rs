@@ -25,4 +25,6 @@ pub mod datasets;
 pub mod node_config;
 pub mod observed_run;
 pub mod outage;
+mod scratch_node;
+pub mod stored_appends;
 pub mod traffic;

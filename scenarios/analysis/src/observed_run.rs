@@ -94,7 +94,7 @@ impl CompletedOrder {
         match &self.order {
             Order::Promote { .. } | Order::Replicate { .. } | Order::Demote { .. } => true,
             Order::Stop { .. } | Order::Restore { .. } | Order::ShortenLog { .. } => true,
-            Order::RemoveFiles { .. } | Order::MoveFromRedis { .. } => true,
+            Order::RemoveFiles { .. } | Order::PutFiles { .. } | Order::MoveFromRedis { .. } => true,
             Order::Restart { .. } | Order::RollingRestart { .. } | Order::Upgrade { .. } => true,
             Order::Failover { how, .. } => *how != FailoverMode::Agreed,
             Order::Send { words, .. } | Order::SendOnce { words, .. } => {

@@ -18,8 +18,10 @@ use crate::roles::{GROUP, Role};
 use crate::rules::Rules;
 use crate::scenario_error::{ScenarioError, closest_name, line_number};
 
-/// The default configuration of every node: reachable from all machines, no automatic snapshots.
-const BASE_CONFIG: &str = "bind *\nprotected-mode no\nenable-debug-command yes\nsave \"\"\n";
+/// The default configuration of every node, which makes it reachable from all machines.
+const BASE_CONFIG: &str = "bind *\nprotected-mode no\nenable-debug-command yes\n";
+/// Real servers and imitations keep nothing unless the scenario says so, which makes all their releases start alike.
+const NO_PERSISTENCE: &str = "save \"\"\n";
 /// The faults may last this long. A longer duration is probably a typo.
 const FAULT_SECONDS_MAX: u64 = 24 * 3600;
 // These limits keep a mistyped number from exhausting the memory or the time of a run.
@@ -75,6 +77,9 @@ impl Scenario {
     /// Returns the redis.conf of a node.
     pub fn config_text(&self, node: &NodeSpec) -> String {
         let mut text = BASE_CONFIG.to_owned() + self.compatible.unwrap_or_default().server_config();
+        if !self.has_squalls_defaults(&node.name) {
+            text.push_str(NO_PERSISTENCE);
+        }
         if self.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::KeyspaceEvents) {
             text.push_str("notify-keyspace-events KA\n");
         }
@@ -95,6 +100,12 @@ impl Scenario {
             text.push_str(&format!("replicaof {primary} {}\n", self.port_of(primary)));
         }
         text + &self.access_config(node)
+    }
+
+    /// Tells whether a node is Squall's own server, and imitates no other.
+    fn has_squalls_defaults(&self, node: &str) -> bool {
+        self.compatible.unwrap_or_default() == Compatible::Squall
+            && self.real_servers().iter().all(|(machine, _)| machine != node)
     }
 
     /// Derives the configuration of a cluster that runs itself from `[cluster]` and `[[zone]]`. The file's own lines
@@ -401,6 +412,7 @@ impl Checker<'_> {
         }
         // Unlike faults, orders may also be given while the nodes recover.
         let end = self.scenario.fault_phase.duration.0 + self.scenario.recovery.within.0;
+        let mut copied = Vec::new();
         for step in &self.scenario.operator {
             let order = &step.get_ref().order;
             for node in order.node_names() {
@@ -411,7 +423,7 @@ impl Checker<'_> {
                     | Order::Upgrade { .. }
                     | Order::Interrupt { .. }
                     | Order::Stop { .. }
-                    | Order::Start { .. }
+                    | Order::Start { config: None, .. }
                     | Order::RemoveFiles { files: ServerFiles::Config, .. }
                         if self.is_sentinel(node) => {}
                     _ => self.check_node_name(step.span(), node)?,
@@ -421,12 +433,6 @@ impl Checker<'_> {
                 let message = format!("an order at {} is after the end of the run", step.get_ref().at);
                 return Err(self.error_at(self.locate_key(step.span(), "at"), message, None));
             }
-            let has_log = self.scenario.server.contains_key("appendonly")
-                || self.scenario.nodes.iter().any(|node| node.get_ref().config.contains_key("appendonly"));
-            if matches!(order, Order::ShortenLog { .. }) && !has_log {
-                let message = "`shorten-log` needs a node with `appendonly = true`".to_owned();
-                return Err(self.error_at(step.span(), message, None));
-            }
             if matches!(order, Order::EditReplicaof { .. }) && self.scenario.config_file.is_none() {
                 return Err(self.error_at(
                     step.span(),
@@ -434,9 +440,21 @@ impl Checker<'_> {
                     None,
                 ));
             }
-            let (Order::Restart { config, .. } | Order::RollingRestart { config, .. }) = order else {
-                continue;
-            };
+            match order {
+                Order::TakeFiles { node } => copied.push(node),
+                Order::PutFiles { node, of, .. } => {
+                    let source = of.as_ref().unwrap_or(node);
+                    // A role may stand for any node.
+                    if !copied.iter().any(|taken| *taken == source || is_role(taken) || is_role(source)) {
+                        let message = format!("`put-files` needs an earlier `take-files` of {source}");
+                        return Err(self.error_at(step.span(), message, None));
+                    }
+                }
+                _ => {}
+            }
+            let of_second_server =
+                if let Order::StrayStart { config, .. } = order { Some(config) } else { None };
+            let Some(config) = order.added_config().or(of_second_server) else { continue };
             for node in order.node_names() {
                 let mut specs = self.scenario.nodes.iter().map(Spanned::get_ref);
                 // The holder of a role is not known before the run, so the first node stands in for it.

@@ -464,10 +464,7 @@ impl Scenario {
     /// Tells whether some server of a cluster is given `shards`, at its start or by an order, and so runs several
     /// nodes.
     pub fn has_shards(&self) -> bool {
-        let restarts = self.operator.iter().filter_map(|step| match &step.get_ref().order {
-            Order::Restart { config, .. } | Order::RollingRestart { config, .. } => Some(config),
-            _ => None,
-        });
+        let restarts = self.operator.iter().filter_map(|step| step.get_ref().order.added_config());
         let nodes = self.nodes.iter().map(|node| &node.get_ref().config);
         let configs = Vec::from_iter(nodes.chain(restarts).chain([&self.server]));
         let sets = |name| configs.iter().any(|config| config.contains_key(name));

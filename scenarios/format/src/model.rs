@@ -151,6 +151,8 @@ impl Scenario {
             node.config.extend(settings.map(|(name, value)| (name.to_owned(), Setting::Text(value))));
             node.keys = if node.name == self.first_primary().name { SNAPSHOT_KEYS } else { 0 };
         }
+        // The delay for each key stands for a transfer, and would hold up the saves of the server's defaults as well.
+        model.server.entry("save".to_owned()).or_insert(Setting::Text(String::new()));
         model.links.bandwidth = self.links.bandwidth.map(|rate| scale.rate(rate));
         model.links.window = Size(scale.size(self.links.window.0));
         if self.compatible.unwrap_or_default() != Compatible::Squall {

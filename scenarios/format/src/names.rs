@@ -249,7 +249,9 @@ impl Order {
             | Order::Restore { node }
             | Order::ShortenLog { node, .. }
             | Order::RemoveFiles { node, .. }
-            | Order::StrayStart { node }
+            | Order::TakeFiles { node }
+            | Order::PutFiles { node, .. }
+            | Order::StrayStart { node, .. }
             | Order::MoveFromRedis { node }
             | Order::EditReplicaof { node, .. }
             | Order::Await { node, .. } => Some(node),

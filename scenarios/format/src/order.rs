@@ -119,7 +119,7 @@ pub enum Order {
     Heal,
     /// Sends `SHUTDOWN`, and waits until the process has ended. This order and those below are the steps of procedures.
     /// They need the simulator, and the time of `[faults]` lasts until they are done. Real servers take all of them but
-    /// `back-up`, `restore`, `hold-syncs` and `shorten-log`.
+    /// `back-up`, `restore`, `hold-syncs`, `shorten-log`, `take-files` and `put-files`.
     Stop {
         /// A node or a sentinel.
         node: String,
@@ -134,6 +134,9 @@ pub enum Order {
         /// Empties its data directory first. Its configuration file stays.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         empty: bool,
+        /// For a node: additional lines of redis.conf, as for `restart`. They replace those of earlier orders. Default:
+        /// those of the last start.
+        config: Option<BTreeMap<String, Setting>>,
     },
     /// Schedules a crash, and goes on at once. Its time counts from this order, so it can hit the next one.
     Interrupt {
@@ -190,12 +193,26 @@ pub enum Order {
         /// its last 200 bytes, as another tool might. `remove` takes the whole directory of the log.
         how: LogShortening,
     },
-    /// Removes some files of a server that is down, after `stop` or during an `interrupt`.
+    /// Removes some files of a server, whether it is running or not.
     RemoveFiles {
         /// A node or a sentinel.
         node: String,
         /// Which of its files.
         files: ServerFiles,
+    },
+    /// Copies the directory of a node as it is at this instant, for a later `put-files`.
+    TakeFiles {
+        /// The node.
+        node: String,
+    },
+    /// Replaces some files of a node by those of the last `take-files`, whether its server is running or not.
+    PutFiles {
+        /// The node.
+        node: String,
+        /// Which of its files.
+        files: ServerFiles,
+        /// The node from which they were taken. Default: the same one.
+        of: Option<String>,
     },
     /// Changes `replicaof` in the configuration file of a node, for its next start. It needs `config_file`.
     EditReplicaof {
@@ -204,11 +221,17 @@ pub enum Order {
         /// The primary that the file names from then on. Default: the line is removed.
         of: Option<String>,
     },
-    /// Starts a second server without any configuration in the directory of a running node. That start has to fail,
-    /// because the port is in use. Beside a real server the order does nothing, since its machine runs only one program.
+    /// Starts a second server in the directory of a running node, and waits until it has ended. Beside a real server the
+    /// order does nothing, since its machine runs only one program.
     StrayStart {
         /// The node.
         node: String,
+        /// All lines of the second server's redis.conf. Without `port`, it asks for that of the node.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        config: BTreeMap<String, Setting>,
+        /// The time after which it gets SIGTERM. Default: its start has to fail.
+        #[serde(rename = "for")]
+        lasting: Option<Span>,
     },
     /// Brings a dataset over from Redis: the node replicates a stand-in for a primary of Redis, which has a hundred keys,
     /// and is promoted when it is in sync. That replaces the node's data, so clients should begin later.
@@ -230,6 +253,8 @@ pub enum Order {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ServerFiles {
+    /// All but the configuration file.
+    Directory,
     /// The snapshot and the directory of the append-only file.
     Data,
     /// Only the snapshot.
@@ -285,6 +310,15 @@ pub enum Condition {
 }
 
 impl Order {
+    /// Returns the lines of redis.conf with which the order starts its nodes, besides their own.
+    pub fn added_config(&self) -> Option<&BTreeMap<String, Setting>> {
+        match self {
+            Order::Restart { config, .. } | Order::RollingRestart { config, .. } => Some(config),
+            Order::Start { config, .. } => config.as_ref(),
+            _ => None,
+        }
+    }
+
     /// Returns the nodes in the order's fields.
     pub fn node_names(&self) -> Vec<&str> {
         match self {
@@ -304,10 +338,13 @@ impl Order {
             | Order::Restore { node }
             | Order::ShortenLog { node, .. }
             | Order::RemoveFiles { node, .. }
-            | Order::StrayStart { node }
+            | Order::TakeFiles { node }
+            | Order::StrayStart { node, .. }
             | Order::MoveFromRedis { node }
             | Order::Await { node, .. } => vec![node],
-            Order::EditReplicaof { node, of } => [node].into_iter().chain(of).map(String::as_str).collect(),
+            Order::EditReplicaof { node, of } | Order::PutFiles { node, of, .. } => {
+                [node].into_iter().chain(of).map(String::as_str).collect()
+            }
             Order::Replicate { node, of } | Order::HandOver { node, of } | Order::Demote { node, of } => {
                 vec![node, of]
             }

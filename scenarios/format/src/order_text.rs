@@ -38,8 +38,8 @@ impl fmt::Display for Order {
             Order::Heal => f.write_str("end all faults"),
             Order::Stop { node, failover: false } => write!(f, "stop {node}"),
             Order::Stop { node, failover: true } => write!(f, "stop {node} after a failover"),
-            Order::Start { node, empty: false } => write!(f, "start {node}"),
-            Order::Start { node, empty: true } => write!(f, "start {node} without data"),
+            Order::Start { node, empty: false, .. } => write!(f, "start {node}"),
+            Order::Start { node, empty: true, .. } => write!(f, "start {node} without data"),
             Order::Interrupt { node, after, .. } => write!(f, "interrupt {node} after {after}"),
             Order::SwitchOver { node } => write!(f, "switch over to {node}"),
             Order::Demote { node, of } => write!(f, "demote {node} to a replica of {of}"),
@@ -52,9 +52,13 @@ impl fmt::Display for Order {
             Order::ShortenLog { node, how: LogShortening::Cut } => write!(f, "cut the log of {node}"),
             Order::ShortenLog { node, how: LogShortening::Remove } => write!(f, "remove the log of {node}"),
             Order::RemoveFiles { node, files } => write!(f, "remove the {files} of {node}"),
+            Order::TakeFiles { node } => write!(f, "copy the directory of {node}"),
+            Order::PutFiles { node, files, of } => {
+                write!(f, "give {node} the copied {files} of {}", of.as_ref().unwrap_or(node))
+            }
             Order::EditReplicaof { node, of: Some(of) } => write!(f, "configure {node} as a replica of {of}"),
             Order::EditReplicaof { node, of: None } => write!(f, "configure {node} as a primary"),
-            Order::StrayStart { node } => write!(f, "start a second server in the directory of {node}"),
+            Order::StrayStart { node, .. } => write!(f, "start a second server in the directory of {node}"),
             Order::MoveFromRedis { node } => write!(f, "move a dataset from Redis to {node}"),
             Order::Wait { lasting } => write!(f, "wait for {lasting}"),
             Order::Settle => f.write_str("wait until the nodes agree"),
@@ -65,6 +69,7 @@ impl fmt::Display for Order {
 impl fmt::Display for ServerFiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
+            ServerFiles::Directory => "directory",
             ServerFiles::Data => "data files",
             ServerFiles::Snapshot => "snapshot",
             ServerFiles::Log => "append-only file",

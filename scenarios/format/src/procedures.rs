@@ -31,6 +31,8 @@ impl Order {
                 | Order::HoldSyncs { .. }
                 | Order::ShortenLog { .. }
                 | Order::RemoveFiles { .. }
+                | Order::TakeFiles { .. }
+                | Order::PutFiles { .. }
                 | Order::EditReplicaof { .. }
                 | Order::StrayStart { .. }
                 | Order::MoveFromRedis { .. }
@@ -43,7 +45,12 @@ impl Order {
     pub fn needs_simulated_disk(&self) -> bool {
         matches!(
             self,
-            Order::BackUp { .. } | Order::Restore { .. } | Order::HoldSyncs { .. } | Order::ShortenLog { .. }
+            Order::BackUp { .. }
+                | Order::Restore { .. }
+                | Order::HoldSyncs { .. }
+                | Order::ShortenLog { .. }
+                | Order::TakeFiles { .. }
+                | Order::PutFiles { .. }
         )
     }
 }

@@ -55,6 +55,10 @@ excuses! {
     UnjudgedMove: "unjudged-move", "slots moved while a cluster was founded, or while no shard came or went";
     UncomparedKey: "uncompared-key", "keys of replicas that could be compared with the primary's only in part";
     AbandonedWrite: "abandoned-write", "writes that the operator gave up with a restore or a demotion";
+    DiscardedWrite: "discarded-write", "writes that a server had on its disk, and discarded to follow another server";
+    RemovedFile: "removed-file", "writes that went with a disk, or with files that the operator removed or replaced";
+    DamagedFile: "damaged-file", "writes that left the files of a disk which had failed, lied or changed data";
+    DeletedKey: "deleted-key", "writes that left the files when their key may have been deleted or evicted";
     StalledHandover: "stalled-handover", "planned failovers that the operator had to finish with a promotion";
     StandbyConsumer: "standby-consumer", "consumers and loops that stopped while another program took their place";
     RottenStore: "rotten-store", "restores that were refused as damaged after an object had rotted";

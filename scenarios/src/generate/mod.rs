@@ -7,7 +7,8 @@
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
 //! and impatient clients, and `features` the features that need clients or orders of their own. `disks` makes disks
 //! hang or fill up and shortens logs, and [`rolling_changes`] changes parameters in rolling restarts. `past` gives
-//! servers a history before their faults, and `compared` has Redis judge how a seed ends.
+//! servers a history before their faults, and `compared` has Redis judge how a seed ends. `file_handling` has an
+//! operator copy and remove files, and `persistence` leaves the choice of files to the servers in some seeds.
 
 pub mod backup_swarm;
 mod busy;
@@ -17,12 +18,14 @@ pub(crate) mod compared;
 mod correlated;
 mod disks;
 mod features;
+pub(crate) mod file_handling;
 pub mod group_swarm;
 mod lasting;
 pub(crate) mod loss_age;
 pub mod managed_swarm;
 pub(crate) mod own_setup;
 pub(crate) mod past;
+mod persistence;
 pub mod power_cut_swarm;
 pub mod procedure_swarm;
 pub mod proxy_swarm;
@@ -48,4 +51,5 @@ pub(crate) fn add_shared_draws(seed: u64, scenario: &mut Scenario) {
     }
     busy::add(seed, scenario);
     lasting::silence_a_client(seed, scenario);
+    persistence::name_or_leave_to_defaults(seed, scenario);
 }

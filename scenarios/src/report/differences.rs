@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use squall_analysis::node_config::parsed_config;
 use squall_clock::Mono;
 use squall_driver::Probe;
 use squall_runner::comparison::Difference;
@@ -268,8 +269,12 @@ impl ImitatingRun<'_> {
     }
 
     fn turns_log_on(&self, order: &Order) -> bool {
-        let Order::Restart { node, config } = order else { return false };
-        let had_log = self.scenario.directive(node, "appendonly").is_some_and(|value| value == "yes");
+        let (Order::Restart { node, config } | Order::Start { node, config: Some(config), .. }) = order
+        else {
+            return false;
+        };
+        let mut specs = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
+        let had_log = specs.any(|spec| spec.name == *node && parsed_config(self.scenario, spec).appendonly);
         config.contains_key("appendonly") && !had_log
     }
 

@@ -34,14 +34,13 @@ pub fn ignored_settings(scenario: &Scenario) -> BTreeSet<String> {
 /// The names of the settings that an order changes.
 fn set_by(order: &Order) -> Vec<&String> {
     match order {
-        Order::Restart { config, .. } | Order::RollingRestart { config, .. } => config.keys().collect(),
         Order::Send { words, .. } | Order::SendOnce { words, .. } | Order::SendToProxy { words, .. } => {
             set_by_command(words)
         }
         Order::Transaction { commands, .. } => {
             commands.iter().flat_map(|words| set_by_command(words)).collect()
         }
-        _ => Vec::new(),
+        _ => order.added_config().into_iter().flat_map(|config| config.keys()).collect(),
     }
 }
 

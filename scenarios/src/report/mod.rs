@@ -186,8 +186,8 @@ impl Report {
             ))
         }));
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
-        failures
-            .extend(record.undone_decisions.iter().cloned().map(|(text, proof)| Failure::new(text, proof)));
+        let reviewed = record.undone_decisions.iter().chain(&record.destroyed_writes);
+        failures.extend(reviewed.cloned().map(|(text, proof)| Failure::new(text, proof)));
         // Real servers report no probes. With any of them, `covers` is named as not judged instead.
         let has_probes = record.guests.servers.is_empty();
         if has_probes {

@@ -73,7 +73,7 @@ impl ElectionParameters {
         };
         let text = format!(
             "title = \"election\"\n[cluster]\nprimaries = {primaries}\nreplicas = {replicas}\n\
-             [server]\nrepl-diskless-sync-delay = 0\ncluster-node-timeout = {timeout_ms}\n\
+             [server]\nsave = ''\nrepl-diskless-sync-delay = 0\ncluster-node-timeout = {timeout_ms}\n\
              cluster-quick-failover = \"{quick}\"\n\
              [links]\nlatency = {{ median = \"300us\", sigma = 0.4 }}\n\
              [[clients]]\nname = \"w\"\ncount = 4\nwork = {{ kind = \"appends\", rate = 10, slots = [0, 1000], \

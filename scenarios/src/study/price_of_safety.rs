@@ -53,7 +53,7 @@ fn sweeps() -> Vec<Sweep> {
 
 fn scenario(way: &str, fault: PrimaryFault) -> Scenario {
     let (server, follows) = match way {
-        "group" => ("group-members = \"p:6379 q:6379 r:6379\"", ""),
+        "group" => ("group-members = \"p:6379 q:6379 r:6379\"\nappendonly = false", ""),
         "min-replicas" => ("min-replicas-to-write = 1\nmin-replicas-max-lag = 1", "replica_of = \"p\""),
         _ => ("", "replica_of = \"p\""),
     };
@@ -70,7 +70,7 @@ fn scenario(way: &str, fault: PrimaryFault) -> Scenario {
         .concat(),
     };
     read(&format!(
-        "title = \"price\"\n[server]\nrepl-diskless-sync-delay = 0\n{server}\n[[node]]\nname = \"p\"\n\
+        "title = \"price\"\n[server]\nsave = ''\nrepl-diskless-sync-delay = 0\n{server}\n[[node]]\nname = \"p\"\n\
          [[node]]\nname = \"q\"\n{follows}\n[[node]]\nname = \"r\"\n{follows}\n\
          [links]\nlatency = {{ median = \"250us\", sigma = 0.3 }}\n\
          [[clients]]\nname = \"c\"\ncount = 3\nwork = {{ kind = \"appends\", rate = 400.0, \

@@ -116,7 +116,7 @@ impl SteadyParameters {
         let nodes: String =
             names.iter().map(|name| format!("[[node]]\nname = {name}\nreplica_of = \"p\"\n")).collect();
         read(&format!(
-            "title = \"calm\"\n[server]\nrepl-diskless-sync-delay = 0\n[[node]]\nname = \"p\"\n{nodes}\
+            "title = \"calm\"\n[server]\nsave = ''\nrepl-diskless-sync-delay = 0\n[[node]]\nname = \"p\"\n{nodes}\
              [links]\nlatency = {{ median = \"{latency_us}us\", sigma = 0.3 }}\n{bandwidth}\
              [[clients]]\nname = \"c\"\ncount = {clients}\nwork = {{ kind = \"registers\", rate = {rate:?}, keys = 50, \
              write_to = [\"p\"], value = \"{value_bytes}\" }}\n\
@@ -210,7 +210,7 @@ impl FailoverParameters {
             (5_000 + promote_after_ms, 5_000 + fault_ms, 6_000 + fault_ms.max(promote_after_ms));
         let order = |at, what: &str| format!("[[operator]]\nat = \"{at}ms\"\n{what}\n");
         read(&format!(
-            "title = \"failover\"\n[server]\nrepl-diskless-sync-delay = 0\nmin-replicas-to-write = {min_replicas}\n\
+            "title = \"failover\"\n[server]\nsave = ''\nrepl-diskless-sync-delay = 0\nmin-replicas-to-write = {min_replicas}\n\
              min-replicas-max-lag = {max_lag_s}\n[[node]]\nname = \"p\"\n[[node]]\nname = \"q\"\nreplica_of = \"p\"\n\
              [[node]]\nname = \"r\"\nreplica_of = \"p\"\n[links]\nlatency = {{ median = \"{latency_us}us\", sigma = 0.3 }}\n\
              [[clients]]\nname = \"c\"\ncount = {clients}\nwork = {{ kind = \"appends\", rate = {rate:?}, write_to = [\"p\", \"q\", \"r\"], \

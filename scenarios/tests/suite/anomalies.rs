@@ -10,7 +10,7 @@ use crate::guests::{project, report, require, squall, text};
 pub(crate) fn restart(more: &str) -> tempfile::TempDir {
     let run = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/timetable.py");
     project(&format!(
-        "[[program]]\nname = 'writer'\nrun = '{run}'\nenv.STEPS = '100+200*20 a SET <i>#</i> v'\n\
+        "[server]\nsave = ''\n[[program]]\nname = 'writer'\nrun = '{run}'\nenv.STEPS = '100+200*20 a SET <i>#</i> v'\n\
          [[program]]\nname = 'listener'\nrun = '{run}'\nbackground = true\nenv.STEPS = '0 a SUBSCRIBE news; 999000 a close'\n\
          [[fault]]\nat = '1s'\nfor = '2s'\nfault = 'crash'\nnode = 'a'\n[faults]\njitter = '0s'\n{more}"
     ))

@@ -100,7 +100,7 @@ fn independent_primaries_are_judged_alone() {
     let read = |clients: &str| {
         let text = format!(
             r#"node = [{{ name = "a" }}, {{ name = "b" }}, {{ name = "c", replica_of = "b" }}]
-            server.repl-diskless-sync-delay = 0
+            server = {{ save = "", repl-diskless-sync-delay = 0 }}
             clients = [{clients}]
             fault = [{{ at = "1s", for = "1s", fault = "crash", node = "a" }}]"#
         );

@@ -16,6 +16,7 @@ mod cpu_time;
 mod crash_points;
 mod crash_points_full_sync;
 mod crash_points_resharding;
+mod defaults;
 mod determinism;
 mod disguises;
 mod excuses;

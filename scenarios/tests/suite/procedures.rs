@@ -1,4 +1,4 @@
-//! Configuration files on the simulated disk, and the verdict on writes that the operator has given up.
+//! Configuration files and copied files on the simulated disk, and the verdict on writes that the operator has given up.
 
 use squall_runner::excuses::Excuse;
 use squall_scenarios::{Amount, Report, RunOptions, Scenario, SquallRules, play};
@@ -33,6 +33,39 @@ fn only_a_writable_file_keeps_a_rewritten_setting() {
         let report = played(settings, &orders);
         assert_eq!(report.measures.get("unfinished-orders"), Amount::Count(unfinished), "{report}");
     }
+}
+
+#[test]
+fn a_start_has_the_options_that_it_names_or_else_those_of_the_last_one() {
+    for (last_start, unfinished) in [("'start', node = 'b'", 0), ("'start', node = 'b', config = {}", 1)] {
+        let orders = [
+            "'stop', node = 'b'",
+            "'start', node = 'b', config = { replica-read-only = false }",
+            "'stop', node = 'b'",
+            last_start,
+            "'send', node = 'b', words = ['DEL', 'missing']",
+        ];
+        let report = played("", &orders);
+        assert_eq!(report.measures.get("unfinished-orders"), Amount::Count(unfinished), "{report}");
+    }
+}
+
+#[test]
+fn older_directories_that_are_put_into_place_excuse_the_later_writes() {
+    let orders = [
+        "'take-files', node = 'a'",
+        "'wait', for = '2s'",
+        "'stop', node = 'a'",
+        "'stop', node = 'b'",
+        "'put-files', node = 'a', files = 'directory'",
+        "'put-files', node = 'b', files = 'data', of = 'a'",
+        "'start', node = 'a'",
+        "'start', node = 'b'",
+    ];
+    let report = played("", &orders);
+    assert!(report.passed(), "{report}");
+    assert_eq!(report.measures.get("lost-writes"), Amount::Count(20), "{report}");
+    assert_eq!(report.measures.excuses.count(Excuse::RemovedFile), 20, "{report}");
 }
 
 #[test]

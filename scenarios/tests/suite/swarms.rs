@@ -90,6 +90,22 @@ fn swarms_draw_busy_servers_and_impatient_clients() {
 }
 
 #[test]
+fn swarms_draw_the_handling_of_files_and_the_default_persistence() {
+    for (name, orders) in
+        [("swarm", &["stray-start", "remove-files", "put-files"][..]), ("group-swarm", &["put-files"])]
+    {
+        let swarm = find_source(name).expect("it is built in");
+        let mut texts = Vec::from_iter((1..=200).map(|seed| swarm.scenario_for(seed).text));
+        texts.retain(|text| !text.contains("config_file"));
+        for order in orders {
+            assert!(texts.iter().any(|text| text.contains(order)), "{name} never draws {order}");
+        }
+        let names_persistence = |text: &String| text.contains("\nappendonly") || text.contains("\nsave");
+        assert!(!texts.iter().all(names_persistence), "{name} never has the default persistence");
+    }
+}
+
+#[test]
 fn the_proxy_swarm_draws_the_features_of_the_proxy() {
     let features = [
         "cluster-whole-databases",

@@ -109,7 +109,7 @@ fn a_split_brain_doubles_rate_limits_and_fencing_tokens() {
 #[test]
 fn as_redis_an_old_primary_needs_the_whole_dataset_and_an_election_takes_the_timeout() {
     let cluster = "cluster = { primaries = 3, replicas = 2 }\nclients = [{ work.slots = [0, 99] }]\n\
-                   server = { cluster-node-timeout = 2000, repl-diskless-sync-delay = 0 }\n\
+                   server = { save = '', cluster-node-timeout = 2000, repl-diskless-sync-delay = 0 }\n\
                    fault = [{ at = '1s', for = '5s', fault = 'crash', node = 'a1' }]";
     for (word, full_resyncs, failover) in [("squall", 0.0, 0.0..1.0), ("redis", 1.0, 2.5..5.0)] {
         let report = played(&format!("compatible = '{word}'{}", split_brain("rate = 5")));

@@ -7,7 +7,8 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use squall_clock::Mono;
-use squall_driver::{Node, Observed};
+use squall_commands::config::EvictionPolicy;
+use squall_driver::{Node, Observed, Probe};
 use squall_sim::SimHost;
 
 use crate::excuses::{Excuse, Excuses};
@@ -26,6 +27,10 @@ pub(crate) struct InvariantLog {
     pub(crate) backpressure: RefCell<BTreeMap<String, Vec<Range<Mono>>>>,
     /// The time from each slice of a long script until its next one is due.
     pub(crate) script_slices: RefCell<BusyLog>,
+    /// When each node has last given up its data, or a part of it, for that of its primary.
+    pub(crate) last_discards: RefCell<BTreeMap<String, Mono>>,
+    /// When each node was last set to evict keys that do not expire.
+    pub(crate) last_evicting_turns: RefCell<BTreeMap<String, Mono>>,
     pub(crate) excuses: RefCell<Excuses>,
 }
 
@@ -51,7 +56,26 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
     let observed =
         RefCell::new(if is_faithful { log.observed.for_another_process() } else { Observed::default() });
     let needs_excuse = Cell::new(!is_faithful);
+    let last_history = Cell::new(None);
+    let left_history_at = Cell::new(None);
     move |node| {
+        // A replica has discarded data if it has left its history, and has got a dataset or been rewound. These two
+        // may be seen in different turns.
+        let place = node.replication_history();
+        let history = place.map(|(_, history)| history);
+        let goes_on = match (last_history.replace(history), history) {
+            (Some(was), Some(is)) => was.id == is.id && was.offset <= is.offset,
+            (was, is) => was.is_none() && is.is_none(),
+        };
+        if !goes_on && place.is_none_or(|(is_primary, _)| !is_primary) {
+            left_history_at.set(Some(world.now()));
+        }
+        if left_history_at.get().is_some() && has_taken_data(node) {
+            log.last_discards.borrow_mut().extend(left_history_at.take().map(|at| (name.clone(), at)));
+        }
+        if may_evict_any_key(node) {
+            log.last_evicting_turns.borrow_mut().insert(name.clone(), world.now());
+        }
         if needs_excuse.take() && is_compared_with_others(node) {
             log.excuses.borrow_mut().grant(Excuse::UnfaithfulDisk, 1);
         }
@@ -77,6 +101,18 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
             log.evicted_keys.borrow_mut().entry(key).or_insert(world.now());
         }
     }
+}
+
+fn has_taken_data(node: &Node) -> bool {
+    node.probes()
+        .iter()
+        .any(|probe| matches!(probe, Probe::SnapshotReceived | Probe::MadeRoom | Probe::Rewound))
+}
+
+fn may_evict_any_key(node: &Node) -> bool {
+    let config = node.config();
+    let policy = config.maxmemory_policy;
+    config.maxmemory_bytes > 0 && policy != EvictionPolicy::NoEviction && !policy.is_volatile()
 }
 
 /// Only groups and sites have invariants that span processes.

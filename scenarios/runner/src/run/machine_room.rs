@@ -1,5 +1,5 @@
-//! What the operator does at simulated machines: stopping and starting servers, removing and editing their
-//! files, shortening their logs, holding up their disks, and running the production code of `--backup` and `--restore`.
+//! What the operator does at simulated machines: stopping and starting servers, removing, copying and editing
+//! their files, shortening their logs, holding up their disks, and running the production code of `--backup` and `--restore`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use squall_clock::{Mono, Nanos};
 use squall_driver::Config;
 use squall_driver::check::{self, FileCheck, FileKind};
 use squall_net::{Disk, Host};
-use squall_scenario_format::file::{LogShortening, Scenario, ServerFiles};
+use squall_scenario_format::file::{LogShortening, Scenario, ServerFiles, Setting};
 use squall_sim::{MachineId, MachineStatus, SimHost, World};
 
 use crate::guests::Guests;
@@ -26,6 +26,9 @@ const SHUTDOWN_TIMEOUT: Nanos = Nanos::from_secs(30);
 /// What [`LogShortening::Cut`] takes: a few small writes, which only the most recent record of the position covers.
 const CUT_BYTES: usize = 200;
 
+/// The content of each file below a directory, by its path there. A folder has none.
+type DirectoryCopy = BTreeMap<String, Option<Vec<u8>>>;
+
 pub(crate) struct MachineRoom {
     /// The operator's own machine.
     pub(crate) host: SimHost,
@@ -34,6 +37,8 @@ pub(crate) struct MachineRoom {
     pub(crate) guests: Option<Guests>,
     /// The name of the last backup in each target.
     pub(crate) last_backups: RefCell<BTreeMap<String, String>>,
+    /// What `take-files` has last copied from each node.
+    pub(crate) copied_directories: RefCell<BTreeMap<String, DirectoryCopy>>,
     /// No command is repeated after this time.
     pub(crate) deadline: Mono,
 }
@@ -52,24 +57,42 @@ impl MachineRoom {
         Ok(())
     }
 
-    pub(crate) fn start(&self, node: &str, is_empty: bool) -> Result<(), String> {
-        if is_empty {
-            self.empty_directory(node)?;
-        }
+    pub(crate) fn start(&self, node: &str) {
         self.world().restart(self.machine_of(node));
-        Ok(())
     }
 
     pub(crate) fn remove_files(&self, node: &str, files: ServerFiles) -> Result<(), String> {
-        let directory = self.directory_of_stopped(node)?;
-        let paths = match files {
-            ServerFiles::Data => vec![self.config_of(node).dbfilename, self.config_of(node).appenddirname],
-            ServerFiles::Snapshot => vec![self.config_of(node).dbfilename],
-            ServerFiles::Log => vec![self.config_of(node).appenddirname],
-            ServerFiles::Decisions => vec![format!("decisions-{}.conf", self.scenario.port_of(node))],
-            ServerFiles::Config => vec![self.config_path(node).to_owned()],
-        };
-        paths.iter().try_for_each(|path| directory.remove(path))
+        let directory = self.directory_of(node);
+        self.names_among(directory.names(), node, files).iter().try_for_each(|name| directory.remove(name))
+    }
+
+    pub(crate) fn take_files(&self, node: &str) {
+        let copy = self.copy_of(self.machine_of(node), "");
+        self.copied_directories.borrow_mut().insert(node.to_owned(), copy);
+    }
+
+    pub(crate) async fn put_files(&self, node: &str, files: ServerFiles, source: &str) -> Result<(), String> {
+        let copy = self.copied_directories.borrow().get(source).cloned();
+        let mut copy = copy.ok_or("no `take-files` has come before it")?;
+        let names = self.names_among(copy.keys().cloned().collect(), source, files);
+        copy.retain(|path, _| names.iter().any(|name| path.split('/').next() == Some(name.as_str())));
+        self.remove_files(node, files)?;
+        self.install(node, &copy).await.map_err(|error| error.to_string())
+    }
+
+    /// Those of the names in a server's directory that `files` stands for.
+    fn names_among(&self, mut names: Vec<String>, node: &str, files: ServerFiles) -> Vec<String> {
+        let is_snapshot = |name: &String| *name == self.config_of(node).dbfilename;
+        let is_log = |name: &String| *name == self.config_of(node).appenddirname;
+        names.retain(|name| match files {
+            ServerFiles::Directory => name != self.config_path(node),
+            ServerFiles::Data => is_snapshot(name) || is_log(name),
+            ServerFiles::Snapshot => is_snapshot(name),
+            ServerFiles::Log => is_log(name),
+            ServerFiles::Decisions => *name == format!("decisions-{}.conf", self.scenario.port_of(node)),
+            ServerFiles::Config => name == self.config_path(node),
+        });
+        names
     }
 
     pub(crate) fn edit_replicaof(&self, node: &str, primary: Option<&str>) -> Result<(), String> {
@@ -88,14 +111,19 @@ impl MachineRoom {
         directory.write(path, with_replicaof(&String::from_utf8_lossy(&text), line).as_bytes())
     }
 
-    pub(crate) async fn start_stray_server(&self, node: &str) -> Result<(), String> {
+    pub(crate) async fn start_stray_server(
+        &self,
+        node: &str,
+        config: &BTreeMap<String, Setting>,
+        lasting: Option<Nanos>,
+    ) -> Result<(), String> {
         if !self.is_running(node) {
             return Err(format!("{node} is not running"));
         }
         if self.guests_on(node).is_some() {
             return Ok(());
         }
-        start_stray_server(&self.host_of(node), self.scenario.port_of(node)).await
+        start_stray_server(&self.host_of(node), self.scenario.port_of(node), config, lasting).await
     }
 
     pub(crate) async fn hold_syncs(&self, nodes: &[String], lasting: Nanos) {
@@ -172,7 +200,8 @@ impl MachineRoom {
         let restored = restore(&repository, &folder, &request, &Pace::new(&self.host, None, &|_| ())).await;
         restored.map_err(|error| error.to_string())?;
         self.empty_directory(node)?;
-        self.copy_to_node(&format!("{folder}/"), node).await.map_err(|error| error.to_string())
+        let copy = self.copy_of(self.host.machine(), &format!("{folder}/"));
+        self.install(node, &copy).await.map_err(|error| error.to_string())
     }
 
     /// The folder of the operator's machine that has a node's backups. The shards of a cluster cannot share one.
@@ -180,29 +209,37 @@ impl MachineRoom {
         if self.scenario.cluster.is_some() { format!("backups-{node}") } else { "backups".to_owned() }
     }
 
-    /// Copies what lies below `prefix` on the operator's disk, and makes it durable.
-    async fn copy_to_node(&self, prefix: &str, node: &str) -> std::io::Result<()> {
+    /// Copies what lies below `prefix` on a machine's disk.
+    fn copy_of(&self, machine: MachineId, prefix: &str) -> DirectoryCopy {
+        let read = |path: String| {
+            Some((path.strip_prefix(prefix)?.to_owned(), self.world().read_file(machine, &path)))
+        };
+        self.world().paths_on_disk(machine).into_iter().filter_map(read).collect()
+    }
+
+    /// Writes a copy into the directory of a node, and makes it durable.
+    async fn install(&self, node: &str, copy: &DirectoryCopy) -> std::io::Result<()> {
         let destination = self.host_of(node);
-        for path in self.world().paths_on_disk(self.host.machine()) {
-            let Some(name) = path.strip_prefix(prefix) else { continue };
-            match self.world().read_file(self.host.machine(), &path) {
-                Some(content) => self.world().install_file(destination.machine(), name, &content),
-                None => destination.disk().create_dir(name).await?,
+        for (path, content) in copy {
+            match content {
+                Some(content) => self.world().install_file(destination.machine(), path, content),
+                None => destination.disk().create_dir(path).await?,
             }
+        }
+        // The folders of shards have folders of their own.
+        let folders = copy.iter().filter(|(_, content)| content.is_none());
+        for (parent, _) in folders.filter_map(|(path, _)| path.rsplit_once('/')) {
+            destination.disk().sync_dir(parent).await?;
         }
         destination.disk().sync_dir(".").await
     }
 
     /// The configuration file stays as it is, because a real one lies outside the data directory.
-    fn empty_directory(&self, node: &str) -> Result<(), String> {
-        self.directory_of_stopped(node)?.remove_all_but(self.config_path(node))
-    }
-
-    fn directory_of_stopped(&self, node: &str) -> Result<ServerDirectory, String> {
+    pub(crate) fn empty_directory(&self, node: &str) -> Result<(), String> {
         if self.is_running(node) {
             return Err(format!("{node} has not been stopped"));
         }
-        Ok(self.directory_of(node))
+        self.directory_of(node).remove_all_but(self.config_path(node))
     }
 
     fn directory_of(&self, node: &str) -> ServerDirectory {
@@ -234,7 +271,7 @@ impl MachineRoom {
         parsed_config(&self.scenario, spec)
     }
 
-    fn is_running(&self, node: &str) -> bool {
+    pub(crate) fn is_running(&self, node: &str) -> bool {
         matches!(self.world().status(self.machine_of(node)), MachineStatus::Running | MachineStatus::Paused)
     }
 

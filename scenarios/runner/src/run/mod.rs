@@ -8,6 +8,7 @@ mod command_trigger;
 pub(crate) mod config_file;
 mod decision_review;
 pub mod detail;
+mod file_review;
 pub mod inspection;
 mod machine_room;
 pub mod operator;

@@ -176,8 +176,18 @@ impl<H: TestbedHost> Operator<H> {
             Order::Stop { node, failover } => {
                 self.at_machine(order, node, async |room, node| room.stop(node, *failover).await).await
             }
-            Order::Start { node, empty } => {
-                self.at_machine(order, node, async |room, node| room.start(node, *empty)).await
+            Order::Start { node, empty, config } => {
+                let start = async |room: &MachineRoom, node: &str| {
+                    if *empty {
+                        room.empty_directory(node)?;
+                    }
+                    match config {
+                        Some(config) if !room.is_running(node) => self.starter.restart(node, config),
+                        _ => room.start(node),
+                    }
+                    Ok(())
+                };
+                self.at_machine(order, node, start).await
             }
             Order::BackUp { node } => {
                 self.at_machine(order, node, async |room, node| room.back_up(node).await).await
@@ -198,13 +208,29 @@ impl<H: TestbedHost> Operator<H> {
             Order::RemoveFiles { node, files } => {
                 self.at_machine(order, node, async |room, node| room.remove_files(node, *files)).await
             }
+            Order::TakeFiles { node } => {
+                let take = async |room: &MachineRoom, node: &str| {
+                    room.take_files(node);
+                    Ok(())
+                };
+                self.at_machine(order, node, take).await
+            }
+            Order::PutFiles { node, files, of } => {
+                let Some(source) = self.roles.resolve(of.as_ref().unwrap_or(node)) else { return false };
+                self.at_machine(order, node, async |room, node| room.put_files(node, *files, &source).await)
+                    .await
+            }
             Order::EditReplicaof { node, of } => {
                 let primary = of.as_ref().and_then(|of| self.roles.resolve(of));
                 self.at_machine(order, node, async |room, node| room.edit_replicaof(node, primary.as_deref()))
                     .await
             }
-            Order::StrayStart { node } => {
-                self.at_machine(order, node, async |room, node| room.start_stray_server(node).await).await
+            Order::StrayStart { node, config, lasting } => {
+                let lasting = lasting.map(|span| span.0);
+                self.at_machine(order, node, async |room, node| {
+                    room.start_stray_server(node, config, lasting).await
+                })
+                .await
             }
             Order::MoveFromRedis { node } => self.move_from_redis(node).await,
             Order::Interrupt { node, after, lasting, power_loss } => {

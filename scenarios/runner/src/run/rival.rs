@@ -175,7 +175,10 @@ fn for_rival(
         configs.push(&mut node.config);
     }
     for step in theirs.operator.iter_mut().map(Spanned::get_mut) {
-        if let Order::Restart { config, .. } | Order::RollingRestart { config, .. } = &mut step.order {
+        if let Order::Restart { config, .. }
+        | Order::RollingRestart { config, .. }
+        | Order::Start { config: Some(config), .. } = &mut step.order
+        {
             configs.push(config);
         }
     }

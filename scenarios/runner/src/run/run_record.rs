@@ -80,6 +80,8 @@ pub struct RunRecord {
     pub unfinished_orders: Vec<String>,
     /// For each restore or demotion that did not last: the failure in words, and the writes that prove it.
     pub undone_decisions: Vec<(String, Vec<OpId>)>,
+    /// For each file with which a server has destroyed the last copy of writes: the failure in words, and those writes.
+    pub destroyed_writes: Vec<(String, Vec<OpId>)>,
     /// The commands with which the run has ended reported refusals.
     pub remedies: Vec<Remedy>,
     /// Why a refusal does not count: a server has not reported it, or its command has not ended it.

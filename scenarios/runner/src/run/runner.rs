@@ -515,6 +515,7 @@ impl<W: Testbed> Runner<W> {
                 node_hosts: Rc::clone(&samples.hosts),
                 guests: guests.clone(),
                 last_backups: RefCell::default(),
+                copied_directories: RefCell::default(),
                 deadline,
             });
             let operator = Operator {

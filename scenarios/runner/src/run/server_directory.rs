@@ -14,6 +14,19 @@ pub(crate) enum ServerDirectory {
 }
 
 impl ServerDirectory {
+    /// The names of its files and folders, without what is in those.
+    pub(crate) fn names(&self) -> Vec<String> {
+        match self {
+            ServerDirectory::Simulated(world, machine) => {
+                world.paths_on_disk(*machine).into_iter().filter(|path| !path.contains('/')).collect()
+            }
+            ServerDirectory::Real(folder) => {
+                let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+                entries.filter_map(|entry| entry.file_name().into_string().ok()).collect()
+            }
+        }
+    }
+
     pub(crate) fn read(&self, name: &str) -> Option<Vec<u8>> {
         match self {
             ServerDirectory::Simulated(world, machine) => world.read_file(*machine, name),
@@ -38,10 +51,6 @@ impl ServerDirectory {
         match self {
             ServerDirectory::Simulated(world, machine) => world.remove_from_disk(*machine, name),
             ServerDirectory::Real(folder) => {
-                // The name comes from a scenario's configuration, and must not lead out of the machine's folder.
-                if Path::new(name).file_name() != Some(name.as_ref()) {
-                    return Err(format!("{name} is no file of the server's directory"));
-                }
                 remove_real(&folder.join(name))?;
             }
         }

@@ -112,6 +112,9 @@ pub fn simulate(
                 };
             }
         };
+        if super::file_review::applies_to(&script) {
+            world.keep_former_files();
+        }
         let mut samples = Samples::new(&script.observe);
         samples.offsets = times_lag.then(OffsetLog::default);
         samples.held_states = (!script.backups.is_empty()).then(StateHistory::default);
@@ -131,6 +134,7 @@ pub fn simulate(
         super::site_review::review(&world, guests.as_ref(), &script, &mut record);
         super::decision_review::review(&mut record);
         super::remedies::count_given_up_writes(&mut record);
+        super::file_review::review(&world, &script, &samples.invariants, &mut record);
         record
     });
     if cancel.is_requested() {

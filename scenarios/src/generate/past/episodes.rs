@@ -94,7 +94,7 @@ fn repeat_replicaof(story: &mut Story<'_>) {
 
 fn start_stray_server(story: &mut Story<'_>) {
     let node = *pick(&mut story.rng, story.installation.names);
-    story.orders.push(Order::StrayStart { node: node.to_owned() });
+    story.start_second_server(node);
 }
 
 pub(super) fn hand_over(story: &mut Story<'_>) {

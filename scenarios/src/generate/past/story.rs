@@ -3,6 +3,8 @@
 //! Redis has to get through the same orders, also where it has come to other roles. So a story lets time pass instead of
 //! waiting until the nodes agree.
 
+use std::collections::BTreeMap;
+
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{ConfigFile, Order, ServerFiles};
 use squall_sim::Span;
@@ -117,11 +119,16 @@ impl Story<'_> {
     }
 
     pub(super) fn start(&mut self, node: &str) {
-        self.orders.push(Order::Start { node: node.to_owned(), empty: false });
+        self.orders.push(Order::Start { node: node.to_owned(), empty: false, config: None });
     }
 
     pub(super) fn start_empty(&mut self, node: &str) {
-        self.orders.push(Order::Start { node: node.to_owned(), empty: true });
+        self.orders.push(Order::Start { node: node.to_owned(), empty: true, config: None });
+    }
+
+    /// The second server fails, because it asks for the same port.
+    pub(super) fn start_second_server(&mut self, node: &str) {
+        self.orders.push(Order::StrayStart { node: node.to_owned(), config: BTreeMap::new(), lasting: None });
     }
 
     /// Kills a process, which starts again by itself. The next orders find it down.

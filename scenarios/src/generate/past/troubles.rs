@@ -214,7 +214,7 @@ fn restore_primary(story: &mut Story<'_>) {
     story.may_end_in_refusal = false;
     if chance(&mut story.rng, 0.3) {
         story.titles.push("with a stray second start before the backup");
-        story.orders.push(Order::StrayStart { node: story.primary.to_owned() });
+        story.start_second_server(story.primary);
     }
     story.orders.push(Order::BackUp { node: story.primary.to_owned() });
     // A server reads only the files of its own kind of persistence.

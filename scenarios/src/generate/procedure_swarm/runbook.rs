@@ -215,7 +215,11 @@ impl Runbook<'_> {
     fn restore_member(&mut self) {
         let node = *pick(&mut self.rng, self.setup.nodes);
         self.stop(node);
-        self.maybe_interrupt(Order::Start { node: node.to_owned(), empty: true }, node, Ending::PowerLoss);
+        self.maybe_interrupt(
+            Order::Start { node: node.to_owned(), empty: true, config: None },
+            node,
+            Ending::PowerLoss,
+        );
     }
 
     /// Each shard is restored from a target of its own. The new nodes meet, and get empty replicas.
@@ -276,7 +280,11 @@ impl Runbook<'_> {
     }
 
     fn start_restored(&mut self, node: &str) {
-        self.maybe_interrupt(Order::Start { node: node.to_owned(), empty: false }, node, self.setup.survives);
+        self.maybe_interrupt(
+            Order::Start { node: node.to_owned(), empty: false, config: None },
+            node,
+            self.setup.survives,
+        );
     }
 
     /// Restarts single servers or all at once, and checks the roles after each time.
@@ -408,7 +416,7 @@ impl Runbook<'_> {
     }
 
     fn start(&mut self, node: &str, empty: bool) {
-        self.orders.push(Order::Start { node: node.to_owned(), empty });
+        self.orders.push(Order::Start { node: node.to_owned(), empty, config: None });
     }
 
     fn send(&mut self, node: &str, command: &str) {

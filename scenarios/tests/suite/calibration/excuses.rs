@@ -287,6 +287,54 @@ fn of_servers() -> Vec<Pair> {
     ]
 }
 
+/// A script whose key the review cannot read stands for a bug: it drops writes that the base of the log has, and a rewrite
+/// then removes that base.
+fn of_files() -> Vec<Pair> {
+    const DESTROYED: &str = "a has destroyed the last copy of";
+    let logging = || lasting(4).line("server.appendonly = true").writer();
+    let deleting = |calibration: Calibration, key: &str| {
+        calibration
+            .send(1_000, "a", "BGREWRITEAOF")
+            .script(2_000, "a", &format!("return redis.call('DEL', {key})"))
+            .send(3_000, "a", "BGREWRITEAOF")
+    };
+    let with_bug = |calibration| deleting(calibration, "'led' .. 'ger:0'");
+    let with_disk =
+        |state: &str| logging().alone().fault(1_500, 100, "disk", &format!("node = 'a', state = {state}"));
+    let pair = |excuse, granted, violation| Pair { excuse, granted, violation, failure: DESTROYED };
+    vec![
+        pair(Excuse::DeletedKey, deleting(logging().alone(), "'ledger:0'"), with_bug(logging().alone())),
+        pair(
+            Excuse::RemovedFile,
+            logging().alone().order(1_000, "stop", "node = 'a'").order(
+                1_000,
+                "start",
+                "node = 'a', empty = true",
+            ),
+            // The removal comes before the writes that are lost.
+            with_bug(logging().alone().send(0, "a", "SAVE").order(
+                0,
+                "remove-files",
+                "node = 'a', files = 'snapshot'",
+            )),
+        ),
+        pair(
+            Excuse::DamagedFile,
+            with_bug(with_disk("{ fails = ['rename'] }")),
+            with_bug(with_disk("{ latency = '1ms' }")),
+        ),
+        pair(
+            Excuse::DiscardedWrite,
+            logging()
+                .line("server.repl-rewind = false")
+                .with_replica()
+                .order(1_000, "promote", "node = 'b'")
+                .order(2_000, "replicate", "node = 'a', of = 'b'"),
+            with_bug(logging().with_replica()),
+        ),
+    ]
+}
+
 fn of_orders() -> Vec<Pair> {
     // `a` goes on taking writes for a second after the promotion of `b`.
     let demoted = || {
@@ -422,8 +470,15 @@ fn of_guests() -> Vec<(&'static str, Pair)> {
 }
 
 fn all() -> Vec<Pair> {
-    let parts =
-        [of_sites(), of_clients(), of_servers(), of_orders(), of_backups(), managed_clusters::pairs()];
+    let parts = [
+        of_sites(),
+        of_clients(),
+        of_servers(),
+        of_orders(),
+        of_files(),
+        of_backups(),
+        managed_clusters::pairs(),
+    ];
     parts.into_iter().flatten().collect()
 }
 

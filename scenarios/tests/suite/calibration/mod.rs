@@ -39,7 +39,7 @@ type Truth = Box<dyn Fn(&RunRecord) -> RangeInclusive<u64> + Send>;
 /// Faults and orders happen for this long. Clients go on until a write after that has been acknowledged.
 fn lasting(seconds: u64) -> Calibration {
     let lines = format!(
-        "links.latency = '1ms'\nserver.repl-diskless-sync-delay = 0\nfaults.duration = '{seconds}s'\nrecovery.within = '30s'\n"
+        "links.latency = '1ms'\nserver.save = ''\nserver.repl-diskless-sync-delay = 0\nfaults.duration = '{seconds}s'\nrecovery.within = '30s'\n"
     );
     let options = || RunOptions { seed: 1, ..RunOptions::default() };
     Calibration { lists: Vec::new(), lines, options, tamper: Box::new(|_| {}), truths: Vec::new() }

@@ -11,6 +11,7 @@ mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_analysis::node_config::parsed_config;
 use squall_backup::cluster::restore_cluster;
 use squall_backup::{BackupError, Keep, Listed, Pace, RestorePoint, RestoreRequest, list, restore, verify};
 use squall_clock::Nanos;
@@ -401,10 +402,11 @@ impl Checker<'_> {
         let names = backups.scenario.nodes.iter().map(|node| &node.get_ref().name);
         let Some(primary) = names.filter(is_primary).find(|name| self.can_be_backed_up(name)) else { return };
         // A server without a log may have restarted empty, and the others may have copied its new dataset.
-        let may_be_new = backups.scenario.nodes.iter().any(|node| {
-            let appendonly = backups.scenario.directive(&node.get_ref().name, "appendonly");
-            appendonly.is_none_or(|value| !value.eq_ignore_ascii_case("yes"))
-        });
+        let may_be_new = backups
+            .scenario
+            .nodes
+            .iter()
+            .any(|node| !parsed_config(&backups.scenario, node.get_ref()).appendonly);
         let made = match backups.scenario.cluster {
             Some(_) => backups.back_up_cluster(self.host, primary, None, Nanos::ZERO, may_be_new).await,
             None => backups.back_up(primary, &backups.store.client(None, None), None, may_be_new).await,

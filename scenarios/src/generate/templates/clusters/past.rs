@@ -107,7 +107,7 @@ fn add_downtime(draft: &mut ClusterDraft, ending: Ending, node: &str, from_ms: u
     match ending {
         Ending::Shutdown => {
             draft.add_order(from_ms, Order::Stop { node: node.to_owned(), failover: false });
-            draft.add_order(until_ms, Order::Start { node: node.to_owned(), empty: false });
+            draft.add_order(until_ms, Order::Start { node: node.to_owned(), empty: false, config: None });
         }
         Ending::Crash => draft.add_fault(from_ms, until_ms - from_ms, crash(node)),
         Ending::PowerLoss => draft.add_fault(from_ms, until_ms - from_ms, power_loss(node)),

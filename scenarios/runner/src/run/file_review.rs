@@ -1,0 +1,231 @@
+//! Judges the rule that an acknowledged write which an intact disk had is still in some file at the end.
+//!
+//! The world keeps each file that was removed, replaced or shortened. If a write is lost, the review looks for it in the
+//! files that are left, and then in those former files. One that held the write proves that a disk had it. So a run
+//! without lost writes costs nothing, and a write that never reached a disk is left to `lost-writes`.
+//!
+//! Only appends are judged, because only they leave a mark of their own in the data. A server treats its files alike
+//! whatever they hold.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use squall_analysis::stored_appends::{appends_in, is_snapshot};
+use squall_clock::Mono;
+use squall_driver::check::files_of_manifest;
+use squall_scenario_format::file::{Compatible, Order, Scenario};
+use squall_sim::checkers::lost_writes;
+use squall_sim::{Fault, FinalData, FormerFile, MachineId, OpId, Operation, World};
+
+use crate::excuses::Excuse;
+use crate::nodes::invariants::InvariantLog;
+use crate::run::run_record::RunRecord;
+
+/// A command with one of these texts can delete keys that it does not name.
+const DELETES_ANY_KEY: [&str; 3] = ["FLUSH", "SWAPDB", "CLUSTER RESET"];
+
+/// Whether the rule applies. Redis and Valkey make no such promise, and the disks of real servers are not observed.
+pub(crate) fn applies_to(scenario: &Scenario) -> bool {
+    scenario.compatible.unwrap_or_default() == Compatible::Squall
+        && scenario.real_servers().is_empty()
+        && !scenario.clients.is_empty()
+}
+
+pub(crate) fn review(world: &World, scenario: &Scenario, observed: &InvariantLog, record: &mut RunRecord) {
+    let nodes = scenario.nodes.iter().filter_map(|node| world.machine_by_name(&node.get_ref().name));
+    let nodes = Vec::from_iter(nodes);
+    let mut former = world.take_former_files();
+    former.retain(|file| nodes.contains(&file.machine));
+    if former.is_empty() {
+        return;
+    }
+    let review = Review { world, scenario, observed, record, nodes, former };
+    let (excused, destroyed) = review.judge();
+    excused.into_values().for_each(|excuse| record.excuses.grant(excuse, 1));
+    record.destroyed_writes = destroyed;
+}
+
+struct Review<'a> {
+    world: &'a World,
+    scenario: &'a Scenario,
+    observed: &'a InvariantLog,
+    record: &'a RunRecord,
+    nodes: Vec<MachineId>,
+    /// The former files of the nodes, the oldest first.
+    former: Vec<FormerFile>,
+}
+
+/// A failure in words, and the writes that prove it.
+type Violation = (String, Vec<OpId>);
+
+impl Review<'_> {
+    /// Each write is judged by the last file that held it.
+    fn judge(&self) -> (BTreeMap<OpId, Excuse>, Vec<Violation>) {
+        let mut missing = self.writes_in_no_file();
+        let (mut excused, mut violations) = (BTreeMap::new(), Vec::new());
+        if missing.is_empty() {
+            return (excused, violations);
+        }
+        let log_files = self.files_of_logs();
+        for file in self.former.iter().rev().filter(|file| could_be_loaded(file, &log_files)) {
+            if missing.iter().all(|write| write.invoked > file.until) {
+                continue;
+            }
+            let held = self.appends_in(&file.content, &missing);
+            let remaining = self.appends_in(&file.content[..file.remaining_len], &missing);
+            let mut destroyed = Vec::new();
+            for write in missing.extract_if(.., |it| held.contains(&it.id) && !remaining.contains(&it.id)) {
+                match self.excuse(write, file) {
+                    Some(excuse) => excused.extend([(write.id, excuse)]),
+                    None => destroyed.push(write.id),
+                }
+            }
+            if !destroyed.is_empty() {
+                let text = format!(
+                    "{} has destroyed the last copy of {} acknowledged writes, which were in {}",
+                    self.world.machine_name(file.machine),
+                    destroyed.len(),
+                    file.path
+                );
+                violations.push((text, destroyed));
+            }
+        }
+        (excused, violations)
+    }
+
+    /// The acknowledged appends that neither the final data nor any file has. A run that has not recovered has only files.
+    fn writes_in_no_file(&self) -> Vec<&Operation> {
+        let no_data = FinalData::default();
+        let lost =
+            lost_writes(&self.record.history, self.record.final_data.as_ref().unwrap_or(&no_data)).lost;
+        let mut missing = Vec::from_iter(lost.into_iter().filter_map(|id| self.record.operation(id)));
+        for (machine, path) in self.final_paths().filter(|(_, path)| !is_temporary(path)) {
+            if missing.is_empty() {
+                break;
+            }
+            let held = self.appends_in(&self.world.read_file(machine, &path).unwrap_or_default(), &missing);
+            missing.retain(|write| !held.contains(&write.id));
+        }
+        missing
+    }
+
+    fn final_paths(&self) -> impl Iterator<Item = (MachineId, String)> {
+        let paths_on = |id: &MachineId| {
+            Vec::from_iter(self.world.paths_on_disk(*id).into_iter().map(|path| (*id, path)))
+        };
+        self.nodes.iter().flat_map(paths_on)
+    }
+
+    fn appends_in(&self, content: &[u8], wanted: &[&Operation]) -> BTreeSet<OpId> {
+        let keys = wanted.iter().map(|write| write.key.as_str()).collect();
+        appends_in(content, &keys, self.scenario.start_micros())
+    }
+
+    /// The files that any manifest has ever named.
+    fn files_of_logs(&self) -> BTreeSet<(MachineId, String)> {
+        let mut named = BTreeSet::new();
+        let mut add = |machine, path: &str, text: &[u8]| {
+            let directory = &path[..path.rfind('/').map_or(0, |slash| slash + 1)];
+            let names = files_of_manifest(text).unwrap_or_default();
+            named.extend(names.into_iter().map(|name| (machine, format!("{directory}{name}"))));
+        };
+        for file in self.former.iter().filter(|file| is_manifest(&file.path)) {
+            add(file.machine, &file.path, &file.content);
+        }
+        for (machine, path) in self.final_paths().filter(|(_, path)| is_manifest(path)) {
+            add(machine, &path, &self.world.read_file(machine, &path).unwrap_or_default());
+        }
+        named
+    }
+
+    /// Why the write may be gone, although `file` held it.
+    fn excuse(&self, write: &Operation, file: &FormerFile) -> Option<Excuse> {
+        if !file.is_by_process {
+            return Some(Excuse::RemovedFile);
+        }
+        let since = self.held_since(write, file);
+        // Keys move between the shards of a cluster, and may have met their end at another node.
+        let are_keys_mobile = self.scenario.cluster.is_some() || self.scenario.has_cluster_sites();
+        let suspects = if are_keys_mobile { &self.nodes[..] } else { std::slice::from_ref(&file.machine) };
+        let names = Vec::from_iter(suspects.iter().map(|machine| self.world.machine_name(*machine)));
+        let is_since =
+            |times: &BTreeMap<String, Mono>, node: &String| times.get(node).is_some_and(|at| *at >= since);
+        // An eviction reaches the other nodes as a deletion.
+        let may_be_evicted = self.observed.last_evicting_turns.borrow().values().any(|at| *at >= since);
+        if may_be_evicted || self.may_be_deleted(&write.key, since) {
+            Some(Excuse::DeletedKey)
+        } else if self
+            .former
+            .iter()
+            .any(|it| !it.is_by_process && it.until > since && suspects.contains(&it.machine))
+        {
+            Some(Excuse::RemovedFile)
+        } else if self.has_damaging_disk(suspects, since) {
+            Some(Excuse::DamagedFile)
+        } else if names.iter().any(|node| is_since(&self.observed.last_discards.borrow(), node)) {
+            Some(Excuse::DiscardedWrite)
+        } else {
+            None
+        }
+    }
+
+    /// Only what has happened after this time explains the loss. A file that the operator has put into place has brought
+    /// its writes back, whatever became of them before.
+    fn held_since(&self, write: &Operation, file: &FormerFile) -> Mono {
+        let node = self.world.machine_name(file.machine);
+        let placements = self.record.completed_orders.iter().filter(|done| {
+            matches!(done.order, Order::PutFiles { .. })
+                && done.machines.first() == Some(&node)
+                && done.at < file.until
+        });
+        placements.map(|done| done.at).fold(write.invoked, Mono::max)
+    }
+
+    /// Whether anybody may have sent a command that deletes the key, or lets it expire.
+    fn may_be_deleted(&self, key: &str, since: Mono) -> bool {
+        let may_delete = |words: &Vec<String>| {
+            let text = words.join(" ");
+            text.contains(key) || DELETES_ANY_KEY.iter().any(|part| text.to_ascii_uppercase().contains(part))
+        };
+        let completed = &self.record.completed_orders;
+        // The order that was never completed may have had its effect all the same.
+        let unfinished = self.scenario.operator.get(completed.len()).map(|step| &step.get_ref().order);
+        let mut orders =
+            completed.iter().filter(|done| done.at >= since).map(|done| &done.order).chain(unfinished);
+        let is_ordered = orders.any(|order| match order {
+            Order::Send { words, .. } | Order::SendOnce { words, .. } | Order::SendToProxy { words, .. } => {
+                may_delete(words)
+            }
+            Order::Transaction { commands, .. } => commands.iter().any(may_delete),
+            _ => false,
+        });
+        let mut groups = self.scenario.clients.iter();
+        is_ordered
+            || groups.any(|group| may_delete(&group.get_ref().work.preceded_by))
+            || !self.record.programs.is_empty()
+    }
+
+    /// Whether one of the disks has lied, changed a file, or failed an operation. A slow or full disk keeps what it has.
+    fn has_damaging_disk(&self, machines: &[MachineId], since: Mono) -> bool {
+        let mut faults =
+            self.record.injected_faults.iter().filter(|it| it.until.is_none_or(|until| until >= since));
+        let is_suspect =
+            |node: &str| self.world.machine_by_name(node).is_none_or(|id| machines.contains(&id));
+        machines.iter().any(|machine| self.world.has_unfaithful_disk(*machine))
+            || faults.any(|it| matches!(&it.fault, Fault::Disk { node, state } if !state.fails.is_empty() && is_suspect(node)))
+    }
+}
+
+/// Whether a start could have found the file. A save or a rewrite that was never finished has promised nothing.
+fn could_be_loaded(file: &FormerFile, log_files: &BTreeSet<(MachineId, String)>) -> bool {
+    let is_whole_snapshot =
+        is_snapshot(&file.content) && !is_temporary(&file.path) && !file.path.contains(".base.");
+    is_whole_snapshot || log_files.contains(&(file.machine, file.path.clone()))
+}
+
+fn is_temporary(path: &str) -> bool {
+    path.rsplit('/').next().is_some_and(|name| name.starts_with("temp-") || name.ends_with(".tmp"))
+}
+
+fn is_manifest(path: &str) -> bool {
+    path.ends_with(".manifest")
+}

@@ -1,0 +1,34 @@
+//! Says in each generated scenario what its servers keep on their disks, or leaves that to their defaults.
+//!
+//! The generators name only the persistence that their servers have: no `appendonly` means no log, and no `save` means
+//! no save points. A server would take that silence for a wish to keep everything.
+
+use squall_scenario_format::file::{Scenario, Setting};
+use squall_sim::random::{chance, seeded_rng};
+
+use super::disks::has_any_group;
+
+/// Of the seeds whose servers have the log that is their default, this share does not name it.
+const SHARE_OF_DEFAULTS: f64 = 0.25;
+
+/// The seed's expectations stay as they are, so the defaults have to keep what the named settings promise.
+pub(super) fn name_or_leave_to_defaults(seed: u64, scenario: &mut Scenario) {
+    let is_group = has_any_group(scenario);
+    let usual_sync = Setting::Text(if is_group { "always" } else { "everysec" }.to_owned());
+    let mut of_nodes = scenario.nodes.iter().flat_map(|node| node.get_ref().config.keys());
+    let server = &mut scenario.server;
+    let has_default_log = matches!(server.get("appendonly"), Some(it) if it.config_lines("") == [" yes"])
+        && server.get("appendfsync").map_or(!is_group, |sync| *sync == usual_sync)
+        && !server.contains_key("save")
+        && !of_nodes.any(|name| name == "save" || name.starts_with("append"));
+    if has_default_log && chance(&mut seeded_rng(seed, "swarm default persistence", 0), SHARE_OF_DEFAULTS) {
+        server.remove("appendonly");
+        server.remove("appendfsync");
+        return;
+    }
+    server.entry("save".to_owned()).or_insert(Setting::Text(String::new()));
+    if is_group {
+        server.entry("appendonly".to_owned()).or_insert(Setting::Flag(false));
+        server.entry("appendfsync".to_owned()).or_insert(Setting::Text("everysec".to_owned()));
+    }
+}
