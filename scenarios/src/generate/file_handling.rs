@@ -35,7 +35,7 @@ struct Story {
 pub(crate) fn of_server(seed: u64) -> Option<Scenario> {
     let episodes =
         [start_second_server, remove_files_in_use, start_once_without_log, switch_log_on, put_older_snapshot];
-    let mut scenario = draw(seed, "swarm file handling", SHARE_OF_SWARM, &[SERVER], &episodes)?;
+    let mut scenario = draw(seed, "swarm operator files", SHARE_OF_SWARM, &[SERVER], &episodes)?;
     scenario.server = settings(&[("appendonly", "yes")]);
     Some(scenario)
 }

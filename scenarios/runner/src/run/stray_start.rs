@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use squall_backup::ownership::{NoOtherPrograms, claim_files};
 use squall_clock::Nanos;
 use squall_driver::{CONFIG_READER, Launcher, LogLine, ProcessInfo, ServerOptions};
 use squall_net::Host;
@@ -26,10 +27,14 @@ pub(crate) async fn start_stray_server(
 ) -> Result<(), String> {
     let lines = settings.iter().flat_map(|(name, value)| value.config_lines(name));
     let text = lines.fold(format!("port {port}\n"), |text, line| text + &line + "\n");
-    let config = CONFIG_READER.text("", text.as_bytes()).map_err(|error| error.to_string())?;
+    let mut config = CONFIG_READER.text("", text.as_bytes()).map_err(|error| error.to_string())?;
     let (sender, receiver) = oneshot::channel();
     let machine = host.clone();
     host.spawn(async move {
+        let Ok(_ownership) = claim_files(&machine, &mut config, &NoOtherPrograms).await else {
+            let _ = sender.send(Some(1));
+            return;
+        };
         let logging = machine.clone();
         let log = move |line: LogLine<'_>| {
             logging
