@@ -9,12 +9,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_analysis::observed_run::CompletedOrder;
 use squall_analysis::stored_appends::{appends_in, is_snapshot};
 use squall_clock::Mono;
 use squall_driver::check::files_of_manifest;
 use squall_scenario_format::file::{Compatible, Order, Scenario};
 use squall_sim::checkers::lost_writes;
-use squall_sim::{Fault, FinalData, FormerFile, MachineId, OpId, Operation, World};
+use squall_sim::{Fault, FinalData, FormerFile, MachineId, OpId, Operation, World, slot_of};
 
 use crate::excuses::Excuse;
 use crate::nodes::invariants::InvariantLog;
@@ -200,8 +201,17 @@ impl Review<'_> {
         });
         let mut groups = self.scenario.clients.iter();
         is_ordered
+            || completed.iter().any(|done| done.at >= since && self.may_have_replaced(done, key))
             || groups.any(|group| may_delete(&group.get_ref().work.preceded_by))
             || !self.record.programs.is_empty()
+    }
+
+    /// After a fault, `reshard` sends MIGRATE with REPLACE. A source that has restarted from an older snapshot then
+    /// overwrites the target's newer copy of the key.
+    fn may_have_replaced(&self, done: &CompletedOrder, key: &str) -> bool {
+        let Order::Reshard { slots: [first, last], .. } = done.order else { return false };
+        (first..=last).contains(&slot_of(key.as_bytes()))
+            && self.record.injected_faults.iter().any(|fault| (done.began..=done.at).contains(&fault.from))
     }
 
     /// Whether one of the disks has lied, changed a file, or failed an operation. A slow or full disk keeps what it has.
