@@ -60,7 +60,7 @@ async fn reserve_names(
     }
     if let Err(error) = record_ownership(host.disk(), &config).await {
         let message = format!(
-            "Another server in this directory may take this one's files while it is stopped: {error}"
+            "The lock files cannot record their owner, whom a backup or a cache in this directory looks for: {error}"
         );
         log(LogLine { at: host.now(), role: 'M', level: LogLevel::Warning, message: &message });
     }

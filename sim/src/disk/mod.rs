@@ -113,6 +113,10 @@ impl SimDisk {
         }
     }
 
+    fn note_removal(&self, state: &DiskState, path: &str) {
+        self.world.note_change_by_process(self.machine, path, 0, || state.read_file(path));
+    }
+
     fn trace(&self, op: DiskOp, path: &str, bytes: usize, error: Option<&io::Error>) {
         let mut state = self.world.state();
         match error {
@@ -143,6 +147,9 @@ impl Disk for SimDisk {
     fn open(&self, path: &str, mode: OpenMode) -> impl Future<Output = io::Result<SimFile>> + 'static {
         let (disk, name) = (self.clone(), store::normalise(path));
         self.apply_now(DiskOp::Open, name.as_str().into(), 0, move |state| {
+            if matches!(mode, OpenMode::Truncate) && !state.faults.read_only {
+                disk.note_removal(state, &name);
+            }
             let inode = state.open(&name, mode)?;
             Ok(SimFile { disk, path: name.into(), inode })
         })
@@ -150,12 +157,20 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &str, to: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let (source, target) = (store::normalise(from), store::normalise(to));
-        self.apply_now(DiskOp::Rename, source.as_str().into(), 0, move |state| state.rename(&source, &target))
+        let disk = self.clone();
+        self.apply_now(DiskOp::Rename, source.as_str().into(), 0, move |state| {
+            disk.note_removal(state, &target);
+            state.rename(&source, &target)
+        })
     }
 
     fn remove(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let name = store::normalise(path);
-        self.apply_now(DiskOp::Remove, name.as_str().into(), 0, move |state| state.remove(&name))
+        let disk = self.clone();
+        self.apply_now(DiskOp::Remove, name.as_str().into(), 0, move |state| {
+            disk.note_removal(state, &name);
+            state.remove(&name)
+        })
     }
 
     fn create_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
@@ -232,7 +247,10 @@ impl DiskFile for SimFile {
 
     fn truncate(&self, len: u64) -> impl Future<Output = io::Result<()>> + 'static {
         let inode = Rc::clone(&self.inode);
+        let (disk, path) = (self.disk.clone(), Rc::clone(&self.path));
         self.disk.apply_now(DiskOp::Truncate, Rc::clone(&self.path), 0, move |state| {
+            let content = || Some(inode.borrow().read(0, usize::MAX).into());
+            disk.world.note_change_by_process(disk.machine, &path, len as usize, content);
             let shrunk = inode.borrow_mut().truncate(len);
             state.shrink(shrunk);
             Ok(())

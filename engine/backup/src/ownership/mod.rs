@@ -5,14 +5,14 @@
 //! - It does not start, if it keeps data there and the user has chosen the place, with `dir` or the file's own parameter.
 //! - Otherwise it puts its *label*, which is its port, into the name, and prefers that name from then on.
 //!
-//! Locks alone would not let servers without a `dir` find their data again:
+//! A server that finds the files of a stopped one takes them over, since it may be the same server on a new port. But a
+//! server that keeps no data would only lock their owner out:
 //!
 //! 1. A keeps its data in dump.rdb, and stops.
-//! 2. B starts for the first time, finds dump.rdb unlocked, and takes it over.
+//! 2. The cache B starts, finds dump.rdb unlocked, and takes it over.
 //! 3. A returns, and has to begin empty under another name.
 //!
-//! So a server also *reserves* its names, with a record in the lock files. That binds only servers which have chosen no
-//! place, so a server with a `dir` can change its port.
+//! So a server also *reserves* its names, with a record in the lock files. That binds the caches which have chosen no place.
 //!
 //! `files` lists the files and their names. `record` is the content of a lock file, which also tells a backup where the
 //! server listens and keeps its users.
@@ -302,6 +302,7 @@ impl Claim<'_> {
         if let Some(owner) = owner.as_ref().filter(|owner| owner.reserves_name && !is_own)
             && may_give_way
             && !has_chosen_place
+            && !keeps_data(config)
         {
             return Err(by_other(format!("belongs to the server at {}", owner.label)));
         }

@@ -63,9 +63,7 @@ fn tool(arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn servers_without_a_dir_find_their_own_data_in_any_order() {
-    for (options, run_together) in
-        [(&LOG[..], true), (&LOG[..], false), (&SNAPSHOTS[..], true), (&SNAPSHOTS[..], false)]
-    {
+    for (options, run_together) in [(&LOG[..], true), (&LOG[..], false), (&SNAPSHOTS[..], true), (&SNAPSHOTS[..], false)] {
         let folder = tempfile::tempdir().expect("a directory");
         let servers = [(free_port(), "first"), (free_port(), "second"), (free_port(), "third")];
         let mut running = Vec::new();
@@ -73,7 +71,7 @@ fn servers_without_a_dir_find_their_own_data_in_any_order() {
             let server = InFolder::start(folder.path(), port, options);
             assert_eq!(server.value(), None, "{name} with {options:?}");
             server.store(name);
-            running.extend(run_together.then_some(server));
+            running.push(server);
         }
         for order in [[2, 1, 0], [1, 0, 2]] {
             running.clear();
@@ -84,6 +82,15 @@ fn servers_without_a_dir_find_their_own_data_in_any_order() {
             }
         }
     }
+}
+
+#[test]
+fn a_server_keeps_its_data_on_a_new_port_and_a_cache_does_not_take_it() {
+    let folder = tempfile::tempdir().expect("a directory");
+    InFolder::start(folder.path(), free_port(), &LOG).store("first");
+    let cache = InFolder::start(folder.path(), free_port(), &["--save", ""]);
+    assert_eq!(cache.value(), None);
+    assert_eq!(InFolder::start(folder.path(), free_port(), &LOG).value().as_deref(), Some("first"));
 }
 
 #[test]
