@@ -48,8 +48,8 @@ impl Embedded {
         Embedded::start_with::<&str>([])
     }
 
-    /// The same with options as on the command line of `squall-server`, such as `["--maxmemory", "100mb"]`. With `--dir` and
-    /// `--appendonly yes` or `--save`, the data outlasts the server. Options of a process, such as `--daemonize`, `--pidfile`
+    /// The same with options as on the command line of `squall-server`, such as `["--maxmemory", "100mb"]`. With `--dir`,
+    /// the data outlasts the server. Options of a process, such as `--daemonize`, `--pidfile`
     /// and `--logfile`, have no effect, and the log says so.
     pub fn start_with<S: Into<String>>(options: impl IntoIterator<Item = S>) -> io::Result<Embedded> {
         let options: Vec<String> = options.into_iter().map(Into::into).collect();
@@ -112,11 +112,11 @@ impl Drop for Embedded {
 fn configure(options: &[String], port: u16, directory: &TempDir) -> io::Result<Config> {
     let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidInput, text);
     let mut no_files = |path: &str| Err(format!("an embedded server reads no configuration file: '{path}'"));
-    let has_save = options.iter().any(|option| option == "--save");
+    let keeps_data = options.iter().any(|option| option == "--save" || option == "--dir");
     let (port, directory) = (port.to_string(), directory.path().to_string_lossy());
     let defaults = ["--bind", "127.0.0.1", "--port", &port, "--dir", &directory].into_iter();
-    // Lines of `save` add up, so the default is left out in favour of the caller's.
-    let defaults = defaults.chain(["--save", ""].into_iter().filter(|_| !has_save));
+    // Nothing is kept in the temporary directory, unless the caller asks for it.
+    let defaults = defaults.chain(["--save", ""].into_iter().filter(|_| !keeps_data));
     if let Some(first) = options.first().filter(|first| !first.starts_with("--")) {
         return Err(invalid(format!("'{first}' is no option like --maxmemory")));
     }
