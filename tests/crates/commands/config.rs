@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 54] = [
+const OWN: [(&str, &str); 55] = [
     ("threads", "1"),
     ("heavy-request-min-us", "10"),
     ("worker-busy-percent", "30"),
@@ -299,7 +299,7 @@ fn arguments_of_built_in_modules_set_parameters() {
         loadmodule ./librejson.dylib\nts-chunk-size-bytes 128\n";
     let mut config = CONFIG_READER.text("redis.conf", text).unwrap();
     assert_eq!((config.search_results_max, config.search_default_dialect), (1 << 31, 2));
-    assert!(config.search_unstable_features);
+    assert_eq!(config.stored["search-enable-unstable-features"], "yes");
     assert_eq!((config.ts_retention_ms, config.ts_chunk_bytes), (40, 128), "directives take precedence");
     assert_eq!(
         (config.ts_duplicate_policy.name(), config.bf_error_rate, config.cf_bucket_size),
