@@ -134,6 +134,8 @@ async fn perform(
             printer.print(&Report::Made(&made, Some(source)));
             if let Some(since) = cut_off {
                 printer.print(&Report::CutOff { since, now: made.summary.made });
+                // The backup is kept, since the primary may be lost. But it must not count as current, or displace others.
+                return Ok(FAILED);
             }
             apply_keep(*keep, &made).await?;
         }

@@ -392,14 +392,16 @@ fn no_server_starts_from_an_abandoned_log_beside_a_later_snapshot() {
 }
 
 #[test]
-fn the_backup_of_a_replica_without_a_link_tells_the_age_of_its_state() {
+fn the_backup_of_a_replica_without_a_link_fails_with_the_age_of_its_state() {
     let target = Target::folder();
     let primary = Server::squall(&[]);
     primary.client().done(&["SET", "orders", "1"]);
     let replica =
         Server::squall(&["--appendonly", "yes", "--replicaof", "127.0.0.1", &primary.port().to_string()]);
-    let is_reported =
-        || target.back_up(&replica, &[]).ok().map(|said| said.contains("no link to its primary since"));
+    let is_reported = || match target.back_up(&replica, &[]) {
+        Ok(_) => Some(false),
+        Err(said) => said.contains("no link to its primary since").then_some(true),
+    };
     eventually("the replica has its link", || replica.info("master_link_status") == "up");
     eventually("a backup says nothing of the link", || is_reported() == Some(false));
 
