@@ -29,6 +29,7 @@ mod cluster_clients;
 mod cluster_tools;
 mod connections;
 mod directives;
+mod earlier_directories;
 mod embedded;
 mod encryption;
 mod examples;
