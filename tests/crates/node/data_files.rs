@@ -279,3 +279,52 @@ fn flushall_is_answered_when_the_snapshot_is_replaced() {
         assert_eq!(value(&mut restart(&world, SNAPSHOTS)), Value::Null);
     }
 }
+
+#[test]
+fn a_snapshot_is_kept_if_the_log_is_shorter_than_it_was() {
+    let mut world = World::new(LOG);
+    run(&mut world, &["SET k old"]);
+    let older_log = world.disk.files.clone();
+    run(&mut world, &["SET k new", "SAVE"]);
+    let snapshot = world.disk.files["dump.rdb"].clone();
+    world.disk.files.extend(older_log);
+    let mut next = restart(&world, LOG);
+    assert_eq!(value(&mut next), bulk("old"));
+    run(&mut next, &["SAVE"]);
+    assert_eq!(next.disk.files[set_aside(&next)[0]], snapshot);
+}
+
+#[test]
+fn a_log_that_is_emptied_under_its_server_is_written_again() {
+    let mut world = World::new(LOG);
+    run(&mut world, &["SET k v"]);
+    world.disk.files.get_mut("appendonlydir/appendonly.aof.1.incr.aof").expect("the increment").clear();
+    world.advance(Nanos::from_secs(3));
+    assert_eq!(value(&mut restart(&world, LOG)), bulk("v"));
+}
+
+#[test]
+fn the_files_of_a_log_without_a_manifest_are_kept() {
+    let mut world = World::new(LOG);
+    run(&mut world, &["SET k v"]);
+    world.disk.files.remove(MANIFEST);
+    let mut next = restart(&world, LOG);
+    run(&mut next, &["SET k later", "BGREWRITEAOF"]);
+    for (name, content) in &world.disk.files {
+        assert_eq!(next.disk.files.get(name), Some(content), "{name}");
+    }
+}
+
+#[test]
+fn a_server_with_another_snapshot_does_not_take_the_log_unasked() {
+    let mut world = World::new(&[]);
+    run(&mut world, &["SET k v", "SAVE"]);
+    let refused = restart(&world, &["--dbfilename", "other.rdb"]);
+    assert_eq!(refused.exit, Some(1));
+    assert!(refused.logs.iter().any(|line| line.contains("'appenddirname'")), "{:?}", refused.logs);
+    assert_eq!(
+        value(&mut restart(&world, &["--dbfilename", "other.rdb", "--appendonly", "no"])),
+        Value::Null
+    );
+    assert_eq!(value(&mut restart(&world, &["--dbfilename", "other.rdb", "--appendonly", "yes"])), bulk("v"));
+}

@@ -246,7 +246,7 @@ impl Persistence {
         if let Some(sequence) = self.log.abandoned_sequence() {
             Mark::AfterLog.put(&mut aux, &sequence.to_string());
         }
-        let place = self.own_files.next_snapshot(self.log.is_recording());
+        let place = self.own_files.next_snapshot(self.log.is_recording(), self.log.end());
         Mark::Place.put(&mut aux, &place.text());
         let target = SaveTarget {
             path: engine.config.dbfilename.clone(),

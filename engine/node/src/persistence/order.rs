@@ -21,6 +21,15 @@ pub(super) struct SnapshotPlace {
     /// A log whose base has this number or a higher one has all writes of the snapshot. That is the snapshot's own
     /// number, unless the server was writing a log when it saved.
     pub first_complete_base: u64,
+    /// How far the log had come when the snapshot began.
+    pub log_end: LogEnd,
+}
+
+/// The sequence number and the length of a log's last increment. The default comes before any other.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LogEnd {
+    pub sequence: u64,
+    pub bytes: u64,
 }
 
 /// What a base says about its place.
@@ -60,7 +69,10 @@ pub(super) struct Front {
 pub(super) struct FoundLog {
     pub base: Front,
     pub first_sequence: u64,
+    pub end: LogEnd,
     pub last_save: Option<LastSave>,
+    /// The snapshot in this directory that the log's server saves, if that is not `dbfilename`.
+    pub other_snapshot: Option<String>,
     /// A server has left the note for backups that it runs without this log.
     pub is_noted_as_unused: bool,
 }
@@ -81,7 +93,9 @@ pub(super) fn newest(snapshot: &Front, log: &FoundLog, config: &Config) -> Resul
     let place = snapshot.snapshot_place();
     let newest = match (place.filter(|place| place.series == series), base) {
         (Some(place), _) if log.number() < place.first_complete_base => Newest::Snapshot,
-        (Some(_), _) => Newest::Log { has_snapshot: true },
+        // A log that is shorter than it was may have been cut or put back on purpose, so it counts. But the snapshot may
+        // have the last copy of later writes.
+        (Some(place), _) => Newest::Log { has_snapshot: log.end >= place.log_end },
         (None, Some(BasePlace { found, .. })) if found.digest == snapshot.digest => {
             Newest::Log { has_snapshot: found.is_own }
         }
@@ -114,6 +128,12 @@ fn by_dates(snapshot: &Front, log: &FoundLog, config: &Config) -> Result<Newest,
     let is_abandoned = snapshot.header.abandoned_log == Some(log.first_sequence);
     if is_abandoned && snapshot.header.created >= log.base.header.created {
         return Ok(Newest::Snapshot);
+    }
+    // This server has written the base and found no such snapshot. An earlier release leaves the note when it goes on
+    // without the log. Without the note, the snapshot has come from elsewhere, as from `redis-cli --rdb`.
+    if log.base.base_place().is_some() && !snapshot.header.is_beside_log {
+        let reason = "the snapshot was not saved by the server of that append-only file";
+        return if log.is_noted_as_unused { Ok(Newest::Snapshot) } else { Err(reason) };
     }
     if snapshot.header.is_beside_log || snapshot.header.created <= log.base.header.created {
         return Ok(the_log);
@@ -156,8 +176,8 @@ impl Front {
     }
 
     pub fn snapshot_place(&self) -> Option<SnapshotPlace> {
-        let [series, number, first_complete_base] = parse(self.place.as_deref()?)?;
-        Some(SnapshotPlace { series, number, first_complete_base })
+        let [series, number, first_complete_base, sequence, bytes] = parse(self.place.as_deref()?)?;
+        Some(SnapshotPlace { series, number, first_complete_base, log_end: LogEnd { sequence, bytes } })
     }
 
     fn base_place(&self) -> Option<BasePlace> {
@@ -178,7 +198,13 @@ impl Front {
 
 impl SnapshotPlace {
     pub fn text(self) -> String {
-        render(&[self.series, self.number, self.first_complete_base])
+        render(&[
+            self.series,
+            self.number,
+            self.first_complete_base,
+            self.log_end.sequence,
+            self.log_end.bytes,
+        ])
     }
 }
 
@@ -197,11 +223,11 @@ impl LastSave {
         format!("{} {}\n", render(&[self.series, self.number, self.second]), config.dbfilename)
     }
 
-    /// None if the note is torn, or is about a snapshot under another name.
-    pub fn parse(text: &[u8], config: &Config) -> Option<LastSave> {
+    /// The note, and the name of its snapshot. None if it is torn.
+    pub fn parse(text: &[u8]) -> Option<(LastSave, &str)> {
         let (numbers, name) = std::str::from_utf8(text).ok()?.strip_suffix('\n')?.split_once(' ')?;
         let [series, number, second] = parse(numbers)?;
-        (name == config.dbfilename).then_some(LastSave { series, number, second })
+        Some((LastSave { series, number, second }, name))
     }
 }
 

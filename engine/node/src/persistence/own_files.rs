@@ -6,7 +6,7 @@ use squall_clock::Now;
 use squall_commands::Engine;
 use squall_commands::config::Config;
 
-use super::order::{BasePlace, FoundSnapshot, SnapshotPlace};
+use super::order::{BasePlace, FoundSnapshot, LogEnd, SnapshotPlace};
 use super::survey::Findings;
 
 pub(super) const NOT_LOADED_PREFIX: &str = "not-loaded-";
@@ -62,10 +62,10 @@ impl OwnFiles {
     }
 
     /// A log that is being recorded gets all later writes too, even if its base is not published yet.
-    pub fn next_snapshot(&mut self, is_log_recorded: bool) -> SnapshotPlace {
+    pub fn next_snapshot(&mut self, is_log_recorded: bool, log_end: LogEnd) -> SnapshotPlace {
         self.last_number += 1;
         let first_complete_base = if is_log_recorded { self.recorded_since } else { self.last_number };
-        SnapshotPlace { series: self.series, number: self.last_number, first_complete_base }
+        SnapshotPlace { series: self.series, number: self.last_number, first_complete_base, log_end }
     }
 
     pub fn next_base(&mut self, is_log_recorded: bool) -> BasePlace {

@@ -4,7 +4,7 @@ use squall_commands::Engine;
 use squall_commands::config::Config;
 
 use super::Persistence;
-use super::aof::LogLoad;
+use super::aof::{LogLoad, Manifest};
 use super::load::Load;
 use super::order::{self, Newest};
 use super::survey::{Findings, Survey};
@@ -33,6 +33,14 @@ impl Persistence {
         for name in &found.not_loaded {
             effects
                 .warning(format!("'{name}' has been set aside without being loaded. Load it, or remove it"));
+        }
+        if let Some(file) = found.unlisted.first() {
+            effects.warning(format!(
+                "'{}' has files of an append-only file, such as '{}', but no manifest. They are kept, and not loaded. \
+                 To load them, stop this server and put their manifest back",
+                engine.config.appenddirname, file.name
+            ));
+            self.log.keep_files(Manifest { history: found.unlisted.clone(), ..Manifest::default() });
         }
         if !engine.config.preload_file.is_empty() {
             self.replace_files(&engine.config, &found);
@@ -68,6 +76,18 @@ fn choose(found: &Findings, config: &Config, effects: &mut Effects) -> Result<Ne
         Some((folder, _)) if folder == "." => &config.appendfilename,
         _ => &config.appenddirname,
     };
+    // Servers with their own `dbfilename` can share a directory. One that has not asked for the log must not take another's.
+    if let Some(other) = found.log.as_ref().and_then(|log| log.other_snapshot.as_ref()) {
+        if !config.appendonly {
+            return Ok(Newest::Snapshot);
+        }
+        if !config.names("appendonly") {
+            return Err(format!(
+                "The append-only file '{log}' belongs to the server that saves '{other}'. Give this server its own \
+                 'appenddirname', or set 'appendonly yes' if it is the same server. Exiting."
+            ));
+        }
+    }
     let newest = match (&found.snapshot, &found.log, &found.log_fault) {
         (_, None, Some(fault)) if !config.appendonly => {
             return Err(format!(
@@ -82,7 +102,8 @@ fn choose(found: &Findings, config: &Config, effects: &mut Effects) -> Result<Ne
         (Some((front, _)), Some(found_log), _) => order::newest(front, found_log, config).map_err(|reason| {
             format!(
                 "Can't tell whether to load '{snapshot}' or the append-only file '{log}': {reason}. To start from the \
-                 snapshot, move '{log}' away. To start from the append-only file, move '{snapshot}' away. Exiting."
+                 snapshot, move '{log}' away. To start from the append-only file, move '{snapshot}' away. If they \
+                 belong to two servers, give each its own 'appenddirname'. Exiting."
             )
         })?,
     };

@@ -8,7 +8,7 @@ use squall_commands::config::Config;
 
 use super::aof::manifest::LogFile;
 use super::aof::{FileNames, Manifest};
-use super::order::{FoundLog, Front, LastSave};
+use super::order::{FoundLog, Front, LastSave, LogEnd};
 use super::own_files::NOT_LOADED_PREFIX;
 use crate::effect::{
     DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
@@ -23,6 +23,8 @@ pub(super) struct Survey {
     ticket: DiskTicket,
     /// The file that is being read.
     open: Option<(FileId, FileIdentity)>,
+    /// The entries of the directory.
+    names: Vec<String>,
     pub found: Findings,
 }
 
@@ -34,6 +36,8 @@ pub(crate) struct Findings {
     pub(super) log: Option<FoundLog>,
     /// Why a log that exists cannot be read.
     pub log_fault: Option<String>,
+    /// The files of a log that has no manifest.
+    pub unlisted: Vec<LogFile>,
     /// The files that earlier processes have set aside.
     pub not_loaded: Vec<String>,
 }
@@ -44,9 +48,12 @@ enum Subject {
     Directory,
     Snapshot,
     Manifest,
+    /// The log's folder, if it has no manifest.
+    LogFolder,
     FirstFile,
     /// The single append-only file of Redis 6.
     Predecessor,
+    LastIncrement,
     LastSave,
     UnusedNote,
 }
@@ -55,7 +62,14 @@ impl Survey {
     pub fn begin(effects: &mut Effects) -> Survey {
         let path = ".".to_owned();
         let ticket = request(effects, DiskOp::List { path: path.clone() });
-        Survey { subject: Subject::Directory, path, ticket, open: None, found: Findings::default() }
+        Survey {
+            subject: Subject::Directory,
+            path,
+            ticket,
+            open: None,
+            names: Vec::new(),
+            found: Findings::default(),
+        }
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
@@ -70,10 +84,18 @@ impl Survey {
         done: DiskDone,
     ) -> Option<Result<(), String>> {
         let content = match (done.result, self.open) {
+            (Ok(DiskResult::Names(names)), _) if self.subject == Subject::LogFolder => {
+                self.found.unlisted = unlisted_files(&names, &config.appendfilename);
+                None
+            }
             (Ok(DiskResult::Names(names)), _) => {
-                self.found.not_loaded = names;
+                self.found.not_loaded.clone_from(&names);
+                self.names = names;
                 self.found.not_loaded.retain(|name| name.starts_with(NOT_LOADED_PREFIX));
                 None
+            }
+            (Ok(DiskResult::Identity(identity)), _) if self.subject == Subject::LastIncrement => {
+                Some((Bytes::new(), identity))
             }
             (Ok(DiskResult::Identity(identity)), _) => {
                 let file = effects.next_file();
@@ -103,7 +125,11 @@ impl Survey {
         };
         self.open = None;
         let Some((subject, path)) = self.take(config, content) else { return Some(Ok(())) };
-        self.ticket = request(effects, DiskOp::Identify { path: path.clone() });
+        let op = match subject {
+            Subject::LogFolder => DiskOp::List { path: path.clone() },
+            _ => DiskOp::Identify { path: path.clone() },
+        };
+        self.ticket = request(effects, op);
         self.subject = subject;
         self.path = path;
         None
@@ -120,7 +146,8 @@ impl Survey {
                     content.map(|(bytes, identity)| (Front::read(&bytes, identity.len), identity));
                 Some((Subject::Manifest, FileNames::of(config).manifest()))
             }
-            (Subject::Manifest, None) => predecessor,
+            (Subject::Manifest, None) => Some((Subject::LogFolder, config.appenddirname.clone())),
+            (Subject::LogFolder, _) => predecessor,
             (Subject::Manifest, Some((text, _))) => match Manifest::parse(&text) {
                 Ok(manifest) => {
                     let path = format!("{}/{}", config.appenddirname, manifest.files().next()?.name);
@@ -153,12 +180,32 @@ impl Survey {
                     None => Front::read(first.name.as_bytes(), 0),
                 };
                 let first_sequence = first.sequence;
-                found.log =
-                    Some(FoundLog { base, first_sequence, last_save: None, is_noted_as_unused: false });
+                let last = manifest.increments.last();
+                let end = LogEnd { sequence: last.map_or(0, |file| file.sequence), bytes: 0 };
+                found.log = Some(FoundLog {
+                    base,
+                    first_sequence,
+                    end,
+                    last_save: None,
+                    other_snapshot: None,
+                    is_noted_as_unused: false,
+                });
+                Some(match last {
+                    Some(file) => (Subject::LastIncrement, format!("{}/{}", config.appenddirname, file.name)),
+                    None => (Subject::LastSave, LastSave::path(config)),
+                })
+            }
+            (Subject::LastIncrement, content) => {
+                found.log.as_mut()?.end.bytes = content.map_or(0, |(_, identity)| identity.len);
                 Some((Subject::LastSave, LastSave::path(config)))
             }
             (Subject::LastSave, content) => {
-                found.log.as_mut()?.last_save = content.and_then(|(text, _)| LastSave::parse(&text, config));
+                let log = found.log.as_mut()?;
+                match content.as_ref().and_then(|(text, _)| LastSave::parse(text)) {
+                    Some((note, name)) if name == config.dbfilename => log.last_save = Some(note),
+                    Some((_, name)) => log.other_snapshot = self.names.iter().find(|it| *it == name).cloned(),
+                    None => {}
+                }
                 Some((
                     Subject::UnusedNote,
                     format!("{}/{}.unused", config.appenddirname, config.appendfilename),
@@ -170,6 +217,16 @@ impl Survey {
             }
         }
     }
+}
+
+/// The numbered files of the log `stem` among these names. Without a base they are the remains of a log that never began.
+fn unlisted_files(names: &[String], stem: &str) -> Vec<LogFile> {
+    let numbered = |name: &String| {
+        let (sequence, _) = name.strip_prefix(stem)?.strip_prefix('.')?.split_once('.')?;
+        Some(LogFile::new(name.clone(), sequence.parse().ok()?))
+    };
+    let files: Vec<LogFile> = names.iter().filter_map(numbered).collect();
+    if files.iter().any(|file| file.name.contains(".base.")) { files } else { Vec::new() }
 }
 
 fn request(effects: &mut Effects, op: DiskOp) -> DiskTicket {

@@ -57,6 +57,7 @@ use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
 use squall_replication::Position;
 
+use super::order::LogEnd;
 use crate::atomic_file::{AtomicWrite, FileWork};
 use crate::effect::{DiskDone, DiskOwner, DiskTicket, Effects, FileId};
 use crate::group::position_file::Extent;
@@ -667,6 +668,21 @@ impl AppendLog {
         // The previous process may have left a note about these files.
         self.unsynced_note.may_be_there = true;
         self.take_manifest(manifest);
+    }
+
+    /// Leaves the files of a log that has lost its manifest alone, by using higher numbers.
+    pub fn keep_files(&mut self, files: Manifest) {
+        self.names.note(&files);
+    }
+
+    /// How far the files have been written. A rewrite is changing which files there are, so it has the default.
+    pub(super) fn end(&self) -> LogEnd {
+        let writer = self.writer.as_ref().filter(|_| self.published && self.rewrite.is_none());
+        let last = writer.zip(self.manifest.increments.last());
+        last.map_or_else(LogEnd::default, |(writer, file)| LogEnd {
+            sequence: file.sequence,
+            bytes: writer.last_written().1,
+        })
     }
 
     fn take_manifest(&mut self, manifest: Manifest) {

@@ -1,4 +1,4 @@
-//! Notices that the log's files have been removed or replaced. Appends to an open file succeed even if it has lost its
+//! Notices that the log's files have been removed, replaced or cut. Appends to an open file succeed even if it has lost its
 //! name, so the server would go on acknowledging writes that no restart finds.
 
 use std::collections::BTreeMap;
@@ -16,8 +16,8 @@ const PERIOD: Nanos = Nanos::from_secs(1);
 pub(super) struct NameCheck {
     /// The file that had each path at the first check.
     known: BTreeMap<String, FileIdentity>,
-    /// The paths for which the disk is being asked.
-    asked: BTreeMap<DiskTicket, String>,
+    /// The paths for which the disk is being asked, each with the length that its file must at least have.
+    asked: BTreeMap<DiskTicket, (String, u64)>,
     next: Mono,
     /// The log in use has lost a file, and has no new base yet.
     pub is_lost: bool,
@@ -43,9 +43,11 @@ impl AppendLog {
         let check = &mut self.name_check;
         check.next = now + PERIOD;
         check.known.retain(|path, _| paths.contains(path));
+        let written = self.writer.as_ref().map(|writer| writer.last_written());
         for path in paths {
+            let len = written.filter(|(last, _)| *last == path).map_or(0, |(_, len)| len);
             let identify = DiskOp::Identify { path: path.clone() };
-            check.asked.insert(effects.disk(DiskOwner::AppendLog, DiskQueue::Meta, identify), path);
+            check.asked.insert(effects.disk(DiskOwner::AppendLog, DiskQueue::Meta, identify), (path, len));
         }
     }
 
@@ -85,10 +87,10 @@ impl AppendLog {
 
     pub(super) fn name_checked(&mut self, effects: &mut Effects, done: DiskDone) {
         let check = &mut self.name_check;
-        let path = check.asked.remove(&done.ticket).expect("the ticket is owned");
+        let (path, len) = check.asked.remove(&done.ticket).expect("the ticket is owned");
         let is_gone = match done.result {
             Ok(DiskResult::Identity(now)) => {
-                !check.known.entry(path.clone()).or_insert(now).is_same_file(&now)
+                now.len < len || !check.known.entry(path.clone()).or_insert(now).is_same_file(&now)
             }
             Ok(other) => unreachable!("the disk answered {other:?} when asked for an identity"),
             Err(error) => matches!(error.kind, ErrorKind::NotFound | ErrorKind::NotADirectory),

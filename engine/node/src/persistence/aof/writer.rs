@@ -164,6 +164,12 @@ impl Writer {
         (&last.path, last.size_bytes + last.pending_bytes() as u64)
     }
 
+    /// The path of the last file, and how many bytes the disk has taken for it.
+    pub fn last_written(&self) -> (&str, u64) {
+        let last = self.files.back().expect("there is always a file");
+        (&last.path, last.size_bytes)
+    }
+
     /// Directs later commands to `file`, which must be open and empty.
     pub fn switch(&mut self, file: FileId, path: String) {
         let position = self.position;
