@@ -47,6 +47,8 @@ impl Source {
             (Some(true), Ok(snapshot)) if is_own => {
                 self.open_as_named(host, manifest).await.is_none_or(|log| snapshot.is_later_than(&log))
             }
+            // The server without the log has saved nothing, and the log has gone on after this snapshot.
+            (_, Ok(snapshot)) if snapshot.header.is_beside_log => false,
             (Some(true), _) | (None, Ok(_)) => is_own,
             // Nothing speaks for the log. It is better to fail for the lack of a snapshot than to copy old data.
             (None, Err(_)) | (Some(false), _) => true,

@@ -24,11 +24,10 @@ pub(super) async fn save_if_needed(
     server: &Server,
     dialer_for: DialerFor,
 ) -> Result<()> {
-    let (_, shards) = source.open_shards(host).await?;
-    if shards[0].manifest.is_some() {
+    // A server that has never saved has no files to open.
+    if source.open_shards(host).await.is_ok_and(|(_, shards)| shards[0].manifest.is_some()) {
         return Ok(());
     }
-    drop(shards);
     let disk = host.disk();
     let lock_file = source.path_of(&lock_file_of(&source.snapshot));
     let mut words = server.words.clone();

@@ -101,6 +101,8 @@ async fn read(
         DiskOp::Close { file } => {
             open_files.remove(&file);
         }
+        // A start looks for other files than those that it is told to load.
+        DiskOp::List { .. } | DiskOp::Identify { .. } => return Err(io::ErrorKind::NotFound.into()),
         _ => return Err(io::ErrorKind::ReadOnlyFilesystem.into()),
     }
     Ok(DiskResult::Done)
