@@ -23,7 +23,7 @@ pub(crate) struct Hello {
     sender: Address,
     id: String,
     epoch: u64,
-    pub replica_set: String,
+    replica_set: String,
     primary: Address,
     config_epoch: u64,
 }

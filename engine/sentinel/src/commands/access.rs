@@ -38,13 +38,11 @@ impl Sentinel {
             || self.core.options.remote_access == RemoteAccess::Full
     }
 
-    /// Whether a hello message of this client counts. Otherwise a stranger could announce a primary of its own, and would
-    /// be sent the servers' password. A new sentinel becomes known through the servers' channel, which that password guards.
-    pub(super) fn believes_hello(&self, client: ConnectionId, replica_set: &str) -> bool {
+    /// Whether a hello message of this client counts. Otherwise a stranger could announce a primary of its own, which would
+    /// get the clients' writes and the servers' password. A new sentinel becomes known through the servers' channel.
+    pub(super) fn believes_hello(&self, client: ConnectionId) -> bool {
         let host = host_of(&self.core.clients.sessions[&client].peer);
-        self.replica_sets.get(replica_set).is_some_and(|set| set.settings.credentials.password.is_empty())
-            || self.may_administer(client)
-            || self.peers.iter().any(|(_, peer)| peer.address.host == host)
+        self.may_administer(client) || self.peers.iter().any(|(_, peer)| peer.address.host == host)
     }
 
     /// Returns the row of a request that the client may send. A client that has not logged in does not even learn which

@@ -181,7 +181,7 @@ impl Sentinel {
             return Err("ERR Only HELLO messages are accepted by Sentinel instances.".to_owned());
         }
         if let Some(hello) = Hello::parse(call.words[2])
-            && self.believes_hello(call.client, &hello.replica_set)
+            && self.believes_hello(call.client)
         {
             hello::receive(&mut self.core, &mut self.replica_sets, &mut self.peers, hello);
         }

@@ -121,18 +121,16 @@ fn other_machines_need_a_password_to_administer() {
 }
 
 #[test]
-fn a_stranger_cannot_announce_a_primary_that_would_get_the_password() {
+fn a_stranger_cannot_announce_a_primary() {
     let id = "a".repeat(40);
     let request = format!(
         "PUBLISH __sentinel__:hello 10.0.0.9,26379,{id},1,m,10.0.0.9,6379,1\r\nSENTINEL GET-MASTER-ADDR-BY-NAME m"
     );
     let is_believed =
         |peer, lines| reply_with(lines, peer, Options::default(), &request).contains("10.0.0.9");
-    let with_password = "sentinel auth-pass m secret\n";
-    assert!(!is_believed(REMOTE, with_password));
-    assert!(is_believed(LOCAL, with_password));
-    assert!(is_believed(REMOTE, ""));
-    assert!(is_believed(REMOTE, &format!("{with_password}sentinel known-sentinel m 10.0.0.9 26379 {id}\n")));
+    assert!(!is_believed(REMOTE, ""));
+    assert!(is_believed(LOCAL, ""));
+    assert!(is_believed(REMOTE, &format!("sentinel known-sentinel m 10.0.0.9 26379 {id}\n")));
 }
 
 #[test]
