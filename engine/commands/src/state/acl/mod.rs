@@ -223,6 +223,11 @@ impl Acl {
             let added = read.add_user(name, rules.iter().map(Vec::as_slice), all_channels);
             added.map_err(|reason| wrong(&reason))?;
         }
+        if !config.requirepass.is_empty() && read.default_user_needs_no_auth() {
+            return Err(format!(
+                "{path}: 'nopass' for the user default would cancel 'requirepass'. Remove one of the two."
+            ));
+        }
         let names_default = read.users.contains_key(DEFAULT_USER);
         read.users.entry(DEFAULT_USER.to_vec()).or_insert_with(|| User::unrestricted(self.table));
         (self.users, self.user_bytes) = (read.users, read.user_bytes);
