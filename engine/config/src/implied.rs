@@ -60,9 +60,12 @@ impl Config {
         }
     }
 
-    /// Whether a file without a line for this parameter could give it another value than its plain default.
-    pub(crate) fn may_imply(&self, name: &str) -> bool {
-        let mut all = AT_THE_START.iter().chain(&LINKS);
-        all.any(|implied| implied.name == name && (self.names(name) || (implied.applies_to)(self)))
+    /// Whether CONFIG REWRITE may leave the parameter out, because the other lines give it its present value.
+    pub(crate) fn implies_value_of(&self, parameter: &Parameter) -> bool {
+        match AT_THE_START.iter().chain(&LINKS).find(|implied| implied.name == parameter.name) {
+            Some(_) if self.names(parameter.name) => false,
+            Some(implied) if (implied.applies_to)(self) => parameter.show(self) == implied.value,
+            _ => parameter.is_default(self),
+        }
     }
 }

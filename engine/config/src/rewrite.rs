@@ -31,10 +31,9 @@ pub fn rewrite(text: &[u8], config: &Config) -> Vec<u8> {
         }
     }
     for parameter in Parameter::all() {
-        // Even a default has to be written if it overrides the argument of a module, or what other lines imply.
-        let is_implied = parameter.is_default(config)
-            && !config.set_by_module_arguments.contains(parameter.name)
-            && !config.may_imply(parameter.name);
+        // Even a default has to be written if it overrides the argument of a module.
+        let is_implied =
+            config.implies_value_of(parameter) && !config.set_by_module_arguments.contains(parameter.name);
         let is_in_file = config.password_file(parameter.name).is_some();
         if written.contains(parameter.name) || is_implied || is_in_file {
             continue;
