@@ -31,7 +31,7 @@ fn played(settings: &str, orders: &[&str]) -> Report {
     let text = format!(
         "{settings}
         node = [{{ name = 'a' }}, {{ name = 'b', replica_of = 'a' }}]
-        server = {{ appendonly = true, repl-diskless-sync-delay = 0 }}
+        server = {{ save = '', appendonly = true, repl-diskless-sync-delay = 0 }}
         clients = [{{ work = {{ kind = 'appends', rate = 5 }} }}]
         faults.duration = '9s'
         recovery.within = '6s'

@@ -54,7 +54,7 @@ fn the_loss_of_an_evicted_key_is_excused_and_counted() {
 /// takes writes out of it. Each client has a list of its own, so the operator makes the conflict at a list.
 const LATE_LOSS: &str = r#"
 site = [{ name = "fra", nodes = ["a"] }, { name = "nyc", nodes = ["b"] }]
-server = { site-log-max-size = "32kb" }
+server = { site-log-max-size = "32kb", site-refuse-writes-at-risk = "no" }
 clients = [
     { name = "v", work = { kind = "KIND", keys = 1, rate = 5, write_to = ["a"] } },
     { name = "w", work = { kind = "KIND", keys = 1, rate = 5, write_to = ["b"] } },

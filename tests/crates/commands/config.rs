@@ -307,7 +307,7 @@ fn arguments_of_built_in_modules_set_parameters() {
     );
     let subjects: Vec<&str> =
         config.ignored_lines.iter().filter_map(|line| line.split('\'').nth(1)).collect();
-    assert_eq!(subjects, ["search-no-gc", "NEW"]);
+    assert_eq!(subjects, ["search-no-gc", "search-enable-unstable-features", "NEW"]);
 
     config.search_default_dialect = 1;
     assert_eq!(CONFIG_READER.text("redis.conf", &rewrite(text, &config)).unwrap().search_default_dialect, 1);

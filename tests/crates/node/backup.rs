@@ -66,7 +66,7 @@ fn a_backup_that_is_missing_or_cut_is_refused_and_left_alone() {
 #[test]
 fn a_sealed_backup_stays_until_it_is_removed() {
     let (mut world, client) = sealed();
-    let mut restarted = World::on(&[], world.disk.clone(), world.now);
+    let mut restarted = World::on(&["--save", ""], world.disk.clone(), world.now);
     let other = restarted.connect();
     assert!(
         matches!(restarted.call(other, &["BACKUP", "START"]), Value::Error(line) if line.contains("not empty"))
@@ -91,6 +91,7 @@ fn whichever_operation_fails_a_backup_is_whole_or_gone() {
         assert_eq!(world.call(client, &["SET", "k", "v"]), ok());
         if world.call(client, &["BACKUP", "SEAL"]) == ok() {
             let mut restored = World::on(&PRELOAD, copy_of(&world.disk), START);
+            restored.advance(Nanos::from_secs(1));
             let client = restored.connect();
             assert_eq!(restored.call(client, &["GET", "k"]), bulk("v"));
         } else {

@@ -25,9 +25,14 @@ fn roles(mesh: &mut Mesh) -> [String; 2] {
     [A, B].map(|at| mesh.info(at, "role"))
 }
 
+/// Starts a server that keeps only snapshots, so that it also starts on a full or read-only disk.
+fn start(settings: &[&str], disk: MemoryDisk) -> World {
+    World::on(&[settings, &["--appendonly", "no"]].concat(), disk, START)
+}
+
 /// Starts a server on `disk`, sends it these commands, and returns its disk.
 fn after(settings: &[&str], disk: MemoryDisk, commands: &[&str]) -> MemoryDisk {
-    let mut world = World::on(settings, disk, START);
+    let mut world = start(settings, disk);
     let client = world.connect();
     for command in commands {
         assert_eq!(world.call(client, &Vec::from_iter(command.split(' '))), ok(), "{command}");
@@ -37,7 +42,7 @@ fn after(settings: &[&str], disk: MemoryDisk, commands: &[&str]) -> MemoryDisk {
 
 /// The host that a server follows when it starts on `disk`.
 fn primary_at_start(settings: &[&str], disk: &MemoryDisk) -> Option<String> {
-    World::on(settings, disk.clone(), START).node.replication_status().expect("it has started").follows
+    start(settings, disk.clone()).node.replication_status().expect("it has started").follows
 }
 
 fn with_file(mut disk: MemoryDisk, name: &str, text: &str) -> MemoryDisk {
@@ -355,7 +360,7 @@ fn an_edit_that_followed_a_promotion_does_not_undo_a_later_demotion() {
 }
 
 fn takes_writes_at_start(settings: &[&str], disk: &MemoryDisk) -> bool {
-    let mut world = World::on(settings, disk.clone(), START);
+    let mut world = start(settings, disk.clone());
     // A recorded primary first asks the configured one, which does not answer here.
     world.advance(seconds(3));
     let client = world.connect();

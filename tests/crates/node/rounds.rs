@@ -250,11 +250,14 @@ fn caches_and_logs_of_commands_learn_of_a_round() {
 
 #[test]
 fn a_running_snapshot_keeps_the_values_from_before_a_round() {
-    let (world, [a, b]) = &mut server("");
+    let (world, [a, b]) = &mut server("--appendonly no");
     say(world, *a, "RPUSH list old; SET read 1");
     let digest = world.node.dataset_digest();
     together(world, &[(*a, "BGSAVE; RPUSH list new; SET created 1"), (*b, "GET read")]);
     world.advance(Nanos::from_secs(1));
     assert_ne!(world.node.dataset_digest(), digest);
-    assert_eq!(World::on(&[], world.disk.clone(), world.now).node.dataset_digest(), digest);
+    assert_eq!(
+        World::on(&["--appendonly", "no"], world.disk.clone(), world.now).node.dataset_digest(),
+        digest
+    );
 }

@@ -137,7 +137,7 @@ fn a_file_that_is_a_mount_is_written_over() {
     let mut disk = MemoryDisk::default();
     disk.files.insert("users.acl".into(), b"user default on nopass ~* &* +@all\n".to_vec());
     disk.mounted = Some("users.acl".into());
-    let mut world = World::on(&["--aclfile", "users.acl"], disk, START);
+    let mut world = World::on(&["--aclfile", "users.acl", "--appendonly", "no"], disk, START);
     let client = world.connect();
     assert_eq!(world.call(client, &["ACL", "SETUSER", "guest", "on", "nopass"]), ok());
     assert_eq!(world.call(client, &["ACL", "SAVE"]), ok());

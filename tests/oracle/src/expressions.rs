@@ -26,9 +26,8 @@ const TIMES: Pieces = &[
     ("%%%k", &["% 7", "7"]),
     ("", &["", " 10:00"]),
 ];
-/// docs/search-reference.md: RediSearch reads an offset, and does not apply it.
-const ZONES: Pieces =
-    &[("%z", &["Z", "+00", " -0000", "+00:00", "+2", "+0260", ""]), (" %Z", &[" UTC", ""]), ("", &["", "Z"])];
+/// docs/search-reference.md: RediSearch applies no offset, and takes any name for that of a zone.
+const ZONES: Pieces = &[("%z", &["Z", "+00", " -0000", "+00:00", "+2", "+0260", ""]), ("", &["", "Z"])];
 const SECONDS: &[&str] =
     &["0", "1709632800", "1609459199", "1609718400", "951825600.9", "1735516800", "'86399'", "'x'"];
 const TEXTS: &[&str] = &["'banana'", "'ana'", "'aaaaaaa'", "'aa'", "'abababxabab'", "'abab'", "''", "'A, b'"];

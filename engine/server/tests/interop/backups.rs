@@ -331,7 +331,7 @@ fn a_start_that_fails_leaves_no_note() {
     assert!(!Server::fail_to_start(&server.directory(), Program::Squall, &taken_port).0.success());
     assert!(!server.file(UNUSED_NOTE).exists());
 
-    fs::write(server.file("dump.rdb"), "damaged").expect("a file");
+    fs::write(server.file("appendonlydir/appendonly.aof.manifest"), "damaged").expect("a file");
     assert!(!Server::fail_to_start(&server.directory(), Program::Squall, &[]).0.success());
     assert!(!server.file(UNUSED_NOTE).exists());
 }

@@ -63,7 +63,9 @@ fn tool(arguments: &[&str]) -> (Option<i32>, String) {
 
 #[test]
 fn servers_without_a_dir_find_their_own_data_in_any_order() {
-    for (options, run_together) in [(&LOG[..], true), (&LOG[..], false), (&SNAPSHOTS[..], true), (&SNAPSHOTS[..], false)] {
+    for (options, run_together) in
+        [(&LOG[..], true), (&LOG[..], false), (&SNAPSHOTS[..], true), (&SNAPSHOTS[..], false)]
+    {
         let folder = tempfile::tempdir().expect("a directory");
         let servers = [(free_port(), "first"), (free_port(), "second"), (free_port(), "third")];
         let mut running = Vec::new();

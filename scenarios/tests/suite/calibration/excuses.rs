@@ -70,7 +70,7 @@ fn of_sites() -> Vec<Pair> {
     let reconciled = || {
         lasting(30)
             .with_sites()
-            .line("server.site-log-max-size = '32kb'")
+            .line("server.site-log-max-size = '32kb'\nserver.site-refuse-writes-at-risk = false")
             .client("v", "kind = 'counters', keys = 1, rate = 5, write_to = ['a']")
             .client("w", "kind = 'counters', keys = 1, rate = 5, write_to = ['b']")
             .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")

@@ -151,13 +151,13 @@ pub(super) fn of_sites() -> Vec<Calibration> {
         sites(5).script(1_000, "a", large).within("site-memory", 100_000..=110_000),
         // The write does not fit into the log while the other site is away.
         sites(12)
-            .line("server.site-log-max-size = '32kb'")
+            .line("server.site-log-max-size = '32kb'\nserver.site-refuse-writes-at-risk = false")
             .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")
             .script(5_000, "a", large)
             .exactly("site-copies", 1),
         // The same at both sites. Of the two values of the key, one is lost.
         sites(20)
-            .line("server.site-log-max-size = '32kb'")
+            .line("server.site-log-max-size = '32kb'\nserver.site-refuse-writes-at-risk = false")
             .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")
             .send(4_000, "a", "INCR count")
             .send(4_000, "b", "INCR count")
@@ -166,7 +166,7 @@ pub(super) fn of_sites() -> Vec<Calibration> {
             .exactly("reconciled-keys", 1),
         // Clients count at both sites. The increments that one of them has made meanwhile are lost.
         sites(20)
-            .line("server.site-log-max-size = '32kb'")
+            .line("server.site-log-max-size = '32kb'\nserver.site-refuse-writes-at-risk = false")
             .client("v", "kind = 'counters', keys = 1, rate = 10, write_to = ['a']")
             .client("w", "kind = 'counters', keys = 1, rate = 10, write_to = ['b']")
             .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")
