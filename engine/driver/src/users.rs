@@ -1,5 +1,7 @@
 //! The `user` lines of a configuration or of its `aclfile`, as a server and a sentinel check them before they serve.
 
+use std::collections::BTreeSet;
+
 use squall_base::password_hash;
 use squall_base::text::decode;
 use squall_node::Config;
@@ -11,6 +13,7 @@ pub type UserLine = Vec<Vec<u8>>;
 /// The lines in the text of `aclfile`. Their rules are not checked yet.
 pub fn lines_of_acl_file(config: &Config, text: &[u8]) -> Result<Vec<UserLine>, String> {
     let mut users: Vec<UserLine> = Vec::new();
+    let mut names = BTreeSet::new();
     for (index, line) in decode(text).split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).enumerate() {
         if line.is_empty() || line.starts_with(b"#") {
             continue;
@@ -18,7 +21,7 @@ pub fn lines_of_acl_file(config: &Config, text: &[u8]) -> Result<Vec<UserLine>, 
         let wrong = |reason: &str| format!("{}:{}: {reason}", config.aclfile, index + 1);
         let rest = line.strip_prefix(b"user ").ok_or_else(|| wrong("a line has to begin with 'user'"))?;
         let mut words = user_words(rest.split(|byte| *byte == b' '));
-        if users.iter().any(|earlier| earlier.first() == words.first()) {
+        if !names.insert(words.first().cloned()) {
             return Err(wrong("an earlier line has the same user"));
         }
         if let Some(at) = words.iter().skip(1).position(|rule| rule == Config::PASSWORD_FILE_RULE) {

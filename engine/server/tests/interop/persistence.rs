@@ -93,7 +93,9 @@ fn a_background_save_is_of_one_moment() {
     }
     eventually("the save has ended", || client.info("rdb_bgsave_in_progress") == Some("0".into()));
     assert_eq!(client.info("rdb_last_bgsave_status"), Some("ok".into()));
-    let restarted = Server::start_in(&server.directory(), Program::Squall, &[]);
+    let directory = server.directory();
+    drop(server);
+    let restarted = Server::start_in(&directory, Program::Squall, &[]);
     assert_eq!(digest(&mut restarted.client()), before);
 }
 
