@@ -234,7 +234,8 @@ impl Exchange {
             let Some(status) = &peer.status else {
                 return (!self.has_awaited_answers).then(VersionVector::default);
             };
-            let is_writing = status.origin.is_some() && (peer.connected().is_some() || peer.is_expected());
+            // A site that is taking a dataset counts too, because it writes before its next status can arrive.
+            let is_writing = peer.connected().is_some() || peer.is_recent;
             let mut settled =
                 if ledger.seen.covers(&status.seen) { &status.seen } else { &peer.settled }.clone();
             // The site's own batches arrive in their order.
