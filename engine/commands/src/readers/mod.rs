@@ -50,7 +50,7 @@ pub struct Reader {
     is_valkey: bool,
     version: Version,
     modules: Modules,
-    /// How many databases it has, if it has said so.
+    /// How many databases it has, if it has said so. Zero stands for a number that may be as low as one.
     databases: Option<usize>,
     /// Whether it has not said what it is, and may be a later release.
     is_assumed: bool,
@@ -162,6 +162,12 @@ impl Reader {
         let name = if is_in_cluster { "cluster-databases" } else { "databases" };
         let databases = field(reply, name).and_then(text).and_then(|count| count.parse().ok());
         Reader { databases: databases.filter(|count| *count > 0), ..self }
+    }
+
+    /// The same reader, which is trusted only with database 0 if it has not said how many it has.
+    #[must_use]
+    pub fn without_unknown_databases(self) -> Reader {
+        Reader { databases: self.databases.or(Some(0)), ..self }
     }
 
     fn is_redis_since(self, version: Version) -> bool {

@@ -43,10 +43,10 @@ impl Reader {
             return (db > 0).then(|| format!("{self} has only database 0 in a cluster"));
         }
         let default = if config.cluster_enabled { 1 } else { DATABASES_DEFAULT };
-        let count = self.databases.unwrap_or(default);
+        let count = self.databases.unwrap_or(default).max(1);
         (db >= count).then(|| match self.databases {
-            Some(_) => format!("the databases of this {self} end at number {}", count - 1),
-            None => format!("this {self} has not told masteruser its number of databases with CONFIG GET"),
+            Some(1..) => format!("the databases of this {self} end at number {}", count - 1),
+            _ => format!("this {self} may have fewer databases; let masteruser ask it with CONFIG GET"),
         })
     }
 

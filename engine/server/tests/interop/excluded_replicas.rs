@@ -142,7 +142,7 @@ fn a_replica_in_a_cluster_gets_no_write_to_a_database_that_it_lacks() {
 fn a_replica_gets_no_write_beyond_its_number_of_databases() {
     Program::Redis.require();
     // The second user has only the rights that Redis documents for replication, so it cannot ask for the number.
-    for rights in ["+@all", "+psync +replconf +ping"] {
+    for (rights, last, next) in [("+@all", "15", "16"), ("+psync +replconf +ping", "0", "1")] {
         let user = format!("--user copy on >secret {rights}");
         let login = [&user, "--masteruser", "copy", "--masterauth", "secret"];
         let primary = Server::squall(&[&["--databases", "32"], &login[..]].concat());
@@ -151,7 +151,7 @@ fn a_replica_gets_no_write_beyond_its_number_of_databases() {
         replica.client().done(&[&["ACL", "SETUSER"], &rules[..]].concat());
         follow(&replica, &primary);
         let mut client = primary.client();
-        for (db, acknowledging, timeout_ms) in [("15", 1, "0"), ("16", 0, "100")] {
+        for (db, acknowledging, timeout_ms) in [(last, 1, "0"), (next, 0, "100")] {
             client.done(&["SELECT", db]);
             client.done(&["SET", "key", db]);
             assert_eq!(client.integer(&["WAIT", "1", timeout_ms]), acknowledging, "{rights}, database {db}");

@@ -161,6 +161,9 @@ impl Replication {
         };
         identity.reader =
             identity.reader.with_databases_in(&question.databases, engine.config.cluster_enabled);
+        if Reader::named_in(&engine.config).is_none() {
+            identity.reader = identity.reader.without_unknown_databases();
+        }
         effects.notice(format!("replica {address} gets the forms and commands of {}", identity.reader));
         replica.stage = Stage::Held(identity);
     }
