@@ -27,6 +27,7 @@ use squall_clock::Nanos;
 use squall_net::real::platform;
 use squall_net::{FileLock, LockFile, OpenMode};
 use squall_node::Config;
+use squall_node::check::GROUP_CONF;
 use squall_node::resharding::Layout;
 
 use crate::error::{About, Result};
@@ -122,6 +123,18 @@ pub async fn claim_files(
     for file in Named::ALL {
         let follows_snapshot = config.dbfilename != first_snapshot;
         claim.named_file(file, config, follows_snapshot, has_shards).await?;
+    }
+    // The group would discard what a member has written alone. A server with other file names is not that member.
+    let is_member = !config.group_members.is_empty() || config.cluster_groups;
+    if !is_member
+        && claim.has(GROUP_CONF)
+        && config.dbfilename == first_snapshot
+        && !config.names("dbfilename")
+    {
+        return Err(format!(
+            "The directory has {GROUP_CONF}, so its data belongs to a member of a group. Set 'group-members' or \
+             'cluster-groups' again, or delete that file to use the data without the group"
+        ));
     }
     for name in with_fixed_names(config) {
         claim.lock(&lock_file_of(&name), LockFile::IsRemoved).await.map_err(|reason| {

@@ -96,6 +96,13 @@ fn a_server_keeps_its_data_on_a_new_port_and_a_cache_does_not_take_it() {
 }
 
 #[test]
+fn a_member_does_not_start_without_its_group() {
+    let folder = tempfile::tempdir().expect("a directory");
+    fs::write(folder.path().join("group.conf"), "").expect("a file");
+    assert!(!InFolder::spawn(folder.path(), free_port(), &LOG).process.wait().expect("it ends").success());
+}
+
+#[test]
 fn a_server_that_is_started_twice_does_not_move_to_other_files() {
     let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
     let server = InFolder::start(folder.path(), port, &LOG);

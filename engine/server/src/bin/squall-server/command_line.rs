@@ -35,7 +35,7 @@ pub enum Invocation {
         is_sentinel: bool,
     },
     /// Or why it is not one.
-    Backup(Result<backup::Command, String>),
+    Backup(Box<Result<backup::Command, String>>),
     HealthCheck(ServerAddress, Expected),
     /// The arguments of the server, and the least time to wait.
     PreStop(Vec<String>, Duration),
@@ -85,7 +85,7 @@ pub fn read(launch: &mut Launch) -> Result<Invocation, String> {
     }
     if backup::is_about_backups(&arguments) {
         let configure = |arguments: &[String]| configuration(arguments, &mut None);
-        return Ok(Invocation::Backup(backup::read(arguments, configure)));
+        return Ok(Invocation::Backup(Box::new(backup::read(arguments, configure))));
     }
     if is_sentinel {
         return Ok(Invocation::Sentinel(arguments));
