@@ -63,8 +63,8 @@ fault = [{ at = "500ms", for = "8s", fault = "partition", left = ["a"], right = 
 faults.duration = "30s"
 operator = [
     { at = "4s", do = "send", node = "b", words = ["EXPIRE", "list:0", "900"] },
-    { at = "5s", do = "send", node = "a", words = ["SETRANGE", "large", "100000", "a"] },
-    { at = "5s", do = "send", node = "b", words = ["SETRANGE", "large", "100000", "b"] },
+    { at = "5s", do = "send", node = "a", words = ["EVAL", "redis.call('APPEND', 'large', string.rep('a', 100000))", "0"] },
+    { at = "5s", do = "send", node = "b", words = ["EVAL", "redis.call('APPEND', 'large', string.rep('b', 100000))", "0"] },
     { at = "28s", do = "send", node = "a", words = [LOSS] },
 ]
 "#;

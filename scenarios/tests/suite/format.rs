@@ -49,7 +49,10 @@ fn every_example_of_a_fault_and_an_order_is_valid() {
         // The examples name nodes of no particular scenario.
         let example =
             example.replace("\"a\"", "\"a1\"").replace("\"b\"", "\"a2\"").replace("\"c\"", "\"a3\"");
-        let text = format!("config_file = 'writable'\n{section} = [{{ {example}]\n{BASE}");
+        let copy =
+            "{ at = '1s', do = 'take-files', node = 'a1' }, { at = '1s', do = 'take-files', node = 'a2' }, ";
+        let earlier = if example.contains("put-files") { copy } else { "" };
+        let text = format!("config_file = 'writable'\n{section} = [{earlier}{{ {example}]\n{BASE}");
         assert!(
             Scenario::read("example", &text, &SquallRules).is_ok(),
             "{text}{:?}",

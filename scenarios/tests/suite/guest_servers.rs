@@ -11,7 +11,7 @@ use crate::guests::{project, report, require};
 
 const REDIS: &str = "redis-server --version";
 /// The replica `b` of the node `a`.
-const REPLICA: &str = "[[node]]\nname = 'b'\nreplica_of = 'a'\n[server]\nrepl-diskless-sync-delay = 0\nreplica-read-only = false\n";
+const REPLICA: &str = "[[node]]\nname = 'b'\nreplica_of = 'a'\n[server]\nsave = ''\nrepl-diskless-sync-delay = 0\nreplica-read-only = false\n";
 
 /// Runs a scenario with the node `a` and these further lines on the servers. `./stand-in` is a shell script with this text.
 fn run(more: &str, servers: &[&str], stand_in: &str) -> Value {

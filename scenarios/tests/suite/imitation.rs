@@ -71,7 +71,7 @@ fn a_restart_keeps_the_position_of_a_snapshot_but_not_that_of_a_log() {
         let report = played(&format!(
             "compatible = '{compatible}'
             {PAIR}
-            server = {{ appendonly = {has_log}, repl-diskless-sync-delay = 0 }}
+            server = {{ save = '', appendonly = {has_log}, repl-diskless-sync-delay = 0 }}
             clients = [{{ work = {{ rate = 5, write_to = ['a'] }} }}]
             fault = [{{ at = '2s', for = '1s', node = 'b', fault = 'crash' }}]"
         ));

@@ -74,8 +74,8 @@ fn of_sites() -> Vec<Pair> {
             .client("v", "kind = 'counters', keys = 1, rate = 5, write_to = ['a']")
             .client("w", "kind = 'counters', keys = 1, rate = 5, write_to = ['b']")
             .fault(500, 8_000, "partition", "left = ['a'], right = ['b']")
-            .send(5_000, "a", "SETRANGE large 100000 a")
-            .send(5_000, "b", "SETRANGE large 100000 b")
+            .script(5_000, "a", "redis.call('APPEND', 'large', string.rep('a', 100000))")
+            .script(5_000, "b", "redis.call('APPEND', 'large', string.rep('b', 100000))")
             .forbidding("lost-writes")
     };
     // A reply of `a` takes a second, while this node holds writes back.

@@ -140,12 +140,13 @@ pub(super) fn of_sites() -> Vec<Calibration> {
     let large = "redis.call('SET', 'large', string.rep('x', 100000))";
     vec![
         // Both write one key at once. A write is confirmed after a round trip, and a tick of 100 ms at each end.
+        // A site dates its writes by its ticks, so the figure can also be one tick short.
         sites(5)
             .line("observe.every = '10ms'")
             .send(1_000, "a", "SET key 1")
             .send(1_000, "b", "SET key 2")
             .exactly("conflicts", 1)
-            .within("site-lag", millis(790..=1_000)),
+            .within("site-lag", millis(690..=1_000)),
         sites(5).script(1_000, "a", large).within("site-log", 100_000..=100_500),
         // The value is in the log. Its version only names it.
         sites(5).script(1_000, "a", large).within("site-memory", 100_000..=110_000),
