@@ -247,10 +247,7 @@ fn two_forced_failovers_end_in_one_configuration() {
     }
     world.run_for(7);
     for index in [0, 1] {
-        let now = world.now;
-        let client = world.machine(index).accepted("10.0.9.9:1", "10.0.1.1:26379", now);
-        world.machine(index).data(client, &mut b"SENTINEL FAILOVER mymaster\r\n"[..].into(), now);
-        world.perform(index);
+        world.command(index, "SENTINEL FAILOVER mymaster");
     }
     world.run_while(10, |world| world.primaries()[..2] != ["10.0.0.2", "10.0.0.3"]);
     world.heal();
