@@ -29,6 +29,8 @@ pub(crate) struct InvariantLog {
     pub(crate) script_slices: RefCell<BusyLog>,
     /// When each node has last given up its data, or a part of it, for that of its primary.
     pub(crate) last_discards: RefCell<BTreeMap<String, Mono>>,
+    /// Whether any node has rewound a replica. Only the primary reaches the probe for that.
+    has_rewound: Cell<bool>,
     /// When each node was last set to evict keys that do not expire.
     pub(crate) last_evicting_turns: RefCell<BTreeMap<String, Mono>>,
     pub(crate) excuses: RefCell<Excuses>,
@@ -70,7 +72,12 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
         if !goes_on && place.is_none_or(|(is_primary, _)| !is_primary) {
             left_history_at.set(Some(world.now()));
         }
-        if left_history_at.get().is_some() && has_taken_data(node) {
+        if has_reached(node, &[Probe::Rewound]) {
+            log.has_rewound.set(true);
+        }
+        if left_history_at.get().is_some()
+            && (log.has_rewound.get() || has_reached(node, &[Probe::SnapshotReceived, Probe::MadeRoom]))
+        {
             log.last_discards.borrow_mut().extend(left_history_at.take().map(|at| (name.clone(), at)));
         }
         if may_evict_any_key(node) {
@@ -103,10 +110,8 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node)
     }
 }
 
-fn has_taken_data(node: &Node) -> bool {
-    node.probes()
-        .iter()
-        .any(|probe| matches!(probe, Probe::SnapshotReceived | Probe::MadeRoom | Probe::Rewound))
+fn has_reached(node: &Node, probes: &[Probe]) -> bool {
+    node.probes().iter().any(|probe| probes.contains(&probe))
 }
 
 fn may_evict_any_key(node: &Node) -> bool {
