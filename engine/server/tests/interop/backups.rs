@@ -294,13 +294,7 @@ fn a_backup_takes_the_files_that_the_server_uses() {
     client.done(&["CONFIG", "SET", "appendonly", "no"]);
     client.done(&["SET", "orders", "2"]);
     let as_configured = ["--appendonly", "yes"];
-    eventually("the abandoned log is refused", || {
-        target.back_up(&server, &as_configured).is_err_and(|said| said.contains("has no current data"))
-    });
-    eventually("a later snapshot is taken", || {
-        client.done(&["SAVE"]);
-        target.back_up(&server, &as_configured).is_ok()
-    });
+    eventually("the server saves for the backup", || target.back_up(&server, &as_configured).is_ok());
     assert_eq!(target.restored_value(&[], "orders"), value("2"));
 
     // The log is in use again, and then left behind by a server that starts without it.
@@ -361,13 +355,16 @@ fn a_second_server_in_the_directory_does_not_make_backups_stale() {
 
 #[test]
 fn a_snapshot_that_is_older_than_a_base_of_commands_is_not_backed_up() {
-    let server = Server::squall(&["--aof-use-rdb-preamble", "no", "--save", ""]);
+    let mut server = Server::squall(&["--aof-use-rdb-preamble", "no", "--save", ""]);
     let mut client = server.client();
     client.done(&["SET", "orders", "1"]);
     client.done(&["SAVE"]);
     client.done(&["SET", "orders", "2"]);
     client.done(&["BGREWRITEAOF"]);
     eventually("the base is written", || server.file("appendonlydir/appendonly.aof.manifest").exists());
+    // A server that runs would be asked to save.
+    server.signal("KILL");
+    server.await_exit();
     let refusal = Target::folder().back_up(&server, &[]).expect_err("the snapshot lacks a write");
     assert!(refusal.contains("has no current data"), "{refusal}");
 }
@@ -463,7 +460,7 @@ fn a_flush_is_undone_without_times_in_the_log() {
 fn a_restore_can_keep_what_has_expired_since() {
     for options in [&LOG[..], &["--save", ""]] {
         let target = Target::folder();
-        let server = Server::squall(options);
+        let mut server = Server::squall(options);
         let mut client = server.client();
         client.done(&["SET", "lasting", "1", "EX", "1000"]);
         client.done(&["HSET", "hash", "field", "1"]);
@@ -471,9 +468,11 @@ fn a_restore_can_keep_what_has_expired_since() {
         client.done(&["SET", "session", "1", "PX", "3000"]);
         client.done(&["SAVE"]);
         // The files stay as they are, however long the backup takes.
-        server.signal("STOP");
+        server.signal("KILL");
+        server.await_exit();
         target.back_up(&server, &[]).unwrap();
-        server.signal("CONT");
+        let server = Server::start_in(&server.directory(), Program::Squall, options);
+        let mut client = server.client();
         eventually("the session expires", || client.integer(&["EXISTS", "session", "hash"]) == 0);
 
         let expired = target.restore(&[], options).unwrap();
