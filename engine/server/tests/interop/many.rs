@@ -131,6 +131,8 @@ fn parts_of_the_dataset_are_saved_logged_and_replicated() {
         things.assert_present(&primary);
 
         let replica = Server::squall(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
+        // The replica answers nobody while it checks the libraries of functions and then loads them.
+        client.done(&["WAIT", "1", "25000"]);
         eventually("the replica is in sync", || replica.info("master_link_status") == "up");
         things.assert_present(&replica);
         drop(replica);
