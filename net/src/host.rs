@@ -250,6 +250,11 @@ pub trait Disk: Clone + 'static {
     /// The identity of the file that has the name `path` now.
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static;
 
+    /// How many more bytes fit into the directory `path`. A disk without a limit need not implement this.
+    fn free_bytes(&self, _path: &str) -> impl Future<Output = io::Result<u64>> + 'static {
+        std::future::ready(Ok(u64::MAX))
+    }
+
     /// Makes the names in the directory `path` durable, as far as its file system can.
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static;
 

@@ -130,3 +130,17 @@ tests:
             exp_annotations:
               summary: The client certificate of b has expired
               description: "Peers refuse new connections. Replace its files, and CONFIG SET any tls- parameter."
+  - interval: 1m
+    input_series:
+      - { series: 'squall_discarded_copies{instance="a"}', values: "0 1 1 0 0" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SquallDiscardedWrites
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: a has discarded writes to follow another server
+              description: "They are in the files discarded-* in its directory. Apply what you need, and delete the files."
+      - eval_time: 4m
+        alertname: SquallDiscardedWrites
+        exp_alerts: []

@@ -48,6 +48,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can't write its append-only file"
           description: "Writes are refused, or the file keeps growing. The log has the reason, often a full disk."
+      - alert: SquallDiscardedWrites
+        expr: squall_discarded_copies > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has discarded writes to follow another server"
+          description: "They are in the files discarded-* in its directory. Apply what you need, and delete the files."
       - alert: SquallReplicaAlone
         expr: redis_master_link_up == 0 and redis_master_sync_in_progress == 0
         for: 5m

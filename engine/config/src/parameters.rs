@@ -466,7 +466,11 @@ parameters! {
     repl_diskless_sync_delay_seconds: u64 = 5, "repl-diskless-sync-delay", COUNT;
     /// Number of waiting replicas at which a diskless full sync starts early; 0 for none.
     repl_diskless_sync_max_replicas: u32 = 0, "repl-diskless-sync-max-replicas", COUNT;
-    /// Refuse a full sync from a primary with another dataset, such as one that restarted empty. Squall only.
+    /// Seconds that a starting primary waits for replicas that may have later writes; 0 for never. Squall only.
+    catch_up_timeout_seconds: u64 = 10, "catch-up-timeout", COUNT;
+    /// Refuse writes at a primary that has lost most of its sentinels and a replica. Squall only.
+    stop_writes_when_cut_off: bool = true, "stop-writes-when-cut-off", YesNo;
+    /// Let a restarted primary catch up from its replicas, and keep a copy of writes that a sync discards. Squall only.
     replica_keep_dataset: bool = true, "replica-keep-dataset", YesNo;
     /// Keep the role from REPLICAOF and FAILOVER through restarts, until `replicaof` is edited. Squall only.
     remember_role: bool = true, "remember-role", YesNo, Immutable;

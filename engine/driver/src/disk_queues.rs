@@ -169,6 +169,7 @@ async fn perform<H: Host>(
         DiskOp::Remove { path } => disk.remove(&place(path)).await?,
         DiskOp::List { path } => return Ok(DiskResult::Names(disk.list(&place(path)).await?)),
         DiskOp::Identify { path } => return Ok(DiskResult::Identity(disk.identify(&place(path)).await?)),
+        DiskOp::FreeSpace { path } => return Ok(DiskResult::Len(disk.free_bytes(&place(path)).await?)),
         DiskOp::CreateDir { path } => disk.create_dir(&place(path)).await?,
         DiskOp::SyncDir { path } => disk.sync_dir(&place(path)).await?,
     }

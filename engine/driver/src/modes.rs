@@ -84,7 +84,7 @@ const IGNORED_BY_SENTINEL: &[Reason] = &[
     ("a Sentinel logs in with 'sentinel auth-user' and 'sentinel auth-pass'", "masteruser masterauth"),
     (
         "a Sentinel is no replica, and no part of a group, a cluster or a site",
-        "repl* min-replicas-* remember-role group-* site-* cluster-* tls-cluster slot-migration-* availability-zone",
+        "repl* min-replicas-* remember-role catch-up-timeout stop-writes-when-cut-off group-* site-* cluster-* tls-cluster slot-migration-* availability-zone",
     ),
     (
         "a Sentinel listens only at 'port', 'tls-port' and 'unixsocket'",

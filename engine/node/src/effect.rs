@@ -254,6 +254,10 @@ pub enum DiskOp {
     Identify {
         path: String,
     },
+    /// Tells how many more bytes fit into this directory, as a `Len`.
+    FreeSpace {
+        path: String,
+    },
     CreateDir {
         path: String,
     },
@@ -280,7 +284,7 @@ pub struct DiskDone {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DiskResult {
-    /// The result of every operation other than `Len`, `Read`, `List` and `Identify`.
+    /// The result of every operation other than `Len`, `Read`, `List`, `Identify` and `FreeSpace`.
     Done,
     Len(u64),
     Bytes(Bytes),

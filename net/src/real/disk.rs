@@ -161,6 +161,13 @@ impl Disk for RealDisk {
         })
     }
 
+    fn free_bytes(&self, path: &str) -> impl Future<Output = io::Result<u64>> + 'static {
+        let path = self.resolve(path);
+        blocking(move || {
+            Ok(rustix::fs::statvfs(&path).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))?)
+        })
+    }
+
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
         let path = self.resolve(path);
         blocking(move || {

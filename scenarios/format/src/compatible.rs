@@ -28,6 +28,7 @@ macro_rules! imitation {
             "repl-rewind no\n",
             "repl-throttle-writes no\n",
             "replica-keep-dataset no\n",
+            "stop-writes-when-cut-off no\n",
             $($line, "\n"),*
         )
     };

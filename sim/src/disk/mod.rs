@@ -183,6 +183,12 @@ impl Disk for SimDisk {
         self.apply_now(DiskOp::List, name.as_str().into(), 0, move |state| state.list(&name))
     }
 
+    fn free_bytes(&self, path: &str) -> impl Future<Output = io::Result<u64>> + 'static {
+        self.apply_now(DiskOp::Len, store::normalise(path).as_str().into(), 0, |state| {
+            Ok(state.faults.writable_len(usize::MAX, state.bytes_used()) as u64)
+        })
+    }
+
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
         let name = store::normalise(path);
         self.apply_now(DiskOp::Len, name.as_str().into(), 0, move |state| state.identify(&name))

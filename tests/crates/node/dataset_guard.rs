@@ -1,44 +1,13 @@
-//! A replica keeps its data if the primary offers an unrelated dataset, unless an operator says otherwise.
+//! A primary that has lost its dataset, or has another one, does not erase that of its replicas.
 
 use squall_clock::Nanos;
 use squall_resp::Value;
 
 use crate::mesh::{A, B, C, Mesh, assert_in_step, pair, port, seconds};
 
-/// A primary without persistence restarts empty under its old address, and takes writes before its replica reconnects.
-/// In Redis the replica then loses its data.
+/// A replica that runs Redis would take the empty dataset, and cannot give its own back.
 #[test]
-fn an_empty_restarted_primary_does_not_wipe_its_replica() {
-    let mut mesh = pair(&[]);
-    mesh.call(A, &["SET", "k", "v"]);
-    mesh.run(seconds(1));
-    mesh.restart(A, &[]);
-    mesh.call(A, &["SET", "few", "writes"]);
-    mesh.run(seconds(30));
-    assert_eq!(mesh.call(B, &["GET", "k"]), Value::Bulk("v".into()));
-    assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
-    assert_eq!(mesh.info(B, "master_link_status"), "down");
-    assert!(mesh.has_logged(B, "I keep my 2 keys"));
-    assert!(matches!(mesh.call(B, &["READY"]), Value::Error(why) if why.contains("refuses the dataset")));
-    // The operator repeats the order.
-    mesh.replica_of_again(B, A);
-    mesh.run(seconds(2));
-    assert_in_step(&mut mesh, &[A, B]);
-    assert_eq!(mesh.info(B, "master_dataset_refused"), "0");
-    // The order was valid once.
-    mesh.restart(A, &[]);
-    mesh.run(seconds(30));
-    assert_eq!(mesh.call(B, &["GET", "few"]), Value::Bulk("writes".into()));
-    // `replica-keep-dataset no` allows it permanently.
-    assert_eq!(mesh.text(B, &["REPLICAOF", "NO", "ONE"]), "OK");
-    mesh.replica_of(A, B);
-    mesh.run(seconds(2));
-    assert_in_step(&mut mesh, &[A, B]);
-}
-
-/// A replica that runs Redis would take the empty dataset before the sentinels can promote it.
-#[test]
-fn an_empty_primary_serves_a_former_redis_replica_no_sync_while_a_failover_may_come() {
+fn an_empty_primary_serves_a_former_redis_replica_no_sync_until_it_is_told_to_lead() {
     let is_refused = |mesh: &mut Mesh, offset: &str| {
         mesh.another_client(A);
         let refusals = |mesh: &mut Mesh| mesh.info(A, "total_error_replies");
@@ -47,18 +16,15 @@ fn an_empty_primary_serves_a_former_redis_replica_no_sync_while_a_failover_may_c
         mesh.another_client(A);
         refusals(mesh) != before
     };
-    for (has_sentinel, wait) in [(false, 5), (true, 60)] {
-        let mut mesh = Mesh::of(1, &["--repl-diskless-sync-delay", "100"]);
-        assert_eq!(mesh.info(A, "started_empty"), "1");
-        if has_sentinel {
-            mesh.call(A, &["SUBSCRIBE", "__sentinel__:hello"]);
-        }
-        assert!(!is_refused(&mut mesh, "1"), "a new replica has nothing to lose");
-        mesh.run(seconds(wait - 1));
+    let mut mesh = Mesh::of(1, &["--repl-diskless-sync-delay", "100"]);
+    assert!(!is_refused(&mut mesh, "1"), "a new replica has nothing to lose");
+    for _ in 0..2 {
+        mesh.run(seconds(50));
         assert!(is_refused(&mut mesh, "500"));
-        mesh.run(seconds(2));
-        assert!(!is_refused(&mut mesh, "500"));
+        assert_eq!(mesh.info(A, "needs_failover"), "1");
     }
+    mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+    assert!(!is_refused(&mut mesh, "500"));
 }
 
 #[test]
@@ -72,8 +38,7 @@ fn a_replica_that_has_only_functions_keeps_them() {
     mesh.run(seconds(1));
     mesh.restart(A, &[]);
     mesh.run(seconds(30));
-    assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
-    assert_eq!(mesh.info(B, "number_of_libraries"), "1");
+    assert_eq!([A, B].map(|at| mesh.info(at, "number_of_libraries")), ["1", "1"]);
 }
 
 #[test]
@@ -99,7 +64,7 @@ fn the_same_dataset_is_always_welcome() {
     mesh.restart(A, &[]);
     mesh.run(seconds(5));
     assert_in_step(&mut mesh, &[A, B, C]);
-    assert_eq!(mesh.call(C, &["GET", "k"]), Value::Bulk("v".into()), "what the file had");
+    assert_eq!(mesh.call(C, &["GET", "k"]), Value::Bulk("later".into()));
 
     mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
     mesh.call(B, &["DEBUG", "CHANGE-REPL-ID"]);
@@ -124,25 +89,6 @@ fn replicas_follow_their_primary_to_another_dataset() {
     assert_eq!(mesh.call(C, &["GET", "k"]), Value::Bulk("a".into()));
 }
 
-/// A configured replica starts with data of its own, and its primary has none of it.
-#[test]
-fn a_filled_server_that_is_configured_as_a_replica_keeps_its_data() {
-    let mut mesh = Mesh::of(2, &[]);
-    mesh.call(B, &["SET", "k", "v"]);
-    mesh.call(B, &["SAVE"]);
-    mesh.restart(B, &["--replicaof", "primary", &port(A)]);
-    mesh.run(seconds(20));
-    assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
-    assert_eq!(kept_value(&mut mesh, B, "k"), "v");
-}
-
-/// Reads a key of an outdated replica, which has to be promoted for that.
-fn kept_value(mesh: &mut Mesh, at: usize, key: &str) -> String {
-    assert!(mesh.text(at, &["GET", key]).starts_with("MASTERDOWN"));
-    mesh.call(at, &["REPLICAOF", "NO", "ONE"]);
-    mesh.text(at, &["GET", key])
-}
-
 /// A replica that lost its link before its first dataset is the only candidate, and has no data.
 #[test]
 fn who_never_had_the_data_is_no_candidate() {
@@ -155,16 +101,8 @@ fn who_never_had_the_data_is_no_candidate() {
     mesh.run(seconds(1));
     assert_eq!(mesh.info(B, "slave_priority"), "0");
     assert_eq!(mesh.info(C, "slave_priority"), "100");
-    // After a forced promotion it cannot empty its new replicas.
     mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
     assert!(mesh.has_logged(B, "without ever having had"));
-    mesh.call(B, &["SET", "new", "1"]);
-    mesh.restart(C, &["--remember-role", "no"]);
-    mesh.call(C, &["SET", "k", "v"]);
-    mesh.call(C, &["SAVE"]);
-    mesh.restart(C, &["--replicaof", "primary", &port(B)]);
-    mesh.run(seconds(20));
-    assert_eq!(kept_value(&mut mesh, C, "k"), "v");
 }
 
 /// With `flush-before-load` the old data is deleted for a new version of the same dataset, but not for an unrelated
@@ -172,10 +110,11 @@ fn who_never_had_the_data_is_no_candidate() {
 #[test]
 fn room_is_made_only_for_a_dataset_that_is_welcome() {
     let mut mesh = pair(&["--repl-diskless-load", "flush-before-load"]);
-    mesh.restart(A, &[]);
+    mesh.restart(A, &["--catch-up-timeout", "0"]);
     mesh.call(A, &["SET", "stranger", "1"]);
     mesh.run(seconds(20));
-    assert_eq!(mesh.call(B, &["GET", "first"]), Value::Bulk("1".into()));
+    assert_eq!(mesh.info(B, "db0").split(',').next(), Some("keys=1"));
+    assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
 
     // An order, and a transfer that breaks off: neither dataset is there, and this server should not be promoted.
     for number in 0..300 {
@@ -211,7 +150,7 @@ fn room_is_made_only_for_a_dataset_that_is_welcome() {
 
 /// B was promoted and has taken a write. Then all restart with the roles of their command lines.
 #[test]
-fn a_restarted_server_does_not_follow_the_primary_that_it_has_replaced() {
+fn a_primary_catches_up_from_a_replica_that_had_replaced_it() {
     for persistence in [["--appendonly", "yes"], ["--save", "3600 1"]] {
         let mut mesh = pair(&persistence);
         mesh.call(A, &["SAVE"]);
@@ -220,13 +159,8 @@ fn a_restarted_server_does_not_follow_the_primary_that_it_has_replaced() {
         mesh.call(B, &["SAVE"]);
         mesh.restart(A, &[]);
         mesh.restart(B, &["--replicaof", "primary", &port(A)]);
-        mesh.run(seconds(50));
-        assert_eq!(mesh.text(B, &["GET", "later"]), "1");
-        mesh.run(seconds(50));
-        assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
-        assert!(mesh.has_logged(B, "its data is older than a failover"));
-        mesh.replica_of_again(B, A);
-        mesh.run(seconds(2));
+        mesh.run(seconds(3));
+        assert_eq!(mesh.text(A, &["GET", "later"]), "1");
         assert_in_step(&mut mesh, &[A, B]);
     }
 }
@@ -237,30 +171,11 @@ fn a_restarted_server_follows_the_replica_that_has_replaced_it() {
     let mut mesh = pair(&["--appendonly", "yes"]);
     mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
     // Restarts are no promotions, however many there are.
-    (0..2).for_each(|_| mesh.restart(A, &[]));
+    (0..2).for_each(|_| mesh.restart(A, &["--catch-up-timeout", "0"]));
     mesh.call(A, &["SET", "lost", "1"]);
     mesh.restart(A, &["--replicaof", "10.0.0.1", &port(B)]);
     mesh.run(seconds(2));
     assert_in_step(&mut mesh, &[A, B]);
-}
-
-/// The sentinels of Redis do not promote a replica that refuses, so it has nothing to wait for.
-#[test]
-fn without_squalls_sentinels_a_replica_follows_a_primary_that_returns_with_an_old_snapshot() {
-    for has_sentinel in [true, false] {
-        let mut mesh = pair(&[]);
-        mesh.call(A, &["SAVE"]);
-        mesh.call(A, &["SET", "later", "1"]);
-        if has_sentinel {
-            mesh.call(B, &["SUBSCRIBE", "__sentinel__:hello"]);
-            mesh.another_client(B);
-        }
-        mesh.restart(A, &[]);
-        mesh.run(seconds(5));
-        assert_eq!(mesh.text(B, &["EXISTS", "later"]), "0");
-        assert_in_step(&mut mesh, &[A, B]);
-        assert!(mesh.has_logged(B, "gives up the writes that it has got since"));
-    }
 }
 
 #[test]
@@ -276,6 +191,6 @@ fn a_broken_stream_does_not_end_the_guard() {
     mesh.restart(A, &[]);
     mesh.call(A, &["SET", "few", "writes"]);
     mesh.run(seconds(30));
-    assert_eq!(mesh.call(B, &["GET", "first"]), Value::Bulk("1".into()));
-    assert_eq!(mesh.info(B, "master_dataset_refused"), "1");
+    assert_eq!(mesh.call(A, &["GET", "first"]), Value::Bulk("1".into()));
+    assert_in_step(&mut mesh, &[A, B]);
 }

@@ -1,24 +1,14 @@
-//! A replica gives up writes only if somebody has decided so, and a recorded role counts only while it holds.
-
-use squall_resp::Value;
+//! A recorded role counts only while it holds, and servers report the conflicts that they cannot end.
 
 use crate::mesh::{A, B, C, Mesh, assert_in_step, pair, port, seconds};
 
-const LOG: &[&str] = &["--appendonly", "yes"];
-const LOG_OF_COMMANDS: &[&str] = &["--appendonly", "yes", "--aof-use-rdb-preamble", "no"];
-const SNAPSHOTS: &[&str] = &["--save", "3600 1"];
-const OF_A: &[&str] = &["--replicaof", "primary", "7000"];
-
-/// Connects as one of Squall's sentinels does.
-fn watch(mesh: &mut Mesh, at: usize) {
-    mesh.call(at, &["CLIENT", "SETNAME", "sentinel-00000000-pubsub-squall"]);
-    mesh.call(at, &["SUBSCRIBE", "__sentinel__:hello"]);
-    mesh.another_client(at);
-    mesh.run(seconds(1));
-}
+pub const LOG: &[&str] = &["--appendonly", "yes"];
+pub const LOG_OF_COMMANDS: &[&str] = &["--appendonly", "yes", "--aof-use-rdb-preamble", "no"];
+pub const SNAPSHOTS: &[&str] = &["--save", "3600 1"];
+pub const OF_A: &[&str] = &["--replicaof", "primary", "7000"];
 
 /// B follows A because its command line says so.
-fn configured_pair(count: usize, settings: &[&str]) -> Mesh {
+pub fn configured_pair(count: usize, settings: &[&str]) -> Mesh {
     let mut mesh = Mesh::of(count, settings);
     mesh.call(A, &["SET", "first", "1"]);
     mesh.restart(B, OF_A);
@@ -34,162 +24,14 @@ fn handed_over_pair(settings: &[&str]) -> Mesh {
     mesh
 }
 
-fn conflict(mesh: &mut Mesh, at: usize) -> Option<String> {
+pub fn conflict(mesh: &mut Mesh, at: usize) -> Option<String> {
     let info = mesh.text(at, &["INFO", "replication"]);
     info.lines().find_map(|line| line.strip_prefix("conflict0:")).map(str::to_owned)
 }
 
 #[test]
-fn a_watched_replica_refuses_exactly_the_files_that_lack_a_write() {
-    for persistence in [SNAPSHOTS, LOG, LOG_OF_COMMANDS] {
-        for is_write_lost in [false, true] {
-            let mut mesh = configured_pair(2, persistence);
-            watch(&mut mesh, B);
-            mesh.call(A, &["BGREWRITEAOF"]);
-            mesh.run(seconds(1));
-            mesh.call(A, &["SAVE"]);
-            let files = mesh.servers[A].disk.files.clone();
-            mesh.call(A, if is_write_lost { &["SET", "later", "1"] } else { &["PUBLISH", "news", "1"] });
-            mesh.call(A, &["WAIT", "1", "0"]);
-            // The replica restarts too, and no sentinel has found it again.
-            mesh.call(B, &["SAVE"]);
-            mesh.run(seconds(1));
-            mesh.servers[A].disk.files = files;
-            mesh.restart(A, &[]);
-            mesh.restart(B, OF_A);
-            mesh.run(seconds(3));
-            assert_eq!(conflict(&mut mesh, B).is_some(), is_write_lost, "{persistence:?}");
-            assert_eq!(mesh.text(B, &["EXISTS", "later"]) == "1", is_write_lost);
-        }
-    }
-}
-
-#[test]
-fn a_sentinel_cannot_erase_the_older_dataset_of_a_primary_without_replicas() {
-    let mut mesh = Mesh::of(2, &[]);
-    mesh.call(A, &["SET", "first", "1"]);
-    mesh.run(seconds(1));
-    mesh.restart(B, &[]);
-    mesh.call(B, &["SET", "other", "1"]);
-    mesh.call(A, &["CLIENT", "SETNAME", "sentinel-00000000-cmd"]);
-    mesh.replica_of(A, B);
-    mesh.run(seconds(3));
-    assert!(conflict(&mut mesh, A).is_some());
-    assert_eq!(mesh.text(A, &["GET", "first"]), "1");
-}
-
-#[test]
-fn writes_before_the_first_replica_are_counted() {
-    for is_write_lost in [false, true] {
-        let mut mesh = Mesh::of(2, &[]);
-        mesh.call(A, &["SET", "first", "1"]);
-        mesh.call(A, &["SAVE"]);
-        if is_write_lost {
-            mesh.call(A, &["SET", "later", "1"]);
-        }
-        mesh.replica_of(B, A);
-        watch(&mut mesh, B);
-        mesh.run(seconds(1));
-        mesh.restart(A, &[]);
-        mesh.run(seconds(3));
-        assert_eq!(conflict(&mut mesh, B).is_some(), is_write_lost);
-    }
-}
-
-#[test]
-fn a_write_that_was_on_its_way_to_the_log_causes_no_refusal() {
-    let mut mesh = pair(LOG);
-    watch(&mut mesh, B);
-    mesh.servers[A].hold_disk = true;
-    assert_eq!(mesh.try_call(A, &["SET", "unacknowledged", "1"]), None);
-    assert_eq!(mesh.text(B, &["GET", "unacknowledged"]), "1");
-    mesh.restart(A, &[]);
-    mesh.run(seconds(3));
-    assert_in_step(&mut mesh, &[A, B]);
-}
-
-#[test]
-fn a_replica_that_has_crashed_too_knows_which_writes_were_on_their_way() {
-    let mut mesh = configured_pair(2, &["--appendonly", "yes", "--appendfsync", "always"]);
-    watch(&mut mesh, B);
-    mesh.servers[A].hold_disk = true;
-    assert_eq!(mesh.try_call(A, &["SET", "unacknowledged", "1"]), None);
-    assert_eq!(mesh.text(B, &["GET", "unacknowledged"]), "1");
-    mesh.restart(B, OF_A);
-    mesh.restart(A, &[]);
-    mesh.run(seconds(3));
-    assert_eq!(conflict(&mut mesh, B), None);
-    assert_in_step(&mut mesh, &[A, B]);
-}
-
-/// Both servers lose power, and the primary has synced less of its log than the replica.
-#[test]
-fn a_restarted_replica_keeps_its_latest_writes_only_if_a_client_has_waited_for_them() {
-    for is_awaited in [false, true] {
-        let mut mesh = configured_pair(2, LOG);
-        watch(&mut mesh, B);
-        mesh.run(seconds(15));
-        let synced_files = mesh.servers[A].disk.files.clone();
-        mesh.call(A, &["SET", "latest", "1"]);
-        // The replica has acknowledged the write by itself, so WAIT does not have to wait.
-        mesh.run(seconds(1));
-        if is_awaited {
-            assert_eq!(mesh.call(A, &["WAIT", "1", "0"]), Value::Integer(1));
-        }
-        mesh.run(seconds(1));
-        mesh.restart(B, OF_A);
-        mesh.servers[A].disk.files = synced_files;
-        mesh.restart(A, &[]);
-        mesh.run(seconds(3));
-        assert_eq!(conflict(&mut mesh, B).is_some(), is_awaited);
-        assert_eq!(mesh.call(B, &["EXISTS", "latest"]), Value::Integer(is_awaited.into()));
-    }
-}
-
-#[test]
-fn both_servers_report_a_refusal_until_its_command_ends_it() {
-    let mut mesh = pair(&[]);
-    // A repeated order changes nothing, and is no consent to the later loss.
-    mesh.replica_of_again(B, A);
-    mesh.run(seconds(1));
-    mesh.restart(A, &[]);
-    mesh.run(seconds(50));
-    let command = format!("command=REPLICAOF primary {}", port(A));
-    for at in [A, B] {
-        let conflict = conflict(&mut mesh, at).expect("it reports the refusal");
-        assert!(conflict.starts_with("kind=refused-sync") && conflict.ends_with(&command), "{conflict}");
-    }
-    assert!(mesh.has_logged(A, "refuses to sync"));
-    assert_eq!(mesh.text(B, &["GET", "first"]), "1");
-    assert_eq!(mesh.info(B, "master_outdated_replid"), mesh.info(A, "master_replid"));
-
-    mesh.run(seconds(15));
-    assert!(mesh.text(B, &["GET", "first"]).starts_with("MASTERDOWN This replica is outdated"));
-    assert_eq!(mesh.info(B, "slave_priority"), "0");
-
-    mesh.replica_of_again(B, A);
-    mesh.run(seconds(2));
-    assert_in_step(&mut mesh, &[A, B]);
-    assert_eq!([conflict(&mut mesh, A), conflict(&mut mesh, B)], [None, None]);
-    assert_eq!(mesh.call(B, &["GET", "first"]), Value::Null);
-}
-
-#[test]
-fn a_repeated_order_counts_for_a_primary_that_has_restarted_before_it() {
-    let mut mesh = pair(&[]);
-    mesh.isolate(B);
-    mesh.restart(A, &[]);
-    mesh.run(seconds(1));
-    mesh.replica_of_again(B, A);
-    mesh.servers[B].isolated = false;
-    mesh.run(seconds(3));
-    assert_in_step(&mut mesh, &[A, B]);
-}
-
-#[test]
 fn no_key_expires_during_the_final_snapshot() {
     let mut mesh = pair(SNAPSHOTS);
-    watch(&mut mesh, B);
     mesh.call(A, &["SET", "volatile", "1", "PX", "1500"]);
     mesh.servers[A].hold_disk = true;
     mesh.send(A, &["SHUTDOWN"]);
@@ -213,20 +55,6 @@ fn a_replica_tells_of_sentinels_that_take_it_for_the_primary() {
             is_conflict
         );
     }
-}
-
-#[test]
-fn a_replica_that_returns_late_is_outdated_at_once() {
-    let mut mesh = configured_pair(2, LOG);
-    mesh.isolate(B);
-    mesh.servers[A].disk.files.clear();
-    mesh.restart(A, &[]);
-    mesh.run(seconds(61));
-    mesh.restart(B, OF_A);
-    mesh.run(seconds(2));
-    assert_eq!(mesh.info(B, "replica_outdated"), "1");
-    assert_eq!(mesh.text(B, &["REPLICAOF", "NO", "ONE"]), "OK");
-    assert_eq!(mesh.text(B, &["GET", "first"]), "1");
 }
 
 #[test]
@@ -422,17 +250,6 @@ fn a_replica_whose_recorded_primary_is_gone_returns_to_the_configured_one_once_t
     mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
     mesh.run(seconds(4));
     assert_in_step(&mut mesh, &[A, C]);
-}
-
-#[test]
-fn a_refusal_names_no_command_while_its_primary_is_gone() {
-    let mut mesh = configured_pair(2, &[]);
-    mesh.restart(A, &[]);
-    mesh.run(seconds(3));
-    assert!(conflict(&mut mesh, B).is_some_and(|conflict| conflict.starts_with("kind=refused-sync")));
-    mesh.isolate(A);
-    mesh.run(seconds(7));
-    assert_eq!(conflict(&mut mesh, B), None);
 }
 
 #[test]

@@ -89,19 +89,19 @@ fn a_new_setting_does_not_end_the_wait_of_a_primary_that_has_lost_the_shared_use
 }
 
 #[test]
-fn a_primary_that_has_lost_the_shared_users_waits_a_minute_for_a_failover() {
+fn a_primary_that_has_lost_the_shared_users_is_ready_when_its_replica_has_brought_them_back() {
     let mut mesh = pair(&["--proxy-port", "6380"]);
     mesh.proxy_client(A);
     mesh.send(A, &["ACL", "SETUSER", "app", "on", ">secret", "+@all"]);
     mesh.run(seconds(2));
     mesh.servers[A].disk.files.clear();
+    mesh.isolate(B);
     mesh.restart(A, &[]);
-    for _ in 0..59 {
-        mesh.run(seconds(1));
-        assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
-    }
-    mesh.run(seconds(2));
+    assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(12));
     assert_eq!(ready(&mut mesh, A), "OK");
+    assert_eq!(mesh.text(A, &["AUTH", "app", "secret"]), "OK");
 }
 
 #[test]
@@ -113,22 +113,6 @@ fn a_primary_that_has_lost_the_shared_users_waits_after_another_restart_too() {
     mesh.run(seconds(4));
     assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
     mesh.run(seconds(2));
-    assert_eq!(ready(&mut mesh, A), "OK");
-}
-
-#[test]
-fn a_primary_without_shared_users_waits_up_to_a_minute_while_a_sentinel_warns_it() {
-    let mut mesh = Mesh::of(1, &["--proxy-port", "6380"]);
-    mesh.call(A, &["CLIENT", "SETNAME", "sentinel-00000001-cmd"]);
-    mesh.another_client(A);
-    mesh.run(seconds(6));
-    assert_eq!(ready(&mut mesh, A), "OK");
-    assert_eq!(mesh.info(A, "may_lack_shared_settings"), "1");
-    mesh.call(A, &["CLIENT", "SETNAME", "sentinel-00000002-cmd-dataset-lost"]);
-    mesh.another_client(A);
-    mesh.run(seconds(50));
-    assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
-    mesh.run(seconds(5));
     assert_eq!(ready(&mut mesh, A), "OK");
 }
 

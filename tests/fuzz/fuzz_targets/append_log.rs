@@ -100,6 +100,7 @@ impl Disk {
                 return Ok(DiskResult::Identity(FileIdentity { len, ..FileIdentity::default() }));
             }
             DiskOp::List { .. } => return Ok(DiskResult::Names(self.files.keys().cloned().collect())),
+            DiskOp::FreeSpace { .. } => return Ok(DiskResult::Len(u64::MAX)),
             DiskOp::Close { .. }
             | DiskOp::Sync { .. }
             | DiskOp::CreateDir { .. }

@@ -102,7 +102,9 @@ async fn read(
             open_files.remove(&file);
         }
         // A start looks for other files than those that it is told to load.
-        DiskOp::List { .. } | DiskOp::Identify { .. } => return Err(io::ErrorKind::NotFound.into()),
+        DiskOp::List { .. } | DiskOp::Identify { .. } | DiskOp::FreeSpace { .. } => {
+            return Err(io::ErrorKind::NotFound.into());
+        }
         _ => return Err(io::ErrorKind::ReadOnlyFilesystem.into()),
     }
     Ok(DiskResult::Done)

@@ -309,7 +309,7 @@ fn cpu_section(source: &InfoSource<'_>, text: &mut String) {
 }
 
 fn shards_section(InfoSource { engine, .. }: &InfoSource<'_>, text: &mut String) {
-    let role = if engine.data.role == crate::Role::Primary { "master" } else { "slave" };
+    let role = if engine.is_shown_as_primary() { "master" } else { "slave" };
     let _ = write!(
         text,
         "shard{}:role={role},keys={},used_memory={},clients={},commands={},ops_per_sec={}\r\n",

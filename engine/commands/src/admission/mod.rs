@@ -105,7 +105,13 @@ impl Engine {
         }
         // This comes before any rejection: a node that is handing over its role may be a replica for a moment
         // only.
-        if self.data.is_held(Hold::Failover) && !session.is_replica() && request.may_write(&self.scripts) {
+        // A replica's messages do not enter the stream, and those of sentinels must not wait.
+        let is_free = || self.data.role == Role::Replica && request.call.row.full_name == "publish";
+        if self.data.is_held(Hold::Failover)
+            && !session.is_replica()
+            && request.may_write(&self.scripts)
+            && !is_free()
+        {
             return Err(Admission::Wait(Hold::Failover));
         }
         let queued = session.transaction.as_ref().filter(|_| !call.has(Flag::NeverQueued));
@@ -209,7 +215,9 @@ impl Engine {
             Preconditions::WRITE | Preconditions::DISK,
         );
         require(
-            self.data.role == Role::Replica || self.config.min_replicas_to_write != 0,
+            self.data.role == Role::Replica
+                || self.config.min_replicas_to_write != 0
+                || self.node_status.is_cut_off,
             Preconditions::WRITE,
         );
         require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
@@ -233,7 +241,7 @@ impl Engine {
         }
         if request.writes() {
             self.check_writes_allowed()?;
-            if self.data.role == Role::Replica && self.config.replica_read_only {
+            if !self.is_shown_as_primary() && self.config.replica_read_only {
                 return Err(CommandError::line(READONLY));
             }
         }
@@ -278,6 +286,11 @@ impl Engine {
         }
     }
 
+    /// Whether clients are told that this server is a primary.
+    pub fn is_shown_as_primary(&self) -> bool {
+        self.data.role == Role::Primary || self.node_status.is_catching_up
+    }
+
     /// Rejects all writes while persistence or replication is not as healthy as the configuration demands.
     pub(crate) fn check_writes_allowed(&self) -> CommandResult {
         if self.data.role != Role::Primary {
@@ -285,6 +298,12 @@ impl Engine {
             return if is_own_write { self.node_status.check_log() } else { Ok(()) };
         }
         self.check_disk()?;
+        if self.node_status.is_cut_off {
+            return Err(CommandError::line(
+                "READONLY This primary has lost most of its sentinels and a replica, and may have been replaced. If they \
+                 are gone for good, send REPLICAOF NO ONE.",
+            ));
+        }
         if self.node_status.good_replicas < self.config.min_replicas_to_write {
             return Err(CommandError::line("NOREPLICAS Not enough good replicas to write."));
         }

@@ -5,9 +5,7 @@ use squall_resp::{Args, Protocol};
 use super::{CONNECTION, client};
 use crate::modules::reply_modules;
 use crate::table::{Argument, Flag, Group};
-use crate::{
-    Command, CommandError, CommandResult, Context, Engine, REDIS_VERSION, Role, Session, cluster, group,
-};
+use crate::{Command, CommandError, CommandResult, Context, Engine, REDIS_VERSION, Session, cluster, group};
 
 const LOGIN: &[Flag] =
     &[Flag::NoScript, Flag::Loading, Flag::Stale, Flag::Fast, Flag::NoAuth, Flag::AllowBusy, Flag::Secret];
@@ -130,7 +128,7 @@ fn reply_server_info(context: &mut Context<'_>, protocol: Protocol) {
     reply.bulk_str("mode");
     reply.bulk_str(mode_name(engine, Some(context.session)));
     reply.bulk_str("role");
-    reply.bulk_str(if engine.data.role == Role::Primary || context.session.frontend.uses_proxy() {
+    reply.bulk_str(if engine.is_shown_as_primary() || context.session.frontend.uses_proxy() {
         "master"
     } else {
         "replica"

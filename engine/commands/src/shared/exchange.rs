@@ -272,7 +272,15 @@ impl Engine {
             && node.other_servers(self).iter().any(|(_, way)| *way == Direction::FromIt)
     }
 
-    /// Settings never travel from a plain replica to its primary, so only a failover would bring them back.
+    /// Sends all settings to this replica's primary, which has restarted and may have lost them.
+    pub fn offer_shared_settings(&mut self, primary: NodeAddress) {
+        if !self.shared.settings.entries.is_empty() {
+            let settings = self.shared.settings.encode();
+            self.tasks.spawn(move |task| drop(ask(task, &primary, b"MERGE", &settings)));
+        }
+    }
+
+    /// Whether this primary has no settings, and its former replicas may yet bring them back.
     pub fn may_have_lost_settings(&self, node: &dyn ConfigControl) -> bool {
         self.is_proxy_without_settings() && node.may_have_lost_disk(self)
     }
@@ -280,9 +288,9 @@ impl Engine {
     /// Whether this server has a `proxy-port`, and has started without any shared setting. A later user counts, because that is
     /// how a new server is set up. Other later settings do not. Otherwise:
     ///
-    /// 1. A primary returns with an empty disk, and an operator changes a parameter before the sentinels replace it.
+    /// 1. A primary returns with an empty disk, and an operator changes a parameter before a replica has called.
     /// 2. The primary has a setting now, reports that it is ready, and denies the users that it has lost.
-    pub fn is_proxy_without_settings(&self) -> bool {
+    fn is_proxy_without_settings(&self) -> bool {
         let has_user = || self.shared.settings.entries.keys().any(|(kind, _)| *kind == Kind::User);
         has_proxy_port(&self.config) && !self.shared.has_loaded_any && !has_user()
     }

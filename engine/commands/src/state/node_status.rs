@@ -15,8 +15,12 @@ pub struct NodeStatus {
     /// Set on a replica while the link to its primary is down. With `replica-serve-stale-data no`, most
     /// commands are answered with `-MASTERDOWN`.
     pub primary_link_down: bool,
-    /// Set on a replica that has refused its primary's data for so long that its own must not be read.
-    pub is_outdated: bool,
+    /// Set on a replica that refuses its primary's data, so that its own must not be read.
+    pub is_refusing: bool,
+    /// Set on a primary that waits for its replicas' writes before it leads. It has the role of a replica meanwhile.
+    pub is_catching_up: bool,
+    /// Set on a primary that its sentinels may have replaced. Writes are rejected.
+    pub is_cut_off: bool,
     /// The changes of the dataset that snapshots have taken off its count of unsaved ones.
     pub saved_changes: u64,
     /// Whether the latest hello message that a sentinel has published here names this server as the primary.
@@ -57,10 +61,12 @@ impl NodeStatus {
     pub fn staleness(&self, config: &Config) -> Option<&'static str> {
         if !self.primary_link_down {
             None
-        } else if self.is_outdated {
+        } else if self.is_catching_up {
+            Some("LOADING This primary waits for its replicas, which may have later writes")
+        } else if self.is_refusing {
             Some(
-                "MASTERDOWN This replica is outdated, because it keeps writes that its primary lacks. INFO \
-                 replication names the command that ends this.",
+                "MASTERDOWN This replica keeps writes that its primary lacks. INFO replication names the command that \
+                 ends this.",
             )
         } else if !config.replica_serve_stale_data {
             Some("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.")

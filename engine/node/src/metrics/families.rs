@@ -293,6 +293,8 @@ fn expose_instance(engine: &Engine, logs: LogSummary, info: &Info<'_>, page: &mu
     gauge("redis_config_maxmemory", "The directive maxmemory.", config.maxmemory_bytes as f64);
     let backlog = config.repl_backlog_bytes_max as f64;
     gauge("redis_config_repl_backlog_size", "The directive repl-backlog-size.", backlog);
+    let copies = info.number("discarded_copies").unwrap_or(0.0);
+    gauge("squall_discarded_copies", "Files with writes that this server has discarded in a sync.", copies);
     let backup = info.number("squall_last_backup_time").unwrap_or(0.0);
     gauge("squall_last_backup_timestamp_seconds", "When --backup last succeeded; 0 if never.", backup);
     let backup_lag = info.number("squall_backup_lag_time_sec").unwrap_or(-1.0);

@@ -43,7 +43,7 @@ impl ReplicationControl for Subsystems {
             ));
         }
         self.due.mark(Phase::Role);
-        self.replication.replica_of(engine, &self.persistence, &mut self.effects, session, primary, reply)
+        self.replication.replica_of(engine, &mut self.effects, session, primary, reply)
     }
 
     fn failover(
@@ -57,7 +57,7 @@ impl ReplicationControl for Subsystems {
         if self.group_state.is_configured() {
             return self.fail_over_group(engine, request, reply);
         }
-        self.replication.failover(engine, &mut self.effects, request, reply)
+        self.replication.failover(engine, &mut self.effects, session, request, reply)
     }
 
     fn change_group(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult {
@@ -120,7 +120,12 @@ impl ReplicationControl for Subsystems {
             // This REPLCONF may be the answer that a round of securing waits for. The persist phase checks.
             self.due.mark(Phase::Persist);
         }
-        self.replication.replconf(engine, &mut self.effects, session, args, reply)
+        let result = self.replication.replconf(engine, &mut self.effects, session, args, reply);
+        // A replica's call may begin or end a catch-up.
+        if self.replication.has_role_change() {
+            self.due.mark(Phase::Role);
+        }
+        result
     }
 
     fn psync(

@@ -8,6 +8,7 @@ use squall_commands::{Engine, Role};
 use super::requests;
 use super::scheduler::CursorUser;
 use super::subsystems::Subsystems;
+use super::turn::Phase;
 use crate::effect::Effect;
 use crate::slice;
 
@@ -60,6 +61,11 @@ impl Subsystems {
         engine.stats.sample_rates(engine.data.now.mono);
         self.replication.timeout(engine, &mut self.persistence, &mut self.effects);
         self.replication.review(engine, &self.persistence, &mut self.effects);
+        if self.replication.has_role_change() {
+            self.due.mark(Phase::Role);
+        }
+        self.replication.save_decisions(engine, &mut self.effects);
+        self.persistence.copies.review(&mut self.effects, engine.data.now.mono);
         let saving = self.persistence.is_saving();
         self.persistence.log.watch_disk(&engine.config, saving, period(engine), &mut self.effects);
         engine.forget_outdated_copies(slice::KEYS);
@@ -86,6 +92,9 @@ impl Subsystems {
         // begun: a first append-only file would replace the existing one.
         if engine.scripts.is_suspended() || !self.is_up && !self.persistence.has_begun_loading {
             return;
+        }
+        if self.persistence.copies.wants_cursor() {
+            self.queue_for_cursor(CursorUser::Copy);
         }
         self.queue_for_cursor(CursorUser::Save);
         // A replayed command has read the clock, so the next replay of the append-only file would give

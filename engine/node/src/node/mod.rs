@@ -322,9 +322,9 @@ impl Node {
         probes
     }
 
-    /// Whether the dataset is being loaded, from disk or from a primary.
+    /// Whether the dataset is being loaded, from disk or from another server.
     pub fn is_loading(&self) -> bool {
-        self.engine.data.loading
+        self.engine.data.loading || self.engine.node_status.is_catching_up
     }
 
     /// Whether this server is a replica that does not receive the writes of a primary.

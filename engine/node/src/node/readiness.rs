@@ -66,11 +66,10 @@ impl Subsystems {
                 engine.lacks_shared_settings(self),
                 Trouble::unsettled("the shared settings have not arrived yet"),
             ),
-            // Settings never travel from a plain replica to its primary, so only a failover can bring them back.
             unless(
                 engine.may_have_lost_settings(self),
                 Trouble::unsettled(
-                    "this primary has no shared settings, and waits to see whether a former replica replaces it",
+                    "this primary has no shared settings, and waits to see whether a former replica has some",
                 ),
             ),
             unless(

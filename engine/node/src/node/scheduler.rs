@@ -28,6 +28,8 @@ pub(crate) enum CursorUser {
     Save,
     /// The base of the append-only file or of a backup.
     Base,
+    /// The copy of a dataset that a sync would replace.
+    Copy,
     Replicas,
     Sites,
     LogReload,
@@ -53,6 +55,10 @@ deadlines! { Job(engine, node)
         }
     },
     Rewind: at_once_if(node.replication.has_rewinds()) => node.replication.advance_rewinds(engine, &mut node.effects),
+    /// The two sides of a primary's catch-up.
+    Fetch: at_once_if(node.replication.has_fetched()) => node.apply_fetched(engine),
+    Gift: at_once_if(node.replication.has_gift_to_send(engine, &node.effects))
+        => node.replication.advance_gift(engine, &mut node.effects),
     /// Deletes the keys of slots that this node does not own.
     Purge: at_once_if(node.cluster_state.is_configured() && node.may_purge(engine)) => node.purge_slice(engine),
     Migration: at_once_if(node.cluster_state.is_configured() && node.may_migrate(engine)) => node.migrate_slice(engine),
@@ -134,8 +140,9 @@ impl Subsystems {
             let aux = |engine: &Engine| replication.snapshot_aux(engine);
             match user {
                 // The shutdown would only abort this save.
-                CursorUser::Save if self.shutdown.is_some() => {}
+                CursorUser::Save | CursorUser::Copy if self.shutdown.is_some() => {}
                 CursorUser::Save => persistence.start_due_saves(engine, effects, aux),
+                CursorUser::Copy => persistence.begin_copy(engine, effects, aux),
                 CursorUser::Base => {
                     persistence.begin_base(engine, effects, aux);
                     self.due.mark(Phase::Persist);

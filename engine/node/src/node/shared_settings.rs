@@ -134,7 +134,7 @@ impl Subsystems {
     }
 
     /// The servers with which this one exchanges settings. In a cluster or a group they travel both ways, and
-    /// otherwise only from a primary to its replicas.
+    /// otherwise from a primary to its replicas, which send them back only when it has restarted.
     pub(super) fn servers_for_settings(&self, engine: &Engine) -> Vec<(NodeAddress, Direction)> {
         if let Some(cluster) = self.cluster_state.protocol() {
             let me = cluster.myself().id;

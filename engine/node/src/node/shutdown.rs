@@ -248,9 +248,15 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         }
         Stage::WaitingForBase if lacks_first_base(subsystems) => {}
         Stage::WaitingForBase => save(engine, subsystems, options),
-        Stage::SyncingLog if subsystems.replication.decisions.is_awaited() => {}
         Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
+            // Without NOSAVE, nobody has asked to lose what the files lack.
+            if keeps_all || options.save == Some(false) {
+                subsystems.replication.record_stop(engine, &subsystems.persistence, &mut subsystems.effects);
+            }
+            if subsystems.replication.decisions.is_awaited() {
+                return;
+            }
             if !engine.config.is_first_shard() {
                 subsystems
                     .effects

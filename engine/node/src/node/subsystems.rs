@@ -222,7 +222,7 @@ impl Subsystems {
             self.replication.await_primary(engine, &mut self.effects);
             self.join_group(engine);
         } else if !self.cluster_state.is_replica() {
-            self.replication.start(engine, &mut self.effects);
+            self.replication.start(engine, &self.persistence, &mut self.effects);
         }
         self.cluster_loaded(engine);
         self.finish_start(engine);
@@ -337,7 +337,10 @@ impl Subsystems {
                 self.replication.question_data(engine, &mut self.effects, id, input)
             }
             LinkId::Primary(_) => {
-                if !self.replication.inquiry_data(engine, &mut self.effects, id, input) {
+                let Subsystems { replication, persistence, effects, .. } = self;
+                if !replication.inquiry_data(engine, effects, id, input)
+                    && !replication.call_data(engine, persistence, effects, id, input)
+                {
                     self.primary_data(engine, id, input);
                 }
                 // The other server's lineage may have shown that this one has the wrong role.
@@ -360,6 +363,14 @@ impl Subsystems {
         }
     }
 
+    /// Applies what a replica has sent back to this server, which catches up.
+    pub(super) fn apply_fetched(&mut self, engine: &mut Engine) {
+        let Some((id, mut input)) = self.replication.take_fetched() else { return };
+        self.primary_data(engine, id, &mut input);
+        self.replication.fetched_applied(engine, &mut self.effects, input);
+        [Phase::Flush, Phase::Role, Phase::Persist].into_iter().for_each(|phase| self.due.mark(phase));
+    }
+
     /// Handles bytes from this server's primary: the handshake, a dataset, or the replication stream.
     fn primary_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
         if self.slow_script.holds_link_back(engine, id) {
@@ -375,8 +386,11 @@ impl Subsystems {
         if !replication.primary_data(engine, persistence, effects, id, input) {
             return input.clear();
         }
+        if persistence.copies.wants_cursor() {
+            self.queue_for_cursor(CursorUser::Copy);
+        }
         // A rewind has fetched the keys in which this server differs from its primary.
-        if let Some(changes) = replication.take_changes() {
+        if let Some(changes) = self.replication.take_changes() {
             let db = changes.execute(engine, self);
             let Subsystems { replication, persistence, effects, .. } = self;
             replication.rewound(engine, persistence, effects, changes, db);
@@ -496,7 +510,8 @@ impl Subsystems {
                     | SaveFor::BackupBase
                     | SaveFor::ImportLog
                     | SaveFor::ReceivedDataset
-                    | SaveFor::SetAside,
+                    | SaveFor::SetAside
+                    | SaveFor::Copy,
                 ..
             } => {}
             Outcome::Saved { purpose: SaveFor::Client(id), result } => {

@@ -24,8 +24,9 @@ impl Persistence {
         let running = background.map(|save| engine.data.now.mono.since(save.started).as_secs());
         let status = if self.last_save_ok { "ok" } else { "err" };
         let mut fields = InfoFields(text);
-        fields.add("loading", engine.data.loading);
-        fields.add("async_loading", incoming.is_some() && !engine.data.loading);
+        let is_loading = engine.data.loading || engine.node_status.is_catching_up;
+        fields.add("loading", is_loading);
+        fields.add("async_loading", incoming.is_some() && !is_loading);
         fields.add("current_cow_peak", 0);
         fields.add("current_cow_size", 0);
         fields.add("current_cow_size_age", 0);
@@ -47,11 +48,12 @@ impl Persistence {
         if let Some(path) = self.log.not_loaded.as_ref().or(self.own_files.not_loaded.as_ref()) {
             fields.add("squall_not_loaded_file", path.as_str());
         }
+        self.copies.info(&mut fields);
         self.backup_status.info(engine, &mut fields);
         self.log.info(text, engine.data.now.mono);
         text.push_str("module_fork_in_progress:0\r\nmodule_fork_last_cow_size:0\r\n");
         self.log.info_of_writing(text);
-        if engine.data.loading || incoming.is_some() {
+        if is_loading || incoming.is_some() {
             self.info_of_loading(engine, incoming, text);
         }
         if let Some((count, progress)) = engine.data.index_restoration() {

@@ -16,8 +16,6 @@ pub(crate) enum Mark {
     Lineage,
     /// Only for a loaded log: commands follow its last lineage. The value is the offset after them, or `-`.
     LaterWrite,
-    /// Only for a loaded log: it was in use until its server stopped.
-    OpenLog,
     /// The server had an append-only file in use, which has all later writes, too.
     BesideLog,
     /// The server had switched off the append-only file whose first file has this sequence number.
@@ -33,7 +31,6 @@ impl Mark {
             Mark::History => "history",
             Mark::Lineage => "lineage",
             Mark::LaterWrite => "later-write",
-            Mark::OpenLog => "open-log",
             Mark::BesideLog => "beside-log",
             Mark::AfterLog => "after-log",
             Mark::Place => "place",

@@ -23,7 +23,7 @@
 //! and BGREWRITEAOF are refused or scheduled, and replicas wait.
 //!
 //! In a cluster, `securing` makes imported keys durable before their source deletes them, and `set_aside`
-//! saves keys that this node has to delete. `backup` implements the BACKUP command. `check` and
+//! saves keys that this node has to delete. `copies` keeps the writes that a sync discards. `backup` implements the BACKUP command. `check` and
 //! `snapshot_reader` read files without a server.
 
 mod aof;
@@ -31,6 +31,7 @@ mod backup;
 mod backup_command;
 mod backup_status;
 pub mod check;
+mod copies;
 mod debug_reload;
 mod expired_keys;
 mod info;
@@ -60,6 +61,8 @@ pub(crate) use aof::{AppendLog, LogPosition, Recorded};
 use aof::{ImportLog, LoadStep, LogLoad, LogLoaded, LogName, Replayed, Stamp};
 use backup::Backup;
 use backup_status::BackupStatus;
+use copies::Copies;
+pub(crate) use copies::Keeping;
 pub(crate) use debug_reload::reload_snapshot;
 pub(crate) use info::IncomingSync;
 use load::Load;
@@ -97,6 +100,7 @@ pub(crate) struct Persistence {
     import_log: ImportLog,
     pub backup: Backup,
     pub backup_status: BackupStatus,
+    pub copies: Copies,
     own_files: OwnFiles,
     survey: Option<Survey>,
     log_loading: Option<Box<LogLoad>>,
@@ -106,6 +110,8 @@ pub(crate) struct Persistence {
     pub scheduled: bool,
     /// The time at which the last successful save ended.
     pub last_save: UnixMs,
+    /// The time at which the last successful save began, or zero.
+    pub last_save_began: Mono,
     /// The time at which the last save was attempted.
     last_attempt: Mono,
     pub last_save_ok: bool,
@@ -152,6 +158,8 @@ impl Persistence {
             import_log: ImportLog::new(engine),
             backup: Backup::new(&engine.config),
             backup_status: BackupStatus::default(),
+            copies: Copies::default(),
+            last_save_began: Mono(0),
             own_files: OwnFiles::new(engine),
             survey: None,
             log_loading: None,
@@ -294,6 +302,9 @@ impl Persistence {
         if save.purpose == SaveFor::LogBase {
             self.log.base_saved(Err("it was given up".to_owned()), effects, engine.data.now.mono);
         }
+        if save.purpose == SaveFor::Copy {
+            self.copies.snapshot_aborted();
+        }
         save.abort(engine, effects);
     }
 
@@ -405,6 +416,13 @@ impl Persistence {
         save: Save,
         result: Result<(), String>,
     ) -> Option<Outcome> {
+        if save.purpose == SaveFor::Copy {
+            self.copies.written(effects, result.map(|()| save.written_bytes()), engine.data.now.mono);
+            return None;
+        }
+        if result.is_ok() {
+            self.copies.saved_bytes = save.written_bytes();
+        }
         if save.purpose == SaveFor::LogBase {
             let written = result.map(|()| save.written_bytes());
             self.log.base_saved(written, effects, engine.data.now.mono);
@@ -429,6 +447,7 @@ impl Persistence {
         match &result {
             Ok(()) => {
                 self.saves += 1;
+                self.last_save_began = save.started;
                 self.has_unsaved_dataset &= !self.saves_current_dataset;
                 self.last_save = engine.data.now.unix_ms();
                 count_as_saved(engine, self.dirty_at_start);
@@ -652,11 +671,12 @@ impl Persistence {
     ) -> Option<Outcome> {
         if let Some(survey) = self.survey.as_mut().filter(|survey| survey.owns(done.ticket)) {
             let result = survey.advance(&engine.config, effects, done)?;
-            let found = self.survey.take()?.found;
+            let Survey { found, names, .. } = self.survey.take()?;
             if let Err(reason) = result {
                 effects.fatal(format!("{reason}. The files are left as they are. Exiting."));
                 return Some(Outcome::LoadFailed);
             }
+            self.copies.note_names(&names);
             return Some(Outcome::Surveyed(Box::new(found)));
         }
         if let Some(mut load) = self.log_loading.take_if(|load| load.owns(done.ticket)) {
@@ -681,6 +701,10 @@ impl Persistence {
                 self.last_load_expired_keys += deferred;
             }
             return Some(outcome);
+        }
+        if self.copies.owns(done.ticket) {
+            self.copies.disk_done(effects, done, engine.data.now.mono);
+            return None;
         }
         if self.import_log.owns(done.ticket) {
             self.import_log.disk_done(engine, effects, done);

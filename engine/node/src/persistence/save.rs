@@ -42,6 +42,8 @@ pub(crate) enum SaveFor {
     ReceivedDataset,
     /// Keys are about to be deleted that may exist nowhere else.
     SetAside,
+    /// A sync is about to replace the dataset.
+    Copy,
 }
 
 /// The target of a snapshot, and its format.

@@ -24,7 +24,7 @@ pub(super) struct Survey {
     /// The file that is being read.
     open: Option<(FileId, FileIdentity)>,
     /// The entries of the directory.
-    names: Vec<String>,
+    pub names: Vec<String>,
     pub found: Findings,
 }
 

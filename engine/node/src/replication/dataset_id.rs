@@ -91,7 +91,7 @@ pub(super) enum Verdict {
 }
 
 /// Whether this replica would refuse another dataset.
-pub(super) fn is_guarded(engine: &Engine, consent: Consent) -> bool {
+fn is_guarded(engine: &Engine, consent: Consent) -> bool {
     // In a cluster, even a node that has never had a slot has the indexes and functions of the others.
     let has_data =
         if engine.config.cluster_enabled { !engine.data.keyspace.is_empty() } else { engine.has_data() };

@@ -16,21 +16,25 @@
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::FailoverRequest;
-use squall_commands::{CommandError, CommandResult, Engine, Hold};
+use squall_commands::{CommandError, CommandResult, Engine, Hold, Session};
 use squall_resp::Reply;
 
 use super::Replication;
-use super::lineage::Order;
 use super::primary_link::FollowReason;
+use super::roles::is_sentinel;
 use crate::effect::Effects;
 use crate::probes::Probe;
+
+/// How long writers go on waiting after a sentinel's failover. The sentinel disconnects them within that time, so they
+/// look for the new primary and get no READONLY error.
+const DISCONNECTION_WAIT: Nanos = Nanos::from_secs(2);
 
 pub(super) enum Failover {
     /// This server waits until the target has applied the whole stream. Without a target, any replica will
     /// do.
-    WaitingForSync { target: Option<Address>, deadline: Option<Mono>, force: bool },
+    WaitingForSync { target: Option<Address>, deadline: Option<Mono>, force: bool, is_by_sentinel: bool },
     /// This server follows the replica that it has asked to take over, and has no answer yet.
-    InProgress,
+    InProgress { is_by_sentinel: bool },
 }
 
 impl Failover {
@@ -38,7 +42,7 @@ impl Failover {
     fn name(&self) -> &'static str {
         match self {
             Failover::WaitingForSync { .. } => "waiting-for-sync",
-            Failover::InProgress => "failover-in-progress",
+            Failover::InProgress { .. } => "failover-in-progress",
         }
     }
 }
@@ -49,6 +53,7 @@ impl Replication {
         &mut self,
         engine: &mut Engine,
         effects: &mut Effects,
+        session: &Session,
         request: FailoverRequest,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
@@ -67,7 +72,8 @@ impl Replication {
         let named = target.as_ref().map_or("any replica".to_owned(), Address::to_string);
         effects.notice(format!("FAILOVER requested to {named}."));
         let deadline = timeout.map(|timeout| engine.data.now.mono + timeout);
-        self.failover = Some(Failover::WaitingForSync { target, deadline, force });
+        self.failover =
+            Some(Failover::WaitingForSync { target, deadline, force, is_by_sentinel: is_sentinel(session) });
         self.primary.suppress_pings(true);
         self.decide_on_writes(engine);
         reply.ok();
@@ -77,7 +83,7 @@ impl Replication {
     /// Whether the successor must not be asked yet. If it took over before this server's new role is on the
     /// disk, a crash would bring this server back as a second primary.
     pub(super) fn is_recording_handover(&self) -> bool {
-        matches!(self.failover, Some(Failover::InProgress)) && self.decisions.is_awaited()
+        matches!(self.failover, Some(Failover::InProgress { .. })) && self.decisions.is_awaited()
     }
 
     pub fn failover_state(&self) -> &'static str {
@@ -92,14 +98,14 @@ impl Replication {
                 Some(engine.data.now.mono)
             }
             Failover::WaitingForSync { deadline, .. } => *deadline,
-            Failover::InProgress => None,
+            Failover::InProgress { .. } => None,
         }
     }
 
     /// Fails over when a replica is in sync. At the deadline, forces or aborts the failover. This must not be
     /// called while a request runs, because it may change the role.
     pub(super) fn advance_failover(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let Some(Failover::WaitingForSync { target, deadline, force }) = &self.failover else { return };
+        let Some(Failover::WaitingForSync { target, deadline, force, .. }) = &self.failover else { return };
         let is_over = deadline.is_some_and(|deadline| deadline <= engine.data.now.mono);
         match (self.in_sync_for_failover(engine, target.as_ref()), target.clone(), *force) {
             (Some(successor), ..) => self.promote_successor(engine, effects, successor),
@@ -118,7 +124,9 @@ impl Replication {
     pub(super) fn failover_taken(&mut self, engine: &mut Engine, effects: &mut Effects) {
         effects.probe(Probe::FailedOver);
         effects.notice("FAILOVER: the role has been taken over.");
-        self.failover = None;
+        if let Some(Failover::InProgress { is_by_sentinel: true }) = self.failover.take() {
+            self.holds_writers_until = Some(engine.data.now.mono + DISCONNECTION_WAIT);
+        }
         self.primary.suppress_pings(false);
         self.decide_on_writes(engine);
     }
@@ -130,15 +138,17 @@ impl Replication {
         effects.warning(format!("FAILOVER aborted: {reason}"));
         self.primary.suppress_pings(false);
         self.decide_on_writes(engine);
-        if matches!(failover, Failover::InProgress) {
-            self.obey_promotion(engine, effects, Order::Operator);
+        if matches!(failover, Failover::InProgress { .. }) {
+            self.obey_promotion(engine, effects, false);
             self.serve(engine, effects);
         }
     }
 
     fn promote_successor(&mut self, engine: &mut Engine, effects: &mut Effects, successor: Address) {
         effects.notice(format!("FAILOVER to {successor}: asking it to take over."));
-        self.failover = Some(Failover::InProgress);
+        let is_by_sentinel =
+            matches!(self.failover, Some(Failover::WaitingForSync { is_by_sentinel: true, .. }));
+        self.failover = Some(Failover::InProgress { is_by_sentinel });
         self.follow(engine, effects, successor, FollowReason::Failover);
     }
 

@@ -143,6 +143,7 @@ impl Replication {
 
     /// Aborts a full synchronisation: the snapshot cursor is needed, or the dataset is replaced.
     pub fn abort_transfers(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.end_gift(engine, effects);
         if self.full_sync.is_some() {
             self.primary.abort_transfer("the full synchronisation was given up");
             self.abort_full_sync(engine, effects);

@@ -32,7 +32,10 @@
 //! - `foreign` sends replicas of other makes only what they understand.
 //! - `roles` makes this server a primary or a replica.
 //! - `decisions` keeps handovers, promotions, rewinds and restores through restarts.
-//! - `empty_start` tells whether a primary that starts may have lost its disk.
+//! - `start` gives a server its role when its files are loaded, and `catch_up` lets a primary fetch what they lack.
+//! - `empty_start` protects replicas of other makes from a primary that has lost its disk.
+//! - `discarding` keeps a copy of the writes that a sync would discard.
+//! - `cut_off` stops a primary that its sentinels may have replaced.
 //! - `group` takes the roles that a group assigns, and writes the records of its protocol.
 //! - `failover` is the FAILOVER command.
 //! - `write_delay` measures how long writes wait for a slow replica.
@@ -42,8 +45,11 @@
 //! In the comments, P is a primary and R is its replica. Numbered events show what would happen *without* the
 //! rule beside which they stand.
 
+mod catch_up;
+mod cut_off;
 mod dataset_id;
 mod decisions;
+mod discarding;
 mod empty_start;
 mod failover;
 mod foreign;
@@ -59,13 +65,14 @@ mod rewind;
 mod roles;
 mod securing;
 mod snapshot_file;
+mod start;
 mod status;
 mod stream;
 mod upstream;
 mod wait;
 mod write_delay;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use rand_core::Rng;
@@ -73,19 +80,20 @@ use squall_base::Address;
 use squall_clock::{Mono, Nanos, soonest};
 use squall_commands::node_status::GroupService;
 use squall_commands::{Engine, REDIS_VERSION, Role};
-use squall_replication::{LinkState, Position, Primary, ReplId, ReplOffset, ReplicaKey};
+use squall_replication::{LinkState, Position, Primary, ReplId, ReplOffset};
 use squall_store::rdb::{Aux, Loaded, ReplicationAux};
 
+use self::catch_up::{CatchUp, Gift, Peers};
+use self::cut_off::Mandate;
 use self::dataset_id::{DatasetId, Origin};
 pub use self::decisions::decisions_file;
-use self::decisions::{Abandoned, Decisions, UnsavedSync};
-use self::empty_start::EmptyStart;
+use self::decisions::{Decisions, UnsavedSync};
 use self::failover::Failover;
 use self::foreign::ForeignReplicas;
 use self::full_sync::FullSync;
 use self::generation::Generation;
-use self::lineage::{Conflicts, Doubt, Order, Tracker, is_watched_by_squall};
-use self::primary_link::{FollowReason, PrimaryLink};
+use self::lineage::{Call, Conflicts, Doubt, Tracker};
+use self::primary_link::PrimaryLink;
 use self::rewind::Rewind;
 use self::roles::RoleChange;
 pub(crate) use self::stream::StreamInput;
@@ -112,8 +120,21 @@ pub(crate) struct Replication {
     doubt: Option<Doubt>,
     /// The last sync, while the data files of this plain server lack it.
     unsaved_sync: Option<UnsavedSync>,
-    /// The connections that have asked for this server's lineage.
-    replicas_with_lineage: BTreeSet<ReplicaKey>,
+    peers: Peers,
+    /// While this server catches up before it leads.
+    catch_up: Option<CatchUp>,
+    /// This replica's call to its primary, beside the link.
+    call: Call,
+    /// The writes that this replica sends back to its primary.
+    gift: Option<Gift>,
+    /// The position of the data of which the latest copy has been begun.
+    copied: Option<Position>,
+    is_copying: bool,
+    /// Whether the data may have writes that this server has taken as a primary, and that no other server has.
+    has_led_last: bool,
+    mandate: Option<Mandate>,
+    /// After a sentinel's FAILOVER: until when writers wait for the sentinel to disconnect them.
+    holds_writers_until: Option<Mono>,
     foreign: ForeignReplicas,
     full_sync: Option<FullSync>,
     /// Replicas that wait for the keys that differ.
@@ -136,8 +157,11 @@ pub(crate) struct Replication {
     dataset_id: Option<DatasetId>,
     /// The origin of a dataset that this process creates.
     origin: Origin,
-    /// How a plain server has started. It is kept until the server loads another one's dataset.
-    empty_start: Option<EmptyStart>,
+    /// This plain server has started as a primary, and nobody has decided for its data since.
+    may_have_lost_dataset: bool,
+    has_started_empty: bool,
+    /// This primary has refused a replica of another make, because it may have lost that replica's data.
+    guards_foreign_replica: bool,
     failover: Option<Failover>,
     /// A cluster failover is under way. A replica has been told the final offset, so a further write could be
     /// lost.
@@ -168,13 +192,21 @@ impl Replication {
         let mut replication = Replication {
             primary: Primary::new(options::primary_options(&engine.config), id, engine.data.now.mono),
             upstream: Upstream::None,
-            decisions: Decisions::new(&engine.config),
+            decisions: Decisions::new(engine),
             started: engine.data.now.mono,
             tracker: Tracker::default(),
             conflicts: Conflicts::default(),
             doubt: None,
             unsaved_sync: None,
-            replicas_with_lineage: BTreeSet::new(),
+            peers: Peers::default(),
+            catch_up: None,
+            call: Call::default(),
+            gift: None,
+            copied: None,
+            is_copying: false,
+            has_led_last: false,
+            mandate: None,
+            holds_writers_until: None,
             foreign: ForeignReplicas::default(),
             full_sync: None,
             rewinds: VecDeque::new(),
@@ -187,7 +219,9 @@ impl Replication {
             role_change: None,
             dataset_id: None,
             origin: if engine.config.cluster_enabled { Origin::Restart } else { Origin::Unknown },
-            empty_start: None,
+            may_have_lost_dataset: false,
+            has_started_empty: false,
+            guards_foreign_replica: false,
             failover: None,
             cluster_failover_started: false,
             next_replica_check: engine.data.now.mono,
@@ -217,11 +251,9 @@ impl Replication {
 
     /// Continues the history of the loaded file, if the dataset matches the file's position.
     pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
-        if let Some(loaded) = loaded {
-            self.decisions.check_role_against(engine, effects, &loaded.aux);
-        }
+        self.decisions.check_role_against(engine, effects, loaded.map(|loaded| &loaded.aux));
         self.dataset_id = dataset_id::of_start(engine, loaded, self.origin);
-        self.empty_start = is_plain(engine).then(|| EmptyStart::new(engine.data.now.mono, loaded.is_some()));
+        self.has_started_empty = loaded.is_none();
         self.offset_at_start = match loaded {
             Some(loaded) => loaded.aux.replication.as_ref().map(|aux| aux.offset),
             None => Some(0),
@@ -265,54 +297,16 @@ impl Replication {
         self.dataset_id = self.dataset_id.map(|id| id.created_at(Origin::FirstStart));
     }
 
-    /// The dataset is loaded. Follows the configured primary, or becomes one.
-    pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        self.will_follow(engine, None);
-        let doubt = self.decisions.doubt_at_start(&engine.config.replicaof, engine.data.now.mono);
-        match (engine.config.replicaof.clone(), self.decisions.objection_to_leading()) {
-            (Some((host, port)), _) => {
-                self.follow(engine, effects, Address { host, port }, FollowReason::Configured);
-                let has_abandoned_dataset = self.decisions.abandoned_data == Some(Abandoned::Dataset);
-                let order =
-                    if has_abandoned_dataset { Some(Order::Operator) } else { self.decisions.open_order() };
-                if let Some(link) = self.upstream.link_mut() {
-                    link.order = order;
-                }
-            }
-            (None, Some(objection)) => {
-                effects.warning(objection);
-                self.prepare_to_follow(engine, effects);
-                self.upstream = Upstream::Awaited { since: engine.data.now.mono };
-                self.apply_role(engine, effects);
-            }
-            // A restart does not count as a promotion. Otherwise this server's generation would catch up with
-            // that of a replica which has replaced it, and that replica could not tell that this data is
-            // older.
-            (None, None) if self.primary.is_following() => {
-                let own = self.generation_at_start.new_id(engine);
-                self.promote_as(engine, effects, own);
-            }
-            (None, None) => self.record_role(engine, effects),
-        }
-        if self.upstream.is_none() && self.decisions.leads_with_restore {
-            let epoch = self.decide_lineage(engine, self.decisions.restore_epoch(), false);
-            self.decisions.note_restore_epoch(epoch);
-            self.record_role(engine, effects);
-        }
-        // A server that waits for REPLICAOF has taken no role that could be doubted.
-        self.doubt = doubt.filter(|_| !self.awaits_primary());
-        self.review_doubt(engine, effects);
-        self.decide_on_writes(engine);
-    }
-
     /// Does the periodic work of a plain server.
     pub fn review(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
         if !is_plain(engine) {
             return;
         }
-        if is_watched_by_squall(engine) {
-            self.decisions.set_watched(true, persistence.keeps_files(engine));
-        }
+        self.holds_writers_until.take_if(|until| *until <= engine.data.now.mono);
+        self.review_peers(engine, persistence);
+        self.review_catch_up(engine, effects);
+        self.review_call(engine, effects);
+        self.review_mandate(engine);
         self.review_conflicts(engine, effects);
         self.review_doubt(engine, effects);
         self.decide_on_writes(engine);

@@ -13,7 +13,7 @@ use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent, Rep
 
 use super::dataset_id::Consent;
 use super::incoming_dataset::{IncomingDataset, ReceivedDataset};
-use super::lineage::{Lineage, Order, Report};
+use super::lineage::{Lineage, Report};
 use super::options;
 use super::rewind::{Changes, IncomingChanges};
 use super::stream::StreamApplier;
@@ -33,20 +33,15 @@ pub(super) struct PrimaryLink {
     complete_changes: Option<Changes>,
     /// How often the keys that differ have been requested since the link was in sync.
     pub(super) rewind_attempts: u32,
-    /// Who has named this primary, if the link has not been in sync since. A cluster or a group counts as an operator.
-    pub(super) order: Option<Order>,
-    /// Who has named this primary again outside a refusal, and when, if no stream has arrived since.
-    pub(super) repeated_order: Option<(Order, Mono)>,
+    /// Whether an operator, a sentinel, a cluster or a group has named this primary, and the link has not been in sync since.
+    pub(super) is_ordered: bool,
     pub(super) has_been_in_sync: bool,
     /// The primary's last dataset was refused: it had another id, or lacks writes of this server.
     pub(super) refuses_other_dataset: bool,
     /// When the latest refusal was, if it ended a handshake. Such a refusal is repeated every second while the primary runs.
     pub(super) refused_at: Option<Mono>,
-    /// The replication id of the refused primary. It tells sentinels which process is meant, under whatever
-    /// address they know it.
-    pub(super) refused_history: Option<ReplId>,
-    /// On this connection: what this server has told the primary of its lineage, until the answer has come.
-    pub(super) question: Option<Report>,
+    /// The name that the primary has given in its last accepted answer.
+    pub(super) primary_name: Option<String>,
     /// On this connection: the primary's lineage, from this server's consent until it is in sync.
     pub(super) accepted_lineage: Option<Lineage>,
     /// The chain in the primary's last answer, which begins with the primary itself.
@@ -135,8 +130,12 @@ impl LinkHistory {
 pub(super) enum FollowReason {
     /// The configuration had `replicaof` at the start.
     Configured,
+    /// The same, but somebody has edited it since the last start, which counts as an order.
+    Edited,
     /// REPLICAOF, or a decision of the cluster.
-    Ordered(Order),
+    Ordered,
+    /// The other server is a replica that gives back what this primary has lost. The link has no connection of its own.
+    CatchUp,
     /// In a cluster: the same primary as before this node's restart, or at another address.
     Resumed,
     /// FAILOVER: the other server is to take over.
@@ -159,6 +158,7 @@ impl PrimaryLink {
         let options = options::replica_options(&engine.config, host, port);
         let begin = match intent {
             FollowReason::Failover => Replica::with_failover,
+            FollowReason::CatchUp => Replica::awaiting_sync,
             _ => Replica::new,
         };
         PrimaryLink {
@@ -170,17 +170,17 @@ impl PrimaryLink {
             rewind_attempts: 0,
             // A member accepts its group's dataset under any id. Otherwise a founder that restarts from a
             // snapshot older than the group would refuse that dataset, and stay out.
-            order: match intent {
-                FollowReason::Ordered(order) => Some(order),
-                FollowReason::Elected { is_member: true } => Some(Order::Operator),
-                _ => None,
-            },
-            repeated_order: None,
+            is_ordered: matches!(
+                intent,
+                FollowReason::Edited
+                    | FollowReason::Ordered
+                    | FollowReason::CatchUp
+                    | FollowReason::Elected { is_member: true }
+            ),
             has_been_in_sync: false,
             refuses_other_dataset: false,
             refused_at: None,
-            refused_history: None,
-            question: None,
+            primary_name: None,
             accepted_lineage: None,
             primary_chain: Vec::new(),
             own_address: None,
@@ -223,7 +223,7 @@ impl PrimaryLink {
     /// Which other datasets may replace this server's.
     pub fn consent(&self) -> Consent {
         match self.reason {
-            _ if self.order.is_some() || self.accepted_lineage.is_some() => Consent::Any,
+            _ if self.is_ordered || self.accepted_lineage.is_some() => Consent::Any,
             FollowReason::Resumed if !self.has_been_in_sync => Consent::OfFirstStart,
             _ => Consent::None,
         }
@@ -252,7 +252,12 @@ impl PrimaryLink {
 
     /// Whether the primary comes from the configuration, without an order since.
     pub fn is_configured(&self) -> bool {
-        self.reason == FollowReason::Configured
+        matches!(self.reason, FollowReason::Configured | FollowReason::Edited)
+    }
+
+    /// Whether this server has asked the other one to take over, and has not been in sync with it since.
+    pub fn is_handover(&self) -> bool {
+        self.reason == FollowReason::Failover && !self.has_been_in_sync
     }
 
     /// Asks for the sync, because the primary's report allows it.
@@ -260,16 +265,20 @@ impl PrimaryLink {
         self.own_address = answer.receiver;
         self.accepted_lineage = answer.lineage;
         self.refuses_other_dataset = false;
-        self.refused_history = None;
+        self.primary_name = answer.name;
         self.replica.request_sync();
     }
 
     /// Leaves a primary whose history must not replace this server's.
-    pub fn refuse(&mut self, id: Option<ReplId>, reason: &str, now: Mono) {
+    pub fn refuse(&mut self, reason: &str, now: Mono) {
         self.refuses_other_dataset = true;
         self.refused_at = Some(now);
-        self.refused_history = id;
         self.replica.decline(reason, now);
+    }
+
+    /// Leaves the primary until a copy has the writes that the sync would discard.
+    pub fn await_copy(&mut self, now: Mono) {
+        self.replica.decline("this server first saves what the sync would discard", now);
     }
 
     /// Whether this server has begun to follow the primary, or has refused it. Otherwise the primary has been out of
@@ -299,20 +308,18 @@ impl PrimaryLink {
     }
 
     /// Notes that somebody has named this primary again, and tries at once.
-    pub fn take_order(&mut self, order: Order, now: Mono) {
-        self.order = self.order.max(Some(order));
-        self.replica.retry_now(now);
+    pub fn take_order(&mut self, now: Mono) {
+        self.is_ordered = true;
+        self.replica.retry_by(now);
     }
 
     /// Notes that the replica is in sync. That uses up the order, or a REPLICAOF of long
     /// ago would let a primary that restarts empty wipe this replica.
     pub fn mark_in_sync(&mut self) {
-        self.order = None;
-        self.repeated_order = None;
+        self.is_ordered = false;
         self.accepted_lineage = None;
         self.has_been_in_sync = true;
         self.refuses_other_dataset = false;
-        self.refused_history = None;
         // This link will not hear of it if the primary turns to another server.
         self.primary_chain.truncate(1);
         self.rewind_attempts = 0;
@@ -424,8 +431,8 @@ impl PrimaryLink {
                     let Some(link) = self.link else { continue };
                     if let Some(output) = effects.links.output_mut(link) {
                         output.push_bytes(bytes);
+                        effects.push(Effect::WakeLink(link));
                     }
-                    effects.push(Effect::WakeLink(link));
                 }
                 ReplicaEvent::Disconnect => self.disconnect(engine, effects),
                 ReplicaEvent::Lineage(text) => return Some(LinkEvent::Answered(text)),
@@ -460,6 +467,9 @@ impl PrimaryLink {
                 },
                 ReplicaEvent::FailoverAccepted => return Some(LinkEvent::FailoverAccepted),
                 ReplicaEvent::FailoverRefused(reason) => return Some(LinkEvent::FailoverRefused(reason)),
+                // These lines would call the other server the primary.
+                ReplicaEvent::Log { level: LogLevel::Notice, .. } if self.reason == FollowReason::CatchUp => {
+                }
                 ReplicaEvent::Log { level, message } => effects.log(level, message),
             }
         }

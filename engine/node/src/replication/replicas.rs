@@ -14,8 +14,7 @@ use squall_replication::{
 };
 use squall_resp::{Args, Reply};
 
-use super::empty_start::EmptyStart;
-use super::lineage::Order;
+use super::catch_up::CATCH_UP_OPTION;
 use super::{Replication, RoleChange};
 use crate::effect::{Effect, Effects};
 use crate::participation::is_plain;
@@ -40,24 +39,24 @@ impl Replication {
         if args.get(3).is_some_and(|word| word.eq_ignore_ascii_case(b"failover")) {
             self.take_over(engine, effects, session, args)?;
         }
-        if self.upstream.is_broken() {
+        if self.upstream.is_broken() || self.catch_up.is_some() {
             return Err(CommandError::line("NOMASTERLINK Can't SYNC while not connected with my master"));
         }
         let request = SyncRequest::parse(args).map_err(|error| CommandError::line(error.to_string()))?;
         let key = ReplicaKey(session.id.0);
         let host = host_of(&session.peer_address);
-        // A replica with another history may have followed this server before it lost its disk.
-        if let (Some(start), SyncRequest::Psync(Some(wanted)) | SyncRequest::Rewind(wanted)) =
-            (&mut self.empty_start, request)
-            && wanted.id != self.primary.history().id
-        {
-            start.note_other_history(key);
+        if self.must_guard_dataset_of(engine, key, &request) {
+            self.guards_foreign_replica = true;
+            return Err(CommandError::line(
+                "NOMASTERLINK This primary has started empty, and a sync would erase your data. REPLICAOF NO ONE at \
+                 the primary allows that",
+            ));
         }
         // A sync must not destroy writes that a failover can still save:
         // 1. P restarts without its latest writes, which R has.
         // 2. R reconnects before it is promoted, and P sends it the older dataset.
         // 3. No server has those writes any more.
-        if (self.keeps_replicas_ahead || self.must_guard_dataset_of(engine, key)) && self.is_ahead(&request) {
+        if self.keeps_replicas_ahead && self.is_ahead(&request) {
             return Err(CommandError::line(
                 "NOMASTERLINK This primary has started with less than you have: wait until it is known who leads",
             ));
@@ -71,7 +70,7 @@ impl Replication {
         }
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             PsyncReply::Continue(text) => match self.lineage(engine) {
-                Some(lineage) if self.replicas_with_lineage.contains(&key) => {
+                Some(lineage) if self.peers.names.contains_key(&key) => {
                     reply.simple(&format!("{text} {lineage}"))
                 }
                 _ => reply.simple(&text),
@@ -90,6 +89,9 @@ impl Replication {
             self.begin_rewind(engine, key, from.offset, args.skip(4));
         }
         session.peer = Peer::Replica;
+        if is_plain(engine) {
+            self.note_peers(engine.data.now.mono);
+        }
         if self.is_following() {
             effects.probe(Probe::ChainServed);
         }
@@ -99,21 +101,8 @@ impl Replication {
         Ok(())
     }
 
-    /// Whether this primary has to protect the replica's dataset, because the replica cannot do so itself.
-    /// Redis and Valkey take any dataset, so a primary that may have lost its disk serves them no sync while
-    /// sentinels may promote them. They are recognised by lacking the capability to rewind.
-    fn must_guard_dataset_of(&self, engine: &Engine, replica: ReplicaKey) -> bool {
-        let awaits_failover = |start: &EmptyStart| {
-            !start.has_files
-                && start.is_waiting(engine.data.now.mono, engine.subscriptions.is_watched_by_sentinel())
-        };
-        engine.config.replica_keep_dataset
-            && !self.primary.can_rewind(replica)
-            && self.empty_start.as_ref().is_some_and(awaits_failover)
-    }
-
     /// Whether a replica asks for data after writes that this server has lost in a restart.
-    fn is_ahead(&self, request: &SyncRequest) -> bool {
+    pub(super) fn is_ahead(&self, request: &SyncRequest) -> bool {
         let Some(started_from) = self.offset_at_start.filter(|_| self.upstream.is_none()) else {
             return false;
         };
@@ -143,7 +132,7 @@ impl Replication {
             self.role_change = Some(if primary_link.was_primary {
                 RoleChange::ResumePrimary
             } else {
-                RoleChange::Promote(Order::Operator)
+                RoleChange::Promote { is_by_sentinel: false }
             });
         }
         CommandError::line("ERR a server cannot be the replica of itself")
@@ -163,7 +152,7 @@ impl Replication {
         if !args.at(1).eq_ignore_ascii_case(self.primary.history().id.as_str().as_bytes()) {
             return Err(CommandError::line("ERR PSYNC FAILOVER replid must match my replid."));
         }
-        self.promote(engine, effects, Order::Operator);
+        self.promote(engine, effects);
         effects.notice(format!("MASTER MODE enabled (failover request from {})", session.peer_address));
         Ok(())
     }
@@ -184,17 +173,15 @@ impl Replication {
         if args.len() == 3 && args.at(1).eq_ignore_ascii_case(LINEAGE_OPTION.as_bytes()) && is_plain(engine) {
             return self.answer_lineage(engine, effects, session, args.at(2), reply);
         }
+        if args.len() == 4 && args.at(1).eq_ignore_ascii_case(CATCH_UP_OPTION.as_bytes()) {
+            return self.take_piece(engine, session, args, reply);
+        }
         let key = ReplicaKey(session.id.0);
         let host = host_of(&session.peer_address);
         let answer = self.primary.replconf(key, host, args, engine.data.now.mono);
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             ReplconfReply::Ok => reply.ok(),
-            ReplconfReply::Silent => {
-                if let Some(start) = &mut self.empty_start {
-                    start.note_acknowledgement(key);
-                }
-                self.answer_satisfied(engine, effects)
-            }
+            ReplconfReply::Silent => self.answer_satisfied(engine, effects),
             ReplconfReply::SendAck => {}
         }
         self.serve(engine, effects);
@@ -215,7 +202,8 @@ impl Replication {
 
     pub fn client_closed(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) {
         self.wait_clients.forget(id);
-        self.replicas_with_lineage.remove(&ReplicaKey(id.0));
+        self.peers.names.remove(&ReplicaKey(id.0));
+        self.giver_left(id);
         self.forget_foreign_replica(engine, effects, ReplicaKey(id.0));
         self.primary.connection_closed(ReplicaKey(id.0), engine.data.now.mono);
         self.serve(engine, effects);
@@ -243,7 +231,8 @@ impl Replication {
     /// all are evaluated together. Otherwise a slow replica that leaves would let writes in during a
     /// failover.
     pub(super) fn decide_on_writes(&mut self, engine: &mut Engine) {
-        let is_failing_over = self.failover.is_some() || self.cluster_failover_started;
+        let is_failing_over =
+            self.failover.is_some() || self.cluster_failover_started || self.holds_writers_until.is_some();
         let is_throttled = self.primary.awaited_replica().is_some();
         self.write_delay.set(engine, is_throttled);
         // A new primary acknowledges no write while a restart would still take its promotion back, nor a

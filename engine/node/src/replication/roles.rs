@@ -11,7 +11,6 @@ use squall_resp::Reply;
 
 use super::dataset_id::{DatasetId, Origin};
 use super::decisions::ReplicaOf;
-use super::lineage::{Order, is_watched_by_squall};
 use super::primary_link::{FollowReason, PrimaryLink};
 use super::upstream::Upstream;
 use super::{Replication, fresh_id};
@@ -24,10 +23,12 @@ use crate::probes::Probe;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum RoleChange {
     /// REPLICAOF has named this primary.
-    Follow(Address, Order),
+    Follow(Address),
     /// The cluster has assigned this primary.
     FollowNode(AssignedPrimary),
-    Promote(Order),
+    Promote {
+        is_by_sentinel: bool,
+    },
     /// Like `Promote`, but this server also gives up its dataset.
     StartEmpty,
     /// This primary was told to follow itself, and continues as a primary.
@@ -36,14 +37,17 @@ pub(super) enum RoleChange {
     Yield(Address),
     /// This server leads as it is configured, because its recorded primary waits for it.
     Reclaim,
+    /// This primary has to fetch the dataset that it has lost.
+    StopServing,
+    /// This server leads, because no peer has later writes.
+    CaughtUp,
 }
 
 impl Replication {
     /// `REPLICAOF`. The role changes at the end of the request.
     pub fn replica_of(
         &mut self,
-        engine: &Engine,
-        persistence: &Persistence,
+        engine: &mut Engine,
         effects: &mut Effects,
         session: &mut Session,
         primary: ReplicaOf,
@@ -58,25 +62,22 @@ impl Replication {
         if self.failover.is_some() {
             return Err(CommandError::line("ERR REPLICAOF not allowed while failing over."));
         }
-        // Redis's sentinels name their connections in this way too.
-        let giver = if session.name.starts_with(b"sentinel-") { Order::Sentinel } else { Order::Operator };
-        let keeps_files = persistence.keeps_files(engine);
         let mut text = "OK";
         match primary.clone().map(|(host, port)| Address { host, port }) {
             Some(address) if self.follows(&address) => {
                 text = "OK Already connected to specified master";
-                self.repeat_order(engine, &primary, giver, keeps_files);
+                // This is an order only during a refusal, because scripts repeat the command to enforce roles, and do
+                // not mean to consent to a later loss.
+                if self.refuses_dataset() {
+                    self.accept_any_dataset(engine.data.now.mono);
+                }
             }
-            Some(address) => {
-                // An operator has given this data up, even if a sentinel names the primary anew before the sync.
-                let open = self.upstream.link().and_then(|link| link.order);
-                let order = open.map_or(giver, |open| open.max(giver));
-                self.role_change = Some(RoleChange::Follow(address, order));
-                self.decisions.note_order(&primary, order, keeps_files);
-            }
+            Some(address) => self.role_change = Some(RoleChange::Follow(address)),
             None => {
-                self.role_change = Some(RoleChange::Promote(giver));
+                self.role_change = Some(RoleChange::Promote { is_by_sentinel: is_sentinel(session) });
                 self.decisions.keep_loaded_data();
+                self.accept_own_dataset();
+                self.end_mandate(engine);
             }
         }
         // This also covers REPLICAOF NO ONE at a primary, which confirms its role without changing it.
@@ -88,19 +89,10 @@ impl Replication {
         Ok(())
     }
 
-    /// Handles a REPLICAOF that names the present primary. It is an order only during a refusal, because scripts
-    /// repeat the command to enforce roles, and do not mean to consent to a later loss.
-    fn repeat_order(&mut self, engine: &Engine, primary: &ReplicaOf, giver: Order, keeps_files: bool) {
-        let is_order = self.refuses_dataset() || engine.node_status.is_outdated;
-        let Some(link) = self.upstream.link_mut() else { return };
-        if is_order {
-            link.take_order(giver, engine.data.now.mono);
-            self.decisions.note_order(primary, giver, keeps_files);
-            // Sentinels that have been switched off must not make this replica refuse every restart.
-            self.decisions.set_watched(is_watched_by_squall(engine), keeps_files);
-        } else {
-            link.repeated_order = Some((giver, engine.data.now.mono));
-        }
+    /// Notes that this server has not lost its dataset, or that somebody has decided to do without it.
+    pub(super) fn accept_own_dataset(&mut self) {
+        self.may_have_lost_dataset = false;
+        self.guards_foreign_replica = false;
     }
 
     pub fn refuses_dataset(&self) -> bool {
@@ -111,7 +103,7 @@ impl Replication {
     /// again.
     pub fn accept_any_dataset(&mut self, now: Mono) {
         if let Some(link) = self.upstream.link_mut() {
-            link.take_order(Order::Operator, now);
+            link.take_order(now);
         }
     }
 
@@ -128,7 +120,7 @@ impl Replication {
                 return;
             }
             AssignedRole::Replica(primary) => Some(RoleChange::FollowNode(primary)),
-            AssignedRole::Primary => Some(RoleChange::Promote(Order::Operator)),
+            AssignedRole::Primary => Some(RoleChange::Promote { is_by_sentinel: false }),
             AssignedRole::EmptyPrimary => Some(RoleChange::StartEmpty),
         };
     }
@@ -141,19 +133,24 @@ impl Replication {
     pub fn change_role(&mut self, engine: &mut Engine, persistence: &mut Persistence, effects: &mut Effects) {
         match self.role_change.take() {
             None => return,
-            Some(RoleChange::Follow(primary, order)) => {
+            Some(RoleChange::Follow(primary)) => {
                 effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
-                self.follow(engine, effects, primary, FollowReason::Ordered(order));
+                self.follow(engine, effects, primary, FollowReason::Ordered);
             }
             Some(RoleChange::Yield(primary)) => {
                 effects.probe(Probe::Demoted);
                 self.follow(engine, effects, primary, FollowReason::Configured);
             }
-            // This is no promotion, so the history keeps its rank.
-            Some(RoleChange::Reclaim) => {
+            Some(RoleChange::Reclaim) if self.await_peers(engine, effects) => {}
+            // This is no promotion, so the history keeps its rank, and a recorded role is still in doubt.
+            Some(change @ (RoleChange::Reclaim | RoleChange::CaughtUp)) => {
+                let doubt = self.doubt.take_if(|_| change == RoleChange::CaughtUp);
                 let own = self.generation().new_id(engine);
                 self.promote_as(engine, effects, own);
+                self.doubt = doubt;
+                effects.notice("No other server has later writes, so this one leads");
             }
+            Some(RoleChange::StopServing) => self.stop_serving(engine, effects),
             Some(RoleChange::FollowNode(primary)) => {
                 effects.probe(if self.is_following() { Probe::Retargeted } else { Probe::Demoted });
                 // Neither a restart nor a new address of the same primary is an order to take another
@@ -161,9 +158,8 @@ impl Replication {
                 // 1. P and R lose power, and P returns without its data.
                 // 2. R finds P in its nodes.conf, and loads P's empty dataset over the last copy.
                 let link = self.link_to(&primary);
-                let is_ordered = link.map_or(!primary.is_from_file, |link| link.order.is_some());
-                let reason =
-                    if is_ordered { FollowReason::Ordered(Order::Operator) } else { FollowReason::Resumed };
+                let is_ordered = link.map_or(!primary.is_from_file, |link| link.is_ordered);
+                let reason = if is_ordered { FollowReason::Ordered } else { FollowReason::Resumed };
                 self.follow(engine, effects, primary.address, reason);
                 if let Some(link) = self.upstream.link_mut() {
                     link.expect_node(&engine.config, primary.id, primary.identity);
@@ -174,7 +170,9 @@ impl Replication {
                 self.primary.resume_as_primary();
                 self.become_primary(engine, effects);
             }
-            Some(RoleChange::Promote(order)) => self.obey_promotion(engine, effects, order),
+            Some(RoleChange::Promote { is_by_sentinel }) => {
+                self.obey_promotion(engine, effects, is_by_sentinel)
+            }
             Some(RoleChange::StartEmpty) => {
                 if self.is_following() {
                     self.drop_dataset(engine, persistence, effects);
@@ -209,6 +207,9 @@ impl Replication {
         // id.
         let keeps_history = self.upstream.is_none() && engine.config.replica_read_only;
         self.prepare_to_follow(engine, effects);
+        self.catch_up = None;
+        self.accept_own_dataset();
+        self.decisions.past.source.take_if(|_| intent != FollowReason::Configured);
         // In a cluster or a group, the configuration does not say which primary this node follows.
         if is_plain(engine) {
             engine.set_replicaof(Some((primary.host.clone(), primary.port)));
@@ -234,7 +235,8 @@ impl Replication {
     }
 
     /// Makes this server a primary, under a new replication id of the next generation.
-    pub(super) fn promote(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
+    pub(super) fn promote(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.accept_own_dataset();
         if !self.holds_dataset(engine) {
             effects.warning("This server becomes a primary without ever having had its primary's dataset");
         }
@@ -243,7 +245,7 @@ impl Replication {
         let own = self.decisions.use_restore(promoted).new_id(engine);
         self.note_unsaved_promotion();
         self.promote_as(engine, effects, own);
-        let epoch = self.decide_lineage(engine, None, order == Order::Sentinel);
+        let epoch = self.decide_lineage(engine, None);
         if is_restore {
             self.decisions.note_restore_epoch(epoch);
             self.record_role(engine, effects);
@@ -257,23 +259,29 @@ impl Replication {
         }
         let lineage = self.lineage(engine);
         self.disconnect_primary(engine, effects);
+        self.catch_up = None;
         self.primary.promote(own, engine.data.now.mono);
         self.begin_leading_lineage(engine, lineage);
         self.become_primary(engine, effects);
     }
 
     /// An operator or the cluster has made this server a primary.
-    pub(super) fn obey_promotion(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
+    pub(super) fn obey_promotion(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        is_by_sentinel: bool,
+    ) {
         engine.set_replicaof(None);
         // A failover is a decision even if it chooses a server that already leads. Otherwise:
         // 1. R restarts as a second primary. Then P fails, and the sentinels choose R.
-        // 2. P returns, finds no later decision than its own, and refuses R for good.
-        let is_chosen_second_primary = !self.is_following() && order == Order::Sentinel && is_plain(engine);
+        // 2. P returns, finds no later decision than its own, and cannot tell that its writes are given up.
+        let is_chosen_second_primary = !self.is_following() && is_by_sentinel && is_plain(engine);
         if is_chosen_second_primary {
             self.prepare_to_follow(engine, effects);
         }
         if self.is_following() || is_chosen_second_primary {
-            self.promote(engine, effects, order);
+            self.promote(engine, effects);
             effects.probe(Probe::Promoted);
             effects.notice(if engine.config.cluster_enabled {
                 "MASTER MODE enabled (cluster)"
@@ -327,11 +335,13 @@ impl Replication {
         let is_replica = self.is_following();
         engine.data.role = if is_replica { Role::Replica } else { Role::Primary };
         engine.node_status.primary_link_down = is_replica;
-        engine.node_status.is_outdated &= is_replica;
+        engine.node_status.is_refusing = false;
+        engine.node_status.is_catching_up = self.catch_up.is_some();
+        self.end_mandate(engine);
         self.conflicts.forget();
         self.end_doubt(effects);
         engine.data.propagation.feeds_replicas = !is_replica && self.primary.has_backlog();
-        effects.role = if is_replica { 'S' } else { 'M' };
+        effects.role = if is_replica && self.catch_up.is_none() { 'S' } else { 'M' };
         self.record_role(engine, effects);
     }
 
@@ -340,6 +350,9 @@ impl Replication {
         if !self.is_following() {
             self.decisions.keep_loaded_data();
             self.tracker.note_leading();
+            self.decisions.note_leading(self.primary.history().id);
+            self.has_led_last = true;
+            self.copied = None;
         }
         self.decisions.decide(&engine.config.replicaof, engine.data.now);
         self.save_decisions(engine, effects);
@@ -359,18 +372,19 @@ impl Replication {
     /// Whether this server follows that primary already, or is about to.
     fn follows(&self, primary: &Address) -> bool {
         match &self.role_change {
-            Some(RoleChange::Follow(next, _) | RoleChange::Yield(next)) => next == primary,
+            Some(RoleChange::Follow(next) | RoleChange::Yield(next)) => next == primary,
             Some(RoleChange::FollowNode(next)) => next.address == *primary,
-            Some(
-                RoleChange::Promote(_)
-                | RoleChange::StartEmpty
-                | RoleChange::ResumePrimary
-                | RoleChange::Reclaim,
-            ) => false,
+            Some(_) => false,
+            None if self.catch_up.is_some() => false,
             None => self
                 .upstream
                 .link()
                 .is_some_and(|link| link.primary_address() == (&primary.host, primary.port)),
         }
     }
+}
+
+/// Whether a sentinel has this session. Those of Redis and Valkey name their connections in this way too.
+pub(super) fn is_sentinel(session: &Session) -> bool {
+    session.name.starts_with(b"sentinel-")
 }

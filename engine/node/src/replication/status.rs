@@ -5,13 +5,14 @@ use std::fmt::Write;
 use squall_base::Address;
 use squall_clock::Mono;
 use squall_commands::administration::info::InfoFields;
-use squall_commands::{Engine, Role, Trouble};
+use squall_commands::{Engine, Trouble};
 use squall_replication::{History, LinkState, Replica, ReplicaKey};
 use squall_resp::Reply;
 
 use super::Replication;
-use super::dataset_id::is_guarded;
+use super::lineage::Lineage;
 use super::upstream::Upstream;
+use crate::participation::is_plain;
 use crate::persistence::IncomingSync;
 
 /// Status of replication, for observers outside: a summary of INFO.
@@ -41,7 +42,7 @@ impl Replication {
     /// `ROLE`.
     pub fn role(&self, engine: &Engine, reply: &mut Reply<'_>) {
         let next = || Some((self.next_primary_address()?, LinkState::Connect));
-        match self.upstream.status().or_else(next) {
+        match self.shown_upstream().or_else(next) {
             Some(((host, port), state)) => {
                 reply.array(5);
                 reply.bulk_str("slave");
@@ -92,7 +93,17 @@ impl Replication {
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
         // A rolling update restarts a server once it is ready. A cache need not have a writable directory.
         let needs_disk = engine.config.appendonly || !engine.config.save.is_empty();
-        if needs_disk && self.decisions.may_forget_demotion() {
+        if self.catch_up.is_some() {
+            Err(Trouble::outage(
+                "this primary waits for its replicas, and fetches the writes that it has lost",
+            ))
+        } else if engine.node_status.is_cut_off {
+            Err(Trouble::outage(
+                "this primary has lost most of its sentinels and a replica, and takes no writes",
+            ))
+        } else if self.guards_foreign_replica {
+            Err(Trouble::outage("this primary has started empty, and a replica of Redis or Valkey has data"))
+        } else if needs_disk && self.decisions.may_forget_demotion() {
             Err(Trouble::unsettled(
                 "this replica cannot save its role, and may restart as a primary: the log says why",
             ))
@@ -106,7 +117,7 @@ impl Replication {
             Err(Trouble::outage(
                 "this server has restarted with files from before its last sync, and waits for REPLICAOF",
             ))
-        } else if self.refuses_dataset() || engine.node_status.is_outdated {
+        } else if self.refuses_dataset() {
             Err(Trouble::outage("this replica refuses the dataset of its primary"))
         } else if !self.has_streamed || self.incoming().is_some() {
             Err(Trouble::unsettled("this replica has not finished its sync with the primary"))
@@ -117,10 +128,9 @@ impl Replication {
         }
     }
 
-    /// Whether this primary still waits to learn if it has lost its disk (see `empty_start`).
-    pub fn may_have_lost_disk(&self, engine: &Engine) -> bool {
-        self.upstream.is_none()
-            && self.empty_start.as_ref().is_some_and(|start| start.may_have_lost_disk(engine))
+    /// The primary that clients are told of. A server that catches up has none.
+    fn shown_upstream(&self) -> Option<((&str, u16), LinkState)> {
+        self.upstream.status().filter(|_| self.catch_up.is_none())
     }
 
     /// How many replicas INFO calls `online`.
@@ -156,8 +166,8 @@ impl Replication {
         let stats = &engine.stats;
         let link = self.upstream.link().map(|link| &link.replica);
         ReplicationStatus {
-            is_primary: engine.data.role == Role::Primary,
-            follows: self.upstream.status().map(|((host, _), _)| host.to_owned()),
+            is_primary: engine.is_shown_as_primary(),
+            follows: self.shown_upstream().map(|((host, _), _)| host.to_owned()),
             link_is_up: link.is_some_and(|link| link.is_streaming()),
             is_syncing: link.is_some_and(|link| link.transfer_progress().is_some()),
             replid: history.id.to_string(),
@@ -174,8 +184,8 @@ impl Replication {
     /// The `replication` section of INFO, without its heading.
     pub fn info(&self, engine: &Engine, text: &mut String) {
         let mut fields = InfoFields(text);
-        fields.add("role", if engine.data.role == Role::Primary { "master" } else { "slave" });
-        if let Some((address, _)) = self.upstream.status() {
+        fields.add("role", if engine.is_shown_as_primary() { "master" } else { "slave" });
+        if let Some((address, _)) = self.shown_upstream() {
             self.info_of_upstream(engine, address, &mut fields);
         } else if let Some((host, port)) = self.next_primary_address() {
             fields.add("master_host", host);
@@ -253,13 +263,13 @@ impl Replication {
         fields.add("master_current_sync_attempts", history.map_or(0, |history| history.attempts));
         fields.add("master_total_sync_attempts", history.map_or(0, |history| history.attempts_total));
         fields.add("total_disconnect_time_sec", down_total.as_secs());
-        // A replica must not be promoted if it has never had the data, if its data was given up or is outdated, or
-        // if a crash would take its data back. Sentinel reads this from priority zero.
-        let is_outdated = engine.node_status.is_outdated;
+        // A replica must not be promoted if it has never had the data, if its data was given up, if it refuses its
+        // primary, or if a crash would take its data back. Sentinel reads this from priority zero.
+        let is_refusing = engine.node_status.is_refusing;
         let has_data = self.holds_dataset(engine) && self.decisions.abandoned_data.is_none();
         // A cache that keeps no dataset prefers an empty primary to none.
         let has_enough = has_data || !engine.config.replica_keep_dataset;
-        let may_lead = has_enough && !is_outdated && !self.awaits_files();
+        let may_lead = has_enough && !is_refusing && !self.awaits_files();
         fields.add("slave_priority", if may_lead { engine.config.replica_priority } else { 0 });
         if !may_lead {
             // An operator's SENTINEL FAILOVER may choose this replica all the same.
@@ -271,19 +281,14 @@ impl Replication {
         if self.is_in_circle(engine) {
             fields.add("master_in_circle", true);
         }
-        if is_outdated {
-            fields.add("replica_outdated", true);
+        // Sentinels that were set up afresh cannot know whether this server's primary has replaced it, or is a stranger.
+        let has_led = |lineage: Lineage| self.decisions.past.led.iter().any(|id| lineage.find(*id).is_some());
+        if self.has_streamed && self.lineage(engine).is_some_and(has_led) {
+            fields.add("master_is_successor", true);
         }
         fields.add("slave_read_only", engine.config.replica_read_only);
-        fields.add("replica_announced", engine.config.replica_announced);
+        fields.add("replica_announced", engine.config.replica_announced && !is_refusing);
         fields.add("master_dataset_refused", self.refuses_dataset());
-        if let Some(id) = primary_link.and_then(|link| link.refused_history).filter(|_| !is_outdated) {
-            fields.add("master_outdated_replid", format_args!("{id}"));
-        }
-        fields.add(
-            "replica_keeps_dataset",
-            primary_link.is_some_and(|link| is_guarded(engine, link.consent())),
-        );
     }
 
     fn info_of_history(&self, engine: &Engine, fields: &mut InfoFields<'_>) {
@@ -298,17 +303,16 @@ impl Replication {
         }
         if let Some(lineage) = self.lineage(engine) {
             // Sentinels recognise a former primary by this, even if it has restarted.
-            fields.add("lineage_epoch", lineage.current().epoch.map_or(0, |epoch| epoch.at.0));
+            fields.add("lineage_epoch", lineage.current().epoch.map_or(0, |epoch| epoch.0));
         }
-        if self.upstream.is_none() && self.empty_start.as_ref().is_some_and(|start| !start.has_files) {
-            fields.add("started_empty", true);
+        if is_plain(engine) {
+            fields.add("keeps_files", self.decisions.keeps_files);
         }
-        // This asks the sentinels to say whether the server has lost a dataset (see `empty_start`).
-        if self.upstream.is_none()
-            && engine.is_proxy_without_settings()
-            && self.empty_start.as_ref().is_some_and(|start| start.may_await_failover(engine.data.now.mono))
-        {
-            fields.add("may_lack_shared_settings", true);
+        if self.catch_up.is_some() {
+            fields.add("catching_up", true);
+        }
+        if self.guards_foreign_replica || self.is_slower_than_failover(engine) {
+            fields.add("needs_failover", true);
         }
         if let Some(stamp) = self.generation().restore_stamp() {
             fields.add("restore_stamp", stamp);

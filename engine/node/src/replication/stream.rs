@@ -136,7 +136,6 @@ impl PrimaryLink {
         if applied == 0 {
             return (None, broken);
         }
-        self.repeated_order = None;
         let stream = input.split_to(applied);
         self.replica.note_applied(stream.len(), input.bytes().len(), now);
         let position = self.replica.position();
@@ -306,7 +305,7 @@ impl StreamApplier {
 
 /// Whether the command leaves the dataset unchanged, so that the append-only file does not need it.
 /// `CLUSTER SYNCSLOTS NOTE` is logged, because the records of slot migrations belong to the dataset.
-fn is_for_replicas_alone(args: Args<'_>) -> bool {
+pub(super) fn is_for_replicas_alone(args: Args<'_>) -> bool {
     const NAMES: [&[u8]; 5] = [b"PING", b"PUBLISH", b"SPUBLISH", b"REPLCONF", b"CLUSTER"];
     let is = |at, word: &[u8]| args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
     let command = args.at(0);

@@ -5,18 +5,20 @@ use bytes::BytesMut;
 use squall_clock::Mono;
 use squall_commands::config::imitation::Freeing;
 use squall_commands::{Engine, Session};
-use squall_replication::{LinkState, ToSecure};
+use squall_replication::{LinkState, Position, ToSecure};
 use squall_resp::Args;
 
 use super::Replication;
-use super::dataset_id::{Guard, dataset_id_of};
+use super::catch_up::CALL_PERIOD;
+use super::dataset_id::{Consent, Guard, dataset_id_of};
 use super::incoming_dataset::ReceivedDataset;
 use super::lineage::Lineage;
 use super::primary_link::{LinkEvent, PrimaryLink};
 use super::rewind::Changes;
 use super::stream::{AppliedUnit, Progress, StreamApplier, StreamInput};
 use crate::effect::{Effects, LinkId};
-use crate::persistence::{Mark, Persistence, Recorded, warn_of_skipped_modules};
+use crate::participation::is_plain;
+use crate::persistence::{Keeping, Mark, Persistence, Recorded, warn_of_skipped_modules};
 use crate::probes::Probe;
 
 #[derive(Default)]
@@ -25,7 +27,7 @@ pub(super) enum Upstream {
     #[default]
     None,
     /// This server follows nobody, and takes no writes: a member of a group that does not know its primary,
-    /// or a plain primary that has restarted with data which it had given up.
+    /// or a plain primary that catches up, or has restarted with data which it had given up.
     Awaited {
         since: Mono,
     },
@@ -93,6 +95,8 @@ impl Replication {
             return;
         }
         self.inquiry_opened(effects, id);
+        self.call.opened(effects, id);
+        self.gift_opened(effects, id);
         if self.has_link(id) {
             self.introduce_to_primary(engine);
         }
@@ -137,8 +141,13 @@ impl Replication {
         reason: &str,
     ) {
         self.inquiry_closed(engine, id);
+        self.call.closed(id);
+        self.gift_closed(engine, id);
         if let Some(link) = self.upstream.link_with(id) {
             link.closed(engine, effects, reason);
+            if engine.config.replica_keep_dataset && self.decisions.past.source.is_some() {
+                link.replica.retry_by(engine.data.now.mono + CALL_PERIOD);
+            }
             self.poll_upstream(engine, persistence, effects);
         }
     }
@@ -169,6 +178,7 @@ impl Replication {
 
     /// Ends the link: another primary is followed, or none.
     pub(super) fn disconnect_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.end_gift(engine, effects);
         if let Upstream::Link(mut link) = std::mem::take(&mut self.upstream) {
             self.stream_db = link.db().unwrap_or(self.stream_db);
             link.disconnect(engine, effects);
@@ -216,31 +226,23 @@ impl Replication {
         while let Some(link) = self.upstream.link_mut()
             && let Some(event) = link.poll(engine, effects)
         {
+            if !matches!(event, LinkEvent::Answered(_)) {
+                self.end_gift(engine, effects);
+            }
             match event {
-                LinkEvent::Answered(text) => self.judge_primary(engine, effects, &text),
+                LinkEvent::Answered(text) => self.judge_primary(engine, persistence, effects, &text),
                 LinkEvent::Continued(id, lineage) => {
                     if let Some(id) = id {
                         self.primary.change_replication_id(id);
                         effects.probe(Probe::HistoryRenamed);
                     }
                     self.adopt_continued_lineage(engine, lineage);
+                    self.note_sync(engine);
                     self.serve(engine, effects);
                 }
-                LinkEvent::Diverged(ids) => {
-                    let changed = self.changed_since_common_position(engine, &ids);
-                    // A replica whose changes since the histories parted are unknown has to assume that there are some.
-                    let has_own_writes = changed.as_ref().is_none_or(|(_, keys)| !keys.is_empty());
-                    if let Some(link) = self.upstream.link_mut() {
-                        link.has_own_writes = has_own_writes;
-                        link.request_difference(changed.filter(|_| engine.config.repl_rewind));
-                    }
-                }
+                LinkEvent::Diverged(ids) => self.request_difference(engine, persistence, effects, &ids),
                 LinkEvent::DatasetBegins(position) => {
-                    let held = self.primary.position();
-                    if let Some(link) = self.upstream.link_mut() {
-                        let guard = Guard::new(engine, self.dataset_id, held, link.consent());
-                        link.receive_dataset(engine, position, guard);
-                    }
+                    self.receive_dataset(engine, persistence, effects, position)
                 }
                 LinkEvent::NeedsRoom => self.make_room(engine, persistence, effects),
                 LinkEvent::DatasetComplete(dataset) => self.install(engine, persistence, effects, *dataset),
@@ -249,10 +251,78 @@ impl Replication {
             }
         }
         engine.node_status.primary_link_down = self.upstream.is_broken();
-        if self.upstream.link().is_some_and(PrimaryLink::is_streaming) {
-            self.has_streamed = true;
-            engine.node_status.is_outdated = false;
-            self.decisions.note_sync();
+        self.has_streamed |= self.upstream.link().is_some_and(PrimaryLink::is_streaming);
+        engine.node_status.is_refusing = self.refuses_dataset() && is_plain(engine);
+        if engine.node_status.is_refusing {
+            self.decisions.past.source = None;
+            // A primary that states no lineage is refused only when its dataset has arrived, and only until there is a copy.
+            if self.upstream.link().is_some_and(|link| link.refused_at.is_none()) {
+                self.keep_copy(engine, persistence, effects, &[]);
+            }
+        }
+    }
+
+    /// Notes that the link has come in sync.
+    pub(super) fn note_sync(&mut self, engine: &Engine) {
+        self.decisions.note_sync();
+        self.has_led_last = false;
+        if is_plain(engine) && self.catch_up.is_none() {
+            let name = self.upstream.link_mut().and_then(|link| link.primary_name.take());
+            self.note_source(name);
+        }
+    }
+
+    /// Whether the exchange of lineages has already dealt with the writes that this sync discards.
+    fn has_judged_primary(&self) -> bool {
+        self.upstream.link().is_some_and(|link| link.accepted_lineage.is_some() && !link.is_handover())
+    }
+
+    /// Answers a primary whose history, with the ids `theirs`, has parted from this server's.
+    fn request_difference(
+        &mut self,
+        engine: &Engine,
+        persistence: &mut Persistence,
+        effects: &mut Effects,
+        theirs: &[Position],
+    ) {
+        let changed = self.changed_since_common_position(engine, theirs);
+        // A replica whose changes since the histories parted are unknown has to assume that there are some.
+        let has_own_writes = changed.as_ref().is_none_or(|(_, keys)| !keys.is_empty());
+        // Without a common past, a replica merely changes to other data, and its former primary has the old.
+        let is_related = self.primary.ids().iter().any(|own| theirs.iter().any(|their| their.id == own.id));
+        let may_be_last_copy =
+            has_own_writes && (is_related || self.has_led_last) && !self.has_judged_primary();
+        if may_be_last_copy && !self.may_discard(engine, persistence, effects, theirs) {
+            return;
+        }
+        self.has_led_last &= has_own_writes;
+        if let Some(link) = self.upstream.link_mut() {
+            link.has_own_writes = has_own_writes;
+            link.request_difference(changed.filter(|_| engine.config.repl_rewind));
+        }
+    }
+
+    /// Prepares for the primary's whole dataset.
+    fn receive_dataset(
+        &mut self,
+        engine: &mut Engine,
+        persistence: &mut Persistence,
+        effects: &mut Effects,
+        position: Position,
+    ) {
+        // A catch-up keeps the files that it replaces, because an operator may have put them there on purpose.
+        let may_be_last_copy = self.catch_up.is_some() || self.has_led_last && !self.has_judged_primary();
+        if may_be_last_copy && !self.may_discard(engine, persistence, effects, &[]) {
+            return;
+        }
+        let has_copy = is_plain(engine)
+            && self.copied == Some(self.primary.history().position())
+            && persistence.copies.progress(engine.data.now.mono) == Some(Keeping::Done);
+        let held = self.primary.position();
+        if let Some(link) = self.upstream.link_mut() {
+            let consent = if has_copy { Consent::Any } else { link.consent() };
+            let guard = Guard::new(engine, self.dataset_id, held, consent);
+            link.receive_dataset(engine, position, guard);
         }
     }
 
@@ -276,7 +346,7 @@ impl Replication {
         dataset: ReceivedDataset,
     ) {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
-        self.empty_start = None;
+        self.accept_own_dataset();
         // A dataset that has made room is still in the files.
         let own_lineage = if made_room { self.tracker.given_up.clone() } else { self.lineage(engine) };
         let their_lineage = Mark::Lineage.of(&loaded.aux).and_then(Lineage::parse);
@@ -311,6 +381,7 @@ impl Replication {
         if let Some(link) = self.upstream.link_mut() {
             link.data_replaced(self.stream_db, engine.data.now.mono);
         }
+        self.note_sync(engine);
         persistence.dataset_replaced(effects);
         engine.data.loading &= !made_room;
     }
@@ -357,7 +428,7 @@ impl Replication {
             let recorded = Recorded { stream: parts, unlogged: &unlogged, begins_in, ends_in, position };
             let last_write = recorded.end_of_writes().map(|end| self.offset() + end as u64);
             self.primary.feed(stream.clone(), commands, now);
-            self.note_stream(last_write, now);
+            last_write.into_iter().for_each(|offset| self.note_write_at(offset));
             assert_eq!(position, self.primary.position(), "what was applied is the history");
             persistence.record(engine, effects, &recorded);
         }

@@ -91,6 +91,10 @@ impl Handshake {
         Handshake { expected: VecDeque::from([PendingReply::Ping]) }
     }
 
+    pub(super) fn after_psync(with_position: bool) -> Handshake {
+        Handshake { expected: VecDeque::from([PendingReply::Psync { with_position, failover: false }]) }
+    }
+
     /// Encodes all commands between PING and PSYNC, to be sent at once. The replies come in the same order.
     pub(super) fn auth_and_replconf(&mut self, options: &ReplicaOptions, lineage: Option<&str>) -> Bytes {
         let mut bytes = BytesMut::new();
@@ -223,9 +227,11 @@ pub(super) fn quoted(line: &[u8]) -> String {
 }
 
 /// Parses the reply to PING. It is sent before AUTH, so a refusal for lack of rights also shows a running
-/// primary. A replica without a link may refuse PING, and still has to be asked whom it waits for.
+/// primary. A replica without a link may refuse PING, and still has to be asked whom it waits for. A primary that
+/// starts refuses it too, and waits for this replica's lineage.
 fn parse_ping_reply(line: &[u8]) -> Result<HandshakeReply, String> {
-    let accepted = [&b"+"[..], b"-NOAUTH", b"-NOPERM", b"-MASTERDOWN", b"-ERR operation not permitted"];
+    let accepted =
+        [&b"+"[..], b"-NOAUTH", b"-NOPERM", b"-MASTERDOWN", b"-LOADING", b"-ERR operation not permitted"];
     if accepted.iter().any(|start| line.starts_with(start)) {
         Ok(HandshakeReply::Pong { wants_password: line.starts_with(b"-NOAUTH") })
     } else {

@@ -124,9 +124,9 @@ pub struct Replica {
     lineage: Option<String>,
     state: State,
     failover_state: FailoverState,
-    /// Whether the configured primary has turned out to be this server itself. No further connection is
-    /// opened then.
-    follows_itself: bool,
+    /// Whether no further connection is opened: the configured primary has turned out to be this server itself, or the
+    /// link was made for one sync.
+    is_last_connection: bool,
     /// When the primary last sent anything on this connection.
     last_heard: Mono,
     /// Silence does not end the connection before this time, because one of its ends was busy.
@@ -179,7 +179,7 @@ impl Replica {
             lineage: None,
             state: State::Idle { retry_at: now },
             failover_state: FailoverState::NotNeeded,
-            follows_itself: false,
+            is_last_connection: false,
             last_heard: now,
             excused_until: Mono(0),
             unparsed_bytes: 0,
@@ -197,6 +197,12 @@ impl Replica {
     /// A former primary that follows one of its replicas, and asks that replica to take over.
     pub fn with_failover(options: ReplicaOptions, position: Option<Position>, now: Mono) -> Replica {
         Replica { failover_state: FailoverState::Pending, ..Replica::new(options, position, now) }
+    }
+
+    /// A server that has asked for a sync from this position by other means, and reads the reply to PSYNC next.
+    pub fn awaiting_sync(options: ReplicaOptions, position: Option<Position>, now: Mono) -> Replica {
+        let state = State::Handshake(Handshake::after_psync(position.is_some()));
+        Replica { state, is_last_connection: true, ..Replica::new(options, position, now) }
     }
 
     pub fn options(&self) -> &ReplicaOptions {
@@ -379,13 +385,15 @@ impl Replica {
 
     /// Reports that the connection leads to this server itself. It will be refused, and no other is opened.
     pub fn follows_itself(&mut self) {
-        self.follows_itself = true;
+        self.is_last_connection = true;
     }
 
-    /// Ends the delay before the next attempt.
-    pub fn retry_now(&mut self, now: Mono) {
-        if let State::Idle { retry_at } = &mut self.state {
-            *retry_at = now.min(*retry_at);
+    /// Ends the delay before the next attempt at this time, if it is longer.
+    pub fn retry_by(&mut self, at: Mono) {
+        if let State::Idle { retry_at } = &mut self.state
+            && !self.is_last_connection
+        {
+            *retry_at = at.min(*retry_at);
         }
     }
 
@@ -449,6 +457,15 @@ impl Replica {
     pub fn excuse_silence(&mut self, extension_max: Nanos, now: Mono) {
         let limit = self.usual_silence_deadline() + extension_max;
         self.excused_until = limit.min(now + self.options.handshake_timeout);
+    }
+
+    /// How long this server has been waiting for a connection, an answer or more of the stream.
+    pub fn silent_for(&self, now: Mono) -> Nanos {
+        match self.state {
+            State::Connecting { since } => now.since(since),
+            State::Handshake(_) | State::Transfer(_) | State::Streaming => now.since(self.last_heard),
+            State::Idle { .. } => Nanos::ZERO,
+        }
     }
 
     /// `master_last_io_seconds_ago`; `None` without a working link.
@@ -661,7 +678,8 @@ impl Replica {
         if self.failover_state == FailoverState::Sent {
             self.failover_state = FailoverState::Unanswered;
         }
-        self.state = State::Idle { retry_at: if self.follows_itself { Mono(u64::MAX) } else { retry_at } };
+        self.state =
+            State::Idle { retry_at: if self.is_last_connection { Mono(u64::MAX) } else { retry_at } };
     }
 
     /// When the primary will have been silent for too long.

@@ -48,6 +48,10 @@ impl Disk for ServerDisk {
         self.disk.list(path)
     }
 
+    fn free_bytes(&self, path: &str) -> impl Future<Output = io::Result<u64>> + 'static {
+        self.disk.free_bytes(path)
+    }
+
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
         self.disk.identify(path)
     }

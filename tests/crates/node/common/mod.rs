@@ -432,6 +432,7 @@ impl MemoryDisk {
                     len: content.len() as u64,
                 }));
             }
+            DiskOp::FreeSpace { .. } => return Ok(DiskResult::Len(u64::MAX)),
             DiskOp::List { path } => {
                 let name = |file: &String| file.strip_prefix(&format!("{path}/")).unwrap_or(file).to_owned();
                 return Ok(DiskResult::Names(self.files.keys().map(name).collect()));

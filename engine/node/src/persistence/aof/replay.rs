@@ -169,9 +169,6 @@ impl Replay {
         if let Some(offset) = self.later_write {
             Mark::LaterWrite.put(&mut aux, &offset.map_or("-".to_owned(), |offset| offset.to_string()));
         }
-        if !self.has_ended {
-            Mark::OpenLog.put(&mut aux, "yes");
-        }
         aux
     }
 

@@ -54,7 +54,7 @@ impl RecordFile {
         }
     }
 
-    pub fn is_unsaved(&self) -> bool {
+    fn is_unsaved(&self) -> bool {
         self.saved_version < self.version
     }
 

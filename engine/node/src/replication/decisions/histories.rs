@@ -5,7 +5,7 @@
 //!
 //! 1. R is promoted by mistake, and saves. The operator sends it back to P, and it rewinds.
 //! 2. R crashes, and loads the snapshot of the abandoned history.
-//! 3. That history has seen a later promotion than P's, so R refuses P for ever.
+//! 3. That history has seen a later promotion than P's, so P would fetch it at its next restart.
 
 use squall_clock::UnixMs;
 use squall_commands::Engine;
@@ -74,8 +74,7 @@ impl Decisions {
     /// restored data, it begins a history that outranks all earlier ones. Otherwise:
     ///
     /// 1. A client sends FLUSHALL, and the operator restarts P from a restored snapshot.
-    /// 2. R takes that for a crash in which P has lost writes, and the sentinels promote R.
-    /// 3. P follows R, and the FLUSHALL is back.
+    /// 2. P takes that for a crash in which it has lost writes, and catches up from R. The FLUSHALL is back.
     pub(in crate::replication) fn use_restore(&mut self, ordinary: Generation) -> Generation {
         let Some(restore) = self.unused_restore.take() else { return ordinary };
         self.record.restore = Some((restore.id, RestoreUse::Led));
@@ -130,11 +129,10 @@ impl Decisions {
         self.record.synced = None;
     }
 
-    /// This replica is in sync, which carries out the order to follow its primary. If the order outlived the sync,
-    /// a crash of both servers would let a primary that returns empty erase this replica.
+    /// This replica is in sync.
     pub(in crate::replication) fn note_sync(&mut self) {
         self.keep_loaded_data();
-        self.record.close_order();
+        self.past.stopped_with = None;
         if let Some(restore) = self.unused_restore.take() {
             self.record.restore = Some((restore.id, RestoreUse::Followed));
         }
@@ -158,7 +156,8 @@ impl Replication {
         self.unsaved_sync = Some(UnsavedSync { id, is_failing: false });
         let record = &mut self.decisions.record;
         record.synced = record.synced.and(Some(id));
-        if engine.config.replica_keep_dataset {
+        // A primary that crashes in a catch-up simply catches up again.
+        if engine.config.replica_keep_dataset && self.catch_up.is_none() {
             // If no save succeeds, the files stay as they were at the first sync, so later entries matter least.
             record.abandoned.extend(abandoned);
             record.abandoned.truncate(ABANDONED_MAX);

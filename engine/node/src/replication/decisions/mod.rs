@@ -8,8 +8,8 @@
 //! 2. Its configuration is read-only, or nobody has rewritten it, so it starts as a second primary.
 //! 3. P acknowledges writes, which are lost when it follows R again.
 //!
-//! Editing `replicaof` is a decision too. So the record names the configured values that its role overrides,
-//! and any other value wins over it.
+//! Editing `replicaof` is a decision too, because people manage servers through files. So the record names the
+//! configured values that its role overrides, and any other value wins over it.
 //!
 //! - `record` is the content of the file, `file` writes it, and `start` reads it.
 //! - `histories` has the decisions about data, and `restore` recognises restored files.
@@ -24,23 +24,33 @@ use squall_base::Address;
 use squall_clock::{Mono, Now};
 use squall_commands::config::Config;
 use squall_commands::{Engine, ReplyTicket, Session};
+use squall_replication::ReplId;
 use squall_resp::Reply;
 
 use self::file::RecordFile;
 pub use self::file::decisions_file;
 pub(super) use self::histories::{Abandoned, UnsavedSync};
-use self::record::Record;
 pub(super) use self::record::ReplicaOf;
+use self::record::{Past, Record};
 use self::restore::Restore;
 use super::Replication;
-use super::lineage::{Doubt, Order};
+use super::lineage::Doubt;
 use crate::effect::{DiskTicket, Effects, FileId};
 use crate::persistence::Persistence;
 use crate::state_file::StateFile;
 
+/// The most ids that a server remembers having led.
+const LED_MAX: usize = 16;
+
 pub(crate) struct Decisions {
     stage: Stage,
     record: Record,
+    /// `record_past` puts this into the record if a restart could use it.
+    pub(super) past: Past,
+    /// Whether a restart would find data.
+    pub(super) keeps_files: bool,
+    /// Whether somebody has edited `replicaof` since the last start, and has changed the role by that.
+    pub(super) is_edited: bool,
     file: RecordFile,
     pub remembers_role: bool,
     /// Whether this start has found a record of this server.
@@ -58,8 +68,6 @@ pub(crate) struct Decisions {
     unused_restore: Option<Restore>,
     /// This process starts as a primary with the files of a restore.
     pub(super) leads_with_restore: bool,
-    /// A sentinel of Squall has watched this server. The record says so too, if a restart would find data.
-    is_watched: bool,
     pub(super) abandoned_data: Option<Abandoned>,
 }
 
@@ -75,12 +83,20 @@ enum Stage {
 }
 
 impl Decisions {
-    pub(super) fn new(config: &Config) -> Decisions {
+    pub(super) fn new(engine: &Engine) -> Decisions {
+        let config = &engine.config;
         let record = Record { server: format!("{}/{}", config.dir, config.dbfilename), ..Record::default() };
         Decisions {
             stage: Stage::Off,
             file: RecordFile::new(config, record.clone()),
             record,
+            past: Past {
+                name: Some(engine.run_id.clone()),
+                configured: vec![config.replicaof.clone()],
+                ..Past::default()
+            },
+            keeps_files: false,
+            is_edited: false,
             remembers_role: config.remember_role && !awaits_role_at_each_start(config),
             has_found_record: false,
             leads: false,
@@ -89,7 +105,6 @@ impl Decisions {
             restore: None,
             unused_restore: None,
             leads_with_restore: false,
-            is_watched: false,
             abandoned_data: None,
         }
     }
@@ -100,8 +115,9 @@ impl Decisions {
         self.file.is_awaited()
     }
 
+    /// Whether a decision is not on the disk. Changes of `past` are written in passing, and count only if that fails.
     pub(super) fn is_unsaved(&self) -> bool {
-        self.file.is_unsaved()
+        self.file.is_awaited() || self.file.is_failing()
     }
 
     /// Whether this server may restart as a primary, because the disk fails to record that it is a replica.
@@ -131,35 +147,21 @@ impl Decisions {
         )
     }
 
-    /// Who has named the current primary in an earlier process, if no sync has followed.
-    pub(super) fn open_order(&self) -> Option<Order> {
-        let order = if self.record.is_ordered_by_operator { Order::Operator } else { Order::Sentinel };
-        self.record.ordered.as_ref().map(|_| order)
-    }
-
-    /// Records an order to follow `primary`. After a crash before the sync, this server's files could otherwise
-    /// make it refuse that primary.
-    pub(super) fn note_order(&mut self, primary: &ReplicaOf, order: Order, keeps_files: bool) {
-        if keeps_files {
-            self.record.is_ordered_by_operator = self.open_order().max(Some(order)) == Some(Order::Operator);
-            self.record.ordered.clone_from(primary);
+    /// Brings the record up to date with `past`. A server that has never had a peer, or has no files, needs no record.
+    pub(super) fn record_past(&mut self) {
+        let is_needed = self.record.past.name.is_some() || self.keeps_files && !self.past.peers.is_empty();
+        // Reading the record would overwrite the change, and the next call repeats it.
+        if is_needed && matches!(self.stage, Stage::Running) && self.record.past != self.past {
+            self.record.past.clone_from(&self.past);
         }
     }
 
-    pub(super) fn is_watched(&self) -> bool {
-        self.is_watched || self.record.is_watched
-    }
-
-    /// Notes whether Squall's sentinels watch this server. A restart must remember that:
-    ///
-    /// 1. P and R lose power. P returns from a snapshot, and R from a log with later writes.
-    /// 2. R connects to P before a sentinel has connected to R, and gives up those writes.
-    pub(super) fn set_watched(&mut self, is_watched: bool, keeps_files: bool) {
-        self.is_watched = is_watched;
-        // Reading the record would overwrite the note, and the next call repeats it.
-        if matches!(self.stage, Stage::Running) {
-            self.record.is_watched = is_watched && keeps_files;
-        }
+    /// Notes that this server leads under this replication id.
+    pub(super) fn note_leading(&mut self, id: ReplId) {
+        self.past.source = None;
+        self.past.led.retain(|led| *led != id);
+        self.past.led.insert(0, id);
+        self.past.led.truncate(LED_MAX);
     }
 
     /// Whether a restart would need the record to take the present role.
@@ -187,9 +189,7 @@ impl Decisions {
             Stage::Unread | Stage::Running => self.stage = Stage::Running,
             Stage::Off | Stage::ReadingRecord(_) | Stage::ReadingRestore(_) | Stage::Probing(..) => return,
         }
-        if self.record.ordered != *role {
-            self.record.close_order();
-        }
+        self.record_past();
         let has_led = std::mem::replace(&mut self.leads, role.is_none());
         self.file.lacks_demotion =
             self.remembers_role && !self.leads && (has_led || self.file.lacks_demotion);
@@ -206,11 +206,6 @@ impl Decisions {
     }
 
     fn set_role(&mut self, role: &ReplicaOf) {
-        // After a promotion, a tidy operator removes `replicaof` from the configuration. If the server then hands its
-        // role back, the next start must not take that old edit for a new decision, and be a second primary.
-        if role.is_none() && !self.configured.contains(role) {
-            self.configured.push(None);
-        }
         let outdated = self.configured.iter().filter(|configured| self.remembers_role && *configured != role);
         self.record.overrides = outdated.cloned().collect();
         self.record.role = role.clone().filter(|_| !self.record.overrides.is_empty());
@@ -220,6 +215,9 @@ impl Decisions {
     /// that value for an edit, since a later decision may have outdated it.
     pub fn config_rewritten(&mut self, config: &Config, written: ReplicaOf) {
         self.configured.truncate(usize::from(config.replicaof_outlives_rewrite));
+        self.past.configured.truncate(1);
+        self.past.configured.push(written.clone());
+        self.record_past();
         self.configured.push(written);
         self.configured.dedup();
         self.set_role(&config.replicaof);
@@ -237,6 +235,26 @@ impl Decisions {
 }
 
 impl Replication {
+    /// The dataset that this replica has last got from this address, if it has had no order or refusal since.
+    pub(super) fn dataset_from(&self, primary: &Address) -> Option<ReplId> {
+        self.decisions
+            .past
+            .source
+            .as_ref()
+            .filter(|(source, _)| source == primary)
+            .map(|(_, dataset)| *dataset)
+    }
+
+    /// Records what this primary has when it is asked to stop. Files with less are then an operator's restore, which
+    /// a catch-up must not undo.
+    pub fn record_stop(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
+        if self.upstream.is_none() && persistence.keeps_files(engine) && !engine.data.loading {
+            self.review_peers(engine, persistence);
+            self.decisions.past.stopped_with = self.lineage(engine);
+            self.record_role(engine, effects);
+        }
+    }
+
     /// Begins to write the record if it has changed.
     pub fn save_decisions(&mut self, engine: &mut Engine, effects: &mut Effects) {
         let Decisions { stage: Stage::Running, record, file, .. } = &mut self.decisions else { return };
@@ -248,6 +266,7 @@ impl Replication {
     /// Continues what has waited for the record. To be called after each disk result and each timer.
     pub fn poll_decisions(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
         self.check_unsaved_sync(engine, persistence);
+        self.review_copy(engine, persistence);
         self.save_decisions(engine, effects);
         if !self.decisions.is_awaited() {
             for (client, text) in self.decisions.clients.drain(..) {

@@ -5,23 +5,30 @@
 //! role "10.0.0.2" 6379           the decided primary, or `no one`
 //! overrides no one               a configured `replicaof` that is older than that decision
 //! decided-at <Unix ms>           when that role was decided
-//! ordered "10.0.0.2" 6379        REPLICAOF has named this primary, and no sync has followed yet
-//! ordered-by operator            that command was not a sentinel's
 //! synced <id>                    the server was promoted before its files had the sync that brought this id
 //! abandoned <id> <offset>        the files may still have this history, which a sync has discarded from this offset on
 //! restore "<id>" led|followed    what this server has done with the files of a restore
 //! restore-epoch <Unix ms>        when it has first led with them
-//! watched                        a sentinel of Squall has watched this server
 //! role-unknown                   a demotion may be missing here, so the server must not start as a primary
+//! name <id>                      how other servers know this one
+//! peer <id>                      the name of a server that may have writes which the files lack
+//! source "10.0.0.2" 6379 <id>    where this replica has last synced from, and the id of that dataset
+//! led <id>                       a replication id under which this server has led
+//! configured no one              `replicaof` at the last start, and then as the server has written it
+//! stopped-with <lineage>         the data that this primary had when it was asked to stop
 //! ```
 //!
 //! An empty file means `role-unknown`, because a full disk has room for nothing else.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
+use squall_base::Address;
 use squall_clock::UnixMs;
 use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{ArgRange, split_line};
+
+use crate::replication::lineage::Lineage;
 
 /// A value of `replicaof`. `None` makes a server a primary.
 pub(crate) type ReplicaOf = Option<(String, u16)>;
@@ -35,13 +42,22 @@ pub(super) struct Record {
     /// `None` in the record of an earlier release.
     pub decided_at: Option<UnixMs>,
     pub is_role_unknown: bool,
-    pub ordered: ReplicaOf,
-    pub is_ordered_by_operator: bool,
     pub synced: Option<ReplId>,
     pub abandoned: Vec<Position>,
     pub restore: Option<(String, RestoreUse)>,
     pub restore_epoch: Option<UnixMs>,
-    pub is_watched: bool,
+    pub past: Past,
+}
+
+/// What a restart has to know about other servers, and about the previous process. The module's text explains the fields.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(in crate::replication) struct Past {
+    pub name: Option<String>,
+    pub peers: BTreeSet<String>,
+    pub source: Option<(Address, ReplId)>,
+    pub led: Vec<ReplId>,
+    pub configured: Vec<ReplicaOf>,
+    pub stopped_with: Option<Lineage>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,11 +69,6 @@ pub(super) enum RestoreUse {
 }
 
 impl Record {
-    pub fn close_order(&mut self) {
-        self.ordered = None;
-        self.is_ordered_by_operator = false;
-    }
-
     /// Returns `None` if the text is damaged. Unknown lines are skipped, so that later releases can add some.
     pub fn parse(text: &str) -> Option<Record> {
         let mut record = Record::default();
@@ -70,18 +81,24 @@ impl Record {
                 ["role-unknown"] => record.is_role_unknown = true,
                 ["overrides", host, port] => record.overrides.push(parse_role(host, port)?),
                 ["decided-at", at] => record.decided_at = Some(UnixMs(at.parse().ok()?)),
-                ["ordered", host, port] => record.ordered = parse_role(host, port)?,
-                ["ordered-by", "operator"] => record.is_ordered_by_operator = true,
                 ["synced", id] => record.synced = Some(ReplId::parse(id.as_bytes())?),
                 ["restore-epoch", at] => record.restore_epoch = Some(UnixMs(at.parse().ok()?)),
-                ["watched"] => record.is_watched = true,
+                ["name", name] => record.past.name = Some(ReplId::parse(name.as_bytes())?.to_string()),
+                ["peer", name] => _ = record.past.peers.insert(name.to_owned()),
+                ["source", host, port, id] => {
+                    record.past.source =
+                        Some((Address::new(host, port.parse().ok()?), ReplId::parse(id.as_bytes())?));
+                }
+                ["led", id] => record.past.led.push(ReplId::parse(id.as_bytes())?),
+                ["configured", host, port] => record.past.configured.push(parse_role(host, port)?),
+                ["stopped-with", lineage] => record.past.stopped_with = Some(Lineage::parse(lineage)?),
                 ["abandoned", id, offset] => {
                     let id = ReplId::parse(id.as_bytes())?;
                     record.abandoned.push(Position { id, offset: ReplOffset(offset.parse().ok()?) });
                 }
                 ["restore", id, "led"] => record.restore = Some((id.to_owned(), RestoreUse::Led)),
                 ["restore", id, "followed"] => record.restore = Some((id.to_owned(), RestoreUse::Followed)),
-                ["server" | "role" | "overrides" | "ordered" | "abandoned" | "restore", ..] => return None,
+                ["server" | "role" | "overrides" | "abandoned" | "restore", ..] => return None,
                 _ => {}
             }
         }
@@ -105,18 +122,10 @@ impl fmt::Display for Record {
         if self.is_role_unknown {
             writeln!(f, "role-unknown")?;
         }
-        if self.ordered.is_some() {
-            writeln!(f, "ordered {}", role_words(&self.ordered))?;
-        }
-        if self.is_ordered_by_operator {
-            writeln!(f, "ordered-by operator")?;
-        }
         if let Some(id) = self.synced {
             writeln!(f, "synced {id}")?;
         }
-        if self.is_watched {
-            writeln!(f, "watched")?;
-        }
+        write!(f, "{}", self.past)?;
         if let Some(at) = self.restore_epoch {
             writeln!(f, "restore-epoch {}", at.0)?;
         }
@@ -128,6 +137,19 @@ impl fmt::Display for Record {
             Some((id, RestoreUse::Followed)) => writeln!(f, "restore {} followed", quoted(id)),
             None => Ok(()),
         }
+    }
+}
+
+impl fmt::Display for Past {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.name.iter().try_for_each(|name| writeln!(f, "name {name}"))?;
+        self.peers.iter().try_for_each(|name| writeln!(f, "peer {name}"))?;
+        self.source
+            .iter()
+            .try_for_each(|(from, id)| writeln!(f, "source {} {} {id}", quoted(&from.host), from.port))?;
+        self.led.iter().try_for_each(|id| writeln!(f, "led {id}"))?;
+        self.configured.iter().try_for_each(|role| writeln!(f, "configured {}", role_words(role)))?;
+        self.stopped_with.iter().try_for_each(|lineage| writeln!(f, "stopped-with {lineage}"))
     }
 }
 

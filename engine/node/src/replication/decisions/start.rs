@@ -4,7 +4,7 @@ use squall_base::Address;
 use squall_commands::Engine;
 use squall_store::rdb::Aux;
 
-use super::record::{Record, ReplicaOf};
+use super::record::{Past, Record, ReplicaOf};
 use super::restore::{RESTORE_FILE, Restore};
 use super::{Decisions, Stage};
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, Effects, FileId, OpenFor};
@@ -47,6 +47,11 @@ impl Decisions {
         // A copy of a replica's directory, started to look at its data, must not sync from the real primary.
         if record.server == self.record.server {
             self.file.latest.clone_from(&record);
+            self.past = Past {
+                name: record.past.name.clone().or(self.past.name.take()),
+                configured: std::mem::take(&mut self.past.configured),
+                ..record.past.clone()
+            };
             self.record = record;
             self.has_found_record = true;
         } else {
@@ -89,14 +94,19 @@ impl Decisions {
     }
 
     /// Chooses between the recorded role and the configured one, whichever is the later decision.
-    fn role_at_start(&self, effects: &mut Effects, configured: &ReplicaOf) -> ReplicaOf {
-        let Record { role, overrides, .. } = &self.record;
+    fn role_at_start(&mut self, effects: &mut Effects, configured: &ReplicaOf) -> ReplicaOf {
+        let Record { role, overrides, past, .. } = &self.record;
         let path = &self.file.path;
-        if overrides.is_empty() || role == configured || !self.remembers_role {
+        if !self.remembers_role || !overrides.is_empty() && role == configured {
             return configured.clone();
         }
         if !overrides.contains(configured) {
-            effects.notice(format!("'replicaof' has been edited, and replaces the role in {path}"));
+            // A file that is made afresh from a template returns to the role of the last start, and is no edit.
+            let mut familiar = past.configured.iter().chain(overrides).peekable();
+            self.is_edited = familiar.peek().is_some() && familiar.all(|role| role != configured);
+            if self.is_edited {
+                effects.notice(format!("'replicaof' has been edited, and replaces the role in {path}"));
+            }
             return configured.clone();
         }
         let name = role
@@ -109,8 +119,8 @@ impl Decisions {
         role.clone()
     }
 
-    /// Returns to the configured role if Redis or Valkey has written the data files since the recorded decision. Those
-    /// servers do not keep the record up to date. Otherwise:
+    /// Returns to the configured role if a recorded promotion has lost its data, or if Redis or Valkey has written the
+    /// data files since the recorded decision. Those servers do not keep the record up to date. Otherwise:
     ///
     /// 1. R is promoted. The operator then goes back to Redis, with which R follows P as it is configured.
     /// 2. Months later R gets Squall again, and starts as a second primary.
@@ -118,13 +128,16 @@ impl Decisions {
         &self,
         engine: &mut Engine,
         effects: &mut Effects,
-        files: &Aux,
+        files: Option<&Aux>,
     ) {
-        let is_later = self.record.decided_at.is_some_and(|at| files.created_s > at.0 / 1_000);
+        let is_void = files.map_or(engine.config.replicaof.is_none(), |files| {
+            !files.is_written_by_squall()
+                && self.record.decided_at.is_some_and(|at| files.created_s > at.0 / 1_000)
+        });
         let configured = self.configured.first().filter(|configured| **configured != engine.config.replicaof);
-        if let Some(configured) = configured.filter(|_| !files.is_written_by_squall() && is_later) {
+        if let Some(configured) = configured.filter(|_| is_void) {
             effects.warning(format!(
-                "Another server has written the data since the decision in {}, so this one starts as it is configured after all",
+                "The data files are not those of the decision in {}, so this server starts as it is configured after all",
                 self.file.path
             ));
             engine.set_replicaof(configured.clone());

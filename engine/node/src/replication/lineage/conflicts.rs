@@ -16,12 +16,10 @@ use squall_commands::administration::info::InfoFields;
 
 use super::list::Lineage;
 use super::report::{Report, Standing};
-use super::rules::{
-    CANDIDACY_MS, compare_claims, has_more_to_lose, may_follow, may_lead, yields_without_loss,
-};
 use crate::effect::Effects;
 use crate::participation::is_plain;
 use crate::replication::Replication;
+use crate::replication::cut_off::is_named_by_squall;
 
 /// How long a conflict is reported after the other server has last asked, which it does at least every four seconds.
 const REMEMBERED_FOR: Nanos = Nanos::from_secs(6);
@@ -37,8 +35,6 @@ const PRIMARY_PATIENCE: Nanos = Nanos::from_secs(10);
 pub(in crate::replication) struct Conflicts {
     /// The conflicts with servers that this one has exchanged reports with, and when each was last confirmed.
     by_server: BTreeMap<Address, (Conflict, Mono)>,
-    /// Since when this replica refuses its primary.
-    refusing_since: Option<Mono>,
     /// Since when sentinels other than Squall's name this server as their primary.
     named_since: Option<Mono>,
     /// When this replica's primary has last answered with all of this replica's writes.
@@ -61,7 +57,7 @@ pub(super) struct Conflict {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A replica keeps writes that its primary lacks.
+    /// A replica keeps writes that its primary lacks, because it cannot make a copy of them.
     RefusedSync,
     /// A replica in a cluster keeps a dataset that its primary has lost. The primary only sees it leave during each sync.
     RefusedDataset,
@@ -79,6 +75,10 @@ pub(super) enum Kind {
     StaleReplica,
     /// A primary in a cluster has lost its files, and waits for a replica that may have the last copy.
     AbsentReplica,
+    /// A primary has started empty, and gives no sync to a replica of another make that has a past.
+    EmptyPrimary,
+    /// A primary has lost most of its sentinels and a replica.
+    CutOff,
 }
 
 impl Conflicts {
@@ -98,11 +98,6 @@ impl Conflicts {
         self.by_server.insert(other, (conflict, now));
     }
 
-    /// How long this replica has been refusing its primary.
-    pub(super) fn refusing_for(&self, now: Mono) -> Nanos {
-        self.refusing_since.map_or(Nanos::ZERO, |since| now.since(since))
-    }
-
     /// Forgets the conflicts with other servers, because this one has changed its role.
     pub fn forget(&mut self) {
         *self = Conflicts::default();
@@ -110,8 +105,7 @@ impl Conflicts {
 }
 
 impl Replication {
-    /// Judges another server's question as that server will judge the answer. Returns whether it is a replica
-    /// that refuses this server.
+    /// Notes the conflict that another server's question shows, if any.
     pub(super) fn note_question(
         &mut self,
         engine: &Engine,
@@ -119,22 +113,20 @@ impl Replication {
         sender: Address,
         question: &Report,
         answer: &Report,
-    ) -> bool {
-        let is_refused = question.standing != Standing::Leads && !may_follow(question, answer);
-        let conflict = question.receiver.as_ref().and_then(|own_address| {
-            let with = Some(sender.clone());
-            if is_refused {
-                let command = follow(own_address);
-                return Some(Conflict { kind: Kind::RefusedSync, send_to: with.clone(), with, command });
-            }
-            let (send_to, command) = match judge_rivals(question, answer)? {
-                Yielding::Asking => (with.clone(), follow(own_address)),
-                Yielding::Answering => (None, follow(&sender)),
-            };
-            Some(Conflict { kind: Kind::SecondPrimary, with, send_to, command })
+    ) {
+        let refusal = question.receiver.as_ref().filter(|_| question.refuses).map(|own_address| Conflict {
+            kind: Kind::RefusedSync,
+            with: Some(sender.clone()),
+            send_to: Some(sender.clone()),
+            command: follow(own_address),
         });
-        self.conflicts.note(effects, sender, conflict, engine.data.now.mono);
-        is_refused
+        // A server that may still yield will judge this answer first.
+        let rivalry =
+            second_primary(question, answer).filter(|_| !question.leads_by_record).map(|conflict| Conflict {
+                with: Some(sender.clone()),
+                ..conflict.seen_from(question.receiver.as_ref())
+            });
+        self.conflicts.note(effects, sender, refusal.or(rivalry), engine.data.now.mono);
     }
 
     /// Notes what the primary's answer tells about the ways out, should that server never give a sync.
@@ -166,7 +158,7 @@ impl Replication {
                 return None;
             }
             let claim = match (own, &answer.lineage) {
-                (Some(own), Some(theirs)) => compare_claims(own, theirs),
+                (Some(own), Some(theirs)) => own.compare(theirs),
                 (own, theirs) => own.is_some().cmp(&theirs.is_some()),
             };
             let should_lead = claim.then(engine.run_id.cmp(their_id)).is_gt();
@@ -181,8 +173,8 @@ impl Replication {
         self.conflicts.note(effects, primary, conflict, now);
     }
 
-    /// Forgets conflicts that have ended, and lets a replica that has refused for a minute become outdated.
-    pub(in crate::replication) fn review_conflicts(&mut self, engine: &mut Engine, effects: &mut Effects) {
+    /// Forgets conflicts that have ended, and logs those that only this server can see.
+    pub(in crate::replication) fn review_conflicts(&mut self, engine: &Engine, effects: &mut Effects) {
         let now = engine.data.now.mono;
         self.conflicts.by_server.retain(|_, (_, confirmed)| now.since(*confirmed) < REMEMBERED_FOR);
         self.review_sentinels(engine);
@@ -191,32 +183,24 @@ impl Replication {
         if let Some(conflict) = conflict.filter(|_| !was_logged) {
             effects.warning(conflict.explanation());
         }
-        if !self.refuses_dataset() {
-            self.conflicts.refusing_since = None;
-            return;
-        }
-        let since = *self.conflicts.refusing_since.get_or_insert(now);
-        if now.since(since).as_millis() >= CANDIDACY_MS && !engine.node_status.is_outdated {
-            engine.node_status.is_outdated = true;
-            effects.warning(
-                "This replica has refused its primary for a minute, and is outdated: it answers reads with \
-                 MASTERDOWN, and no failover promotes it. REPLICAOF ends this",
-            );
-        }
     }
 
     fn review_sentinels(&mut self, engine: &Engine) {
         // Squall's sentinels find the primary by themselves.
         let is_named = engine.node_status.is_named_by_sentinel
             && engine.subscriptions.is_watched_by_sentinel()
-            && !is_watched_by_squall(engine);
+            && !is_named_by_squall(engine);
         let since = self.conflicts.named_since.unwrap_or(engine.data.now.mono);
         self.conflicts.named_since = is_named.then_some(since);
     }
 
     /// A conflict of which the other server cannot know.
     fn one_sided_conflict(&self, engine: &Engine) -> Option<Conflict> {
-        self.conflict_with_sentinels(engine).or_else(|| self.conflict_with_absent_successor(engine))
+        let of_primary = |kind| Conflict { kind, with: None, send_to: None, command: LEAD.to_owned() };
+        (self.guards_foreign_replica.then(|| of_primary(Kind::EmptyPrimary)))
+            .or_else(|| engine.node_status.is_cut_off.then(|| of_primary(Kind::CutOff)))
+            .or_else(|| self.conflict_with_sentinels(engine))
+            .or_else(|| self.conflict_with_absent_successor(engine))
     }
 
     /// The conflict of a former primary that would lead in Redis, where only the configuration counts. Its successor may
@@ -310,7 +294,7 @@ impl Replication {
 
     /// The conflict that keeps this server from following its primary, or from leading.
     fn own_conflict(&self, engine: &Engine) -> Option<Conflict> {
-        if self.awaits_primary() && self.decisions.abandoned_data.is_some() {
+        if self.awaits_order() && self.decisions.abandoned_data.is_some() {
             return Some(Conflict {
                 kind: Kind::OutdatedFiles,
                 with: None,
@@ -333,54 +317,48 @@ impl Replication {
     }
 }
 
-/// Whether one of Squall's sentinels is connected, which says so in the name of its subscription.
-pub(in crate::replication) fn is_watched_by_squall(engine: &Engine) -> bool {
-    let mut sentinels = engine.subscriptions.sentinels().filter_map(|id| engine.clients.get(id));
-    sentinels.any(|client| client.session.name.ends_with(b"-pubsub-squall"))
-}
-
-/// Which of two rivals should follow the other.
-pub(super) enum Yielding {
-    /// The server that leads against its configuration.
-    Asking,
-    /// The primary that this configuration names.
-    Answering,
-}
-
-/// Judges a server that leads against its configuration, and the server that the configuration names. Returns
-/// `None` if they are no rivals, if the former yields by itself, or if somebody has promoted the latter in the knowledge of
-/// the former's promotion.
-pub(super) fn judge_rivals(question: &Report, answer: &Report) -> Option<Yielding> {
+/// The conflict between a server that leads against its configuration, and the server that the configuration names. The
+/// configuration wins, as in Redis, unless the configured server has no write of its own, or has returned empty.
+pub(super) fn second_primary(question: &Report, answer: &Report) -> Option<Conflict> {
     let asking = question.lineage.as_ref().filter(|_| question.standing == Standing::Leads)?;
     let answering = answer.lineage.as_ref()?;
-    let is_rival = match answer.standing {
-        Standing::Leads => true,
-        // A replica may not have noticed yet that the asking server has restarted, and taken a new id.
-        // One with another dataset belongs to another service, which has got the address.
-        Standing::Streams => asking.is_related_to(answering) && asking.find(answering.current().id).is_none(),
-        Standing::Waits => false,
-    };
-    if !is_rival || !may_lead(asking, answering) || yields_without_loss(question, answer) {
-        return None;
+    let is_related = asking.is_related_to(answering);
+    // A replica with another dataset belongs to another service, which has got the address.
+    let is_rival =
+        answer.standing == Standing::Leads || is_related && asking.find(answering.current().id).is_none();
+    let has_less = asking.covers(answering) || !is_related && answering.first().began > asking.first().began;
+    let mut addresses = [answer.receiver.as_ref()?, question.receiver.as_ref()?];
+    if answer.standing == Standing::Leads && has_less {
+        addresses.reverse();
     }
-    let keeps_lead = answer.standing == Standing::Leads && has_more_to_lose(asking, answering);
-    Some(if keeps_lead { Yielding::Answering } else { Yielding::Asking })
+    let [follower, leader] = addresses;
+    is_rival.then(|| Conflict {
+        kind: Kind::SecondPrimary,
+        with: question.receiver.clone(),
+        send_to: Some(follower.clone()),
+        command: follow(leader),
+    })
 }
 
 /// The command that makes a server a primary.
 const LEAD: &str = "REPLICAOF NO ONE";
 
 /// The command that makes a server follow `primary`.
-pub(super) fn follow(primary: &Address) -> String {
+fn follow(primary: &Address) -> String {
     format!("REPLICAOF {}", primary.words())
 }
 
 impl Conflict {
+    /// The same conflict at the server with the address `own`.
+    pub(super) fn seen_from(self, own: Option<&Address>) -> Conflict {
+        Conflict { send_to: self.send_to.filter(|target| Some(target) != own), ..self }
+    }
+
     pub(super) fn explanation(&self) -> String {
         let other = self.with.as_ref().map_or(String::new(), Address::to_string);
         let cause = match self.kind {
             Kind::RefusedSync => {
-                format!("The replica {other} refuses to sync, because it has writes that this server lacks")
+                format!("The replica {other} refuses to sync, because it cannot keep a copy of writes that this server lacks")
             }
             Kind::RefusedDataset => format!("This server keeps a dataset that its primary {other} has lost"),
             Kind::SecondPrimary => format!(
@@ -398,6 +376,12 @@ impl Conflict {
             Kind::AbsentReplica => {
                 "This primary has lost its data, and waits for a replica that is away".to_owned()
             }
+            Kind::EmptyPrimary => {
+                "This primary has started empty, and gives no sync to a replica of Redis or Valkey that has data. \
+                 Promote that replica to keep the data"
+                    .to_owned()
+            }
+            Kind::CutOff => "This primary has lost most of its sentinels and a replica, and takes no writes".to_owned(),
             Kind::AbsentSuccessor => {
                 format!(
                     "This server is configured as a primary, but was replaced by {other}, which is out of reach or does not lead"
@@ -425,6 +409,8 @@ impl fmt::Display for Conflict {
             Kind::AbsentSuccessor => "absent-successor",
             Kind::StaleReplica => "stale-replica",
             Kind::AbsentReplica => "absent-replica",
+            Kind::EmptyPrimary => "empty-primary",
+            Kind::CutOff => "cut-off",
         };
         let address =
             |address: &Option<Address>| address.as_ref().map_or("self".to_owned(), Address::to_string);

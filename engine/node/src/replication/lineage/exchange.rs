@@ -1,31 +1,26 @@
-//! `REPLCONF lineage`: before each sync, a replica and its primary exchange reports, and both judge them.
+//! `REPLCONF lineage`: before each sync, a replica and its primary exchange reports, and the replica judges them.
 //!
 //! Redis, Valkey, clusters, groups and releases up to 0.4 refuse the option. The replica then judges the
 //! primary by its dataset id and by the digits of its replication id (`dataset_id`, `generation`).
 
 use squall_base::{Address, host_of};
-use squall_clock::Nanos;
 use squall_commands::{CommandError, CommandResult, Engine, Session};
-use squall_replication::{LINEAGE, ReplId, ReplicaKey};
+use squall_replication::{LINEAGE, ReplicaKey};
 use squall_resp::Reply;
 
+use super::list::Lineage;
 use super::report::{CHAIN_SERVERS_MAX, Report, Standing};
-use super::rules::{Order, is_candidate, is_overtaken, loses_writes_by_default, may_follow};
 use crate::effect::Effects;
 use crate::participation::is_plain;
+use crate::persistence::{Keeping, Persistence};
 use crate::probes::Probe;
-use crate::replication::decisions::Abandoned;
+use crate::replication::catch_up::CALL_PERIOD;
 use crate::replication::{Replication, options};
-
-/// Sentinels that watch a restarted primary have noticed a refusal and chosen the replica within this time. Those that come
-/// later would discard more than the last seconds of the primary's writes. The replica judges anew once a second, so this is
-/// a little less than the two seconds after which it has to notice.
-const FAILOVER_TIME: Nanos = Nanos::from_millis(1_800);
 
 impl Replication {
     /// What this server says of itself in every report.
     pub(super) fn report(&self, engine: &Engine, receiver: Option<Address>) -> Report {
-        let standing = if engine.data.loading || self.upstream.is_broken() {
+        let standing = if engine.data.loading || self.catch_up.is_some() || self.upstream.is_broken() {
             Standing::Waits
         } else if self.upstream.is_none() {
             Standing::Leads
@@ -35,12 +30,9 @@ impl Replication {
         Report {
             lineage: self.lineage(engine),
             standing,
-            now: engine.data.now.unix_ms(),
+            name: self.decisions.past.name.clone(),
             receiver,
-            snapshot_time: self.tracker.snapshot_time,
-            // A cache that keeps no dataset simply follows its empty primary, which the clients go on using.
-            may_reclaim: self.may_reclaim() && engine.config.replica_keep_dataset,
-            leads_by_record: self.leads_by_record(),
+            is_loading: engine.data.loading,
             ..Report::default()
         }
     }
@@ -55,88 +47,104 @@ impl Replication {
     }
 
     /// The question of a replica to its primary.
-    fn question_of_replica(&self, engine: &Engine) -> Option<Report> {
-        let link = self.upstream.link().filter(|_| is_plain(engine))?;
-        let abandoned = self.decisions.abandoned_data;
-        let has_nothing_to_keep = !engine.has_data()
-            || !engine.config.replica_keep_dataset
-            || abandoned == Some(Abandoned::Dataset);
-        // Files with writes that this server has given up once are no reason to refuse their dataset.
-        let has_abandoned_writes = abandoned == Some(Abandoned::History);
-        Some(Report {
-            order: if has_nothing_to_keep { Some(Order::Operator) } else { link.order },
-            repeated_order: link
-                .repeated_order
-                .map(|(order, at)| (order, engine.data.now.mono.since(at).as_millis())),
-            is_watched: self.decisions.is_watched() && !has_abandoned_writes,
-            has_followed: link.has_been_in_sync || has_abandoned_writes,
-            has_led: link.was_primary && !link.has_been_in_sync,
-            settled_write: self.tracker.settled_write,
-            awaited_write: self.tracker.awaited_write,
-            ..self.question(engine, link.primary())
-        })
+    pub(in crate::replication) fn question_of_replica(&self, engine: &Engine, primary: Address) -> Report {
+        // Files with writes that this server has given up once must not bring them back.
+        let gives = engine.config.replica_keep_dataset && self.decisions.abandoned_data.is_none();
+        let may_have_data = engine.has_data() || engine.data.loading;
+        Report {
+            gives,
+            brings: self.dataset_from(&primary).filter(|_| gives && may_have_data),
+            refuses: self.upstream.link().is_some_and(|link| link.refuses_other_dataset && !link.is_ordered),
+            ..self.question(engine, primary)
+        }
     }
 
     /// Prepares the question for the handshake of a new connection to the primary.
     pub(in crate::replication) fn introduce_to_primary(&mut self, engine: &Engine) {
-        let question = self.question_of_replica(engine);
-        if let Some(link) = self.upstream.link_mut() {
-            link.replica.set_lineage(question.as_ref().map(Report::to_string));
-            link.question = question;
-        }
+        let primary = self.upstream.link().filter(|_| is_plain(engine)).map(|link| link.primary());
+        let question = primary.map(|primary| self.question_of_replica(engine, primary).to_string());
+        self.upstream.link_mut().into_iter().for_each(|link| link.replica.set_lineage(question.clone()));
     }
 
     /// Judges the primary's answer, and either asks for the sync or leaves.
     pub(in crate::replication) fn judge_primary(
         &mut self,
         engine: &mut Engine,
+        persistence: &mut Persistence,
         effects: &mut Effects,
         text: &str,
     ) {
         let now = engine.data.now.mono;
-        let is_handing_over = self.failover.is_some();
         let answer = Report::parse(text);
         self.note_answer(engine, effects, answer.as_ref());
         let Some(link) = self.upstream.link_mut() else { return };
-        let (Some(question), Some(answer)) = (link.question.take(), answer) else {
-            return link.replica.decline("its lineage cannot be read", now);
-        };
-        link.primary_chain.clone_from(&answer.chain);
-        let is_itself = answer.chain.first() == Some(&engine.run_id);
-        // Two replicas of each other would both show a working link, and seem healthy while nobody takes writes.
-        let is_without_source = answer.standing == Standing::Waits || answer.chain.contains(&engine.run_id);
+        let Some(answer) = answer else { return link.replica.decline("its lineage cannot be read", now) };
+        let primary = link.primary();
+        let known_chain = std::mem::replace(&mut link.primary_chain, answer.chain.clone());
+        if known_chain.first() != answer.chain.first() && self.dataset_from(&primary).is_some() {
+            // The primary has restarted, and may have lost its shared settings too.
+            engine.offer_shared_settings((primary.host.clone(), primary.port));
+        }
+        self.give(engine, effects, primary, &answer);
+        let Some(link) = self.upstream.link_mut() else { return };
         // The successor of FAILOVER decides only when PSYNC arrives. A server that follows itself is told so then.
-        if is_handing_over || is_itself || !is_without_source && may_follow(&question, &answer) {
-            if loses_writes_by_default(&question, &answer) {
-                effects.warning(
-                    "The primary has restarted from older files, and this replica gives up the writes that it has got \
-                     since. With 'appendonly yes' at the primary, or with Squall's Sentinel, they would have been kept.",
-                );
-            }
+        if self.failover.is_some() || answer.chain.first() == Some(&engine.run_id) {
             link.accept(answer);
-        } else if is_without_source {
+        } else if answer.is_loading || answer.is_catching_up {
+            link.replica.decline("it is starting", now);
+            link.replica.retry_by(now + CALL_PERIOD);
+        } else if answer.standing == Standing::Waits || answer.chain.contains(&engine.run_id) {
             // The server may get its stream before a PSYNC arrives, and would then send data that nobody has judged.
+            // And two replicas of each other would both show a working link, while nobody takes writes.
             let reason = "it is a replica, and gets no writes from a primary. If it follows this server in turn, one of \
                           the two has to be promoted";
             link.replica.decline(reason, now);
             self.leave_circle(engine, effects);
         } else {
-            effects.probe(Probe::SnapshotForeign);
-            let id = answer.lineage.as_ref().map(|lineage| lineage.current().id);
-            // A failover that sentinels may have begun since the first refusal gets its time to end.
-            let may_be_failing_over = link.refuses_other_dataset
-                && engine.subscriptions.is_watched_by_sentinel()
-                && self.conflicts.refusing_for(now) < FAILOVER_TIME;
-            let is_too_late = !may_be_failing_over && is_overtaken(&question, &answer);
-            link.refuse(id, &Cause::of(&question, &answer).explain(engine), now);
-            engine.node_status.is_outdated |= is_too_late || !is_candidate(&question, &answer);
+            self.judge_data(engine, persistence, effects, answer);
         }
+    }
+
+    /// Follows a primary that can give a sync, as soon as this server's further writes are in a copy.
+    fn judge_data(
+        &mut self,
+        engine: &Engine,
+        persistence: &mut Persistence,
+        effects: &mut Effects,
+        answer: Report,
+    ) {
+        let now = engine.data.now.mono;
+        let own = self.lineage(engine);
+        let loss = own.as_ref().zip(answer.lineage.as_ref()).filter(|(own, theirs)| !theirs.covers(own));
+        let keeping = loss.map_or(Keeping::Done, |(_, theirs)| {
+            self.keep_copy(engine, persistence, effects, &theirs.ends())
+        });
+        let Some(link) = self.upstream.link_mut() else { return };
+        let is_decided = link.is_ordered
+            || self.decisions.abandoned_data.is_some()
+            || !engine.has_data()
+            || loss.is_some_and(|(own, theirs)| is_given_up(own, theirs, answer.given_up.as_ref()));
+        match keeping {
+            Keeping::Pending => link.await_copy(now),
+            Keeping::Impossible if !is_decided => {
+                effects.probe(Probe::SnapshotForeign);
+                link.refuse(&explain_refusal(engine), now);
+            }
+            Keeping::Done | Keeping::Impossible => link.accept(answer),
+        }
+    }
+
+    /// Whether the user of this session may make this server follow another.
+    pub(in crate::replication) fn may_lead(engine: &Engine, session: &Session) -> bool {
+        [b"REPLICAOF".as_slice(), b"SLAVEOF"]
+            .iter()
+            .any(|name| engine.acl.may_run(session, &[name, b"NO", b"ONE"]))
     }
 
     /// Answers `REPLCONF lineage`.
     pub(in crate::replication) fn answer_lineage(
         &mut self,
-        engine: &Engine,
+        engine: &mut Engine,
         effects: &mut Effects,
         session: &Session,
         text: &[u8],
@@ -146,59 +154,42 @@ impl Replication {
         let question = question.ok_or_else(|| CommandError::line("ERR syntax error"))?;
         let host = question.host.as_deref().unwrap_or(host_of(&session.peer_address));
         let sender: Option<Address> = Address::new(host, question.port).to_string().parse().ok();
+        if let Some(sender) = sender.as_ref().filter(|_| !engine.data.loading) {
+            self.note_call(engine, effects, (sender, &question), Self::may_lead(engine, session));
+            self.review_catch_up(engine, effects);
+        }
         let mut answer = self.report(engine, sender.clone());
         answer.given_up.clone_from(&self.tracker.given_up);
-        answer.log = self.tracker.log;
-        answer.uptime_ms = engine.data.now.mono.since(self.started).as_millis();
-        let primaries = self.upstream.link().into_iter().flat_map(|link| &link.primary_chain);
-        let servers = std::iter::once(&engine.run_id).chain(primaries);
+        answer.is_catching_up = self.catch_up.is_some();
+        self.request_gift(&question, &mut answer);
+        let link = self.upstream.link().filter(|_| self.catch_up.is_none());
+        let servers =
+            std::iter::once(&engine.run_id).chain(link.into_iter().flat_map(|link| &link.primary_chain));
         answer.chain = servers.take(CHAIN_SERVERS_MAX).cloned().collect();
-        let key = ReplicaKey(session.id.0);
-        self.replicas_with_lineage.insert(key);
+        self.peers.names.insert(ReplicaKey(session.id.0), question.name.clone());
         if let Some(sender) = sender.filter(|_| answer.standing != Standing::Waits) {
-            let is_refused = self.note_question(engine, effects, sender, &question, &answer);
-            if let Some(start) = self.empty_start.as_mut().filter(|_| is_refused) {
-                start.note_other_history(key);
-            }
+            self.note_question(engine, effects, sender, &question, &answer);
         }
         reply.simple(&format!("{LINEAGE} {answer}"));
         Ok(())
     }
 }
 
-/// Why a replica refuses its primary.
-enum Cause {
-    OtherDataset { own: ReplId, theirs: ReplId },
-    MissedDecision,
-    LostWrites,
+/// Whether a decision elsewhere has given up the writes that only `own` has: a failover or a restore, or the sync in
+/// which the primary has discarded `given_up`.
+fn is_given_up(own: &Lineage, theirs: &Lineage, given_up: Option<&Lineage>) -> bool {
+    // A pair that moves from Redis in place has no id in common. So a primary gets the benefit of the doubt, unless it
+    // has begun without data since the replica got its own.
+    let has_moved = own.current().is_foreign && theirs.first().began <= own.current().began;
+    theirs.is_later_than(own) || given_up.is_some_and(|given_up| given_up.covers(own)) || has_moved
 }
 
-impl Cause {
-    fn of(replica: &Report, primary: &Report) -> Cause {
-        match replica.lineage.as_ref().zip(primary.lineage.as_ref()) {
-            Some((own, theirs)) if !own.is_related_to(theirs) => {
-                Cause::OtherDataset { own: own.first().id, theirs: theirs.first().id }
-            }
-            Some((own, theirs)) if own.compare_decisions(theirs).is_gt() => Cause::MissedDecision,
-            _ => Cause::LostWrites,
-        }
-    }
-
-    /// The line for the replica's log.
-    fn explain(&self, engine: &Engine) -> String {
-        let cause = match self {
-            Cause::OtherDataset { own, theirs } => format!(
-                "its dataset is another one than mine (it is {theirs}, mine is {own}), as after a restart without data"
-            ),
-            Cause::MissedDecision => {
-                "its data is older than a failover or a restore that mine has seen".to_owned()
-            }
-            Cause::LostWrites => "it has restarted from files that lack my latest writes".to_owned(),
-        };
-        let keys = engine.data.keyspace.len();
-        format!(
-            "{cause}. I keep my {keys} keys. To give them up for its data, send REPLICAOF with its address again; to \
-             lead with mine and give up its writes, REPLICAOF NO ONE; 'replica-keep-dataset no' never asks"
-        )
-    }
+/// The line for the log of a replica that refuses its primary.
+fn explain_refusal(engine: &Engine) -> String {
+    format!(
+        "it lacks writes of this server, which has no persistence or no room to keep a copy of them. I keep my {} keys. \
+         To give them up for its data, send REPLICAOF with its address again; to lead with mine, REPLICAOF NO ONE; \
+         'replica-keep-dataset no' never asks",
+        engine.data.keyspace.len()
+    )
 }

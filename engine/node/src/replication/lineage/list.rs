@@ -1,8 +1,10 @@
 //! The list of replication ids that a dataset has passed through, and its form in files and messages.
 //!
 //! ```text
-//! <id>:<end>:<last write, or ->:<beginning>:<epoch>[s][:foreign],<the next entry>,...
+//! <id>:<end>:<last write, or ->:<beginning>:<epoch, or ->[:foreign],<the next entry>,...
 //! ```
+//!
+//! A stored epoch may end in `s`, which means nothing.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -31,17 +33,11 @@ pub(in crate::replication) struct Entry {
     /// The offset after the last write. The stream goes on beyond it with PINGs and messages, whose loss is none.
     pub last_write: Option<u64>,
     pub began: UnixMs,
-    pub epoch: Option<Epoch>,
+    /// The time of the latest decision. `None` if there was none, or if Redis or an earlier release has made it.
+    pub epoch: Option<UnixMs>,
     /// The data has come from a server that names no dataset, such as Redis, and no Squall has led with it since.
     /// The ids then prove nothing, because Redis forgets its own in a restart from an append-only file.
     pub is_foreign: bool,
-}
-
-/// The latest decision. An entry has none if there was none, or if Redis or an earlier release has made it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::replication) struct Epoch {
-    pub at: UnixMs,
-    pub is_by_sentinel: bool,
 }
 
 impl Lineage {
@@ -98,10 +94,9 @@ impl Lineage {
     }
 
     /// The epoch of a decision that is made now. It is later than the current one, whatever the clock says.
-    pub fn next_epoch(&self, now: UnixMs, is_by_sentinel: bool) -> Epoch {
-        let latest = self.entries.iter().filter_map(|entry| entry.epoch).map(|epoch| epoch.at.0).max();
-        let at = now.0.max(latest.map_or(0, |at| at.saturating_add(1)));
-        Epoch { at: UnixMs(at), is_by_sentinel }
+    pub fn next_epoch(&self, now: UnixMs) -> UnixMs {
+        let latest = self.entries.iter().filter_map(|entry| entry.epoch).max().unwrap_or_default();
+        now.max(UnixMs(latest.0.saturating_add(1)))
     }
 
     /// The position after the last write.
@@ -110,23 +105,39 @@ impl Lineage {
         self.entries.iter().rev().find_map(position)
     }
 
-    /// Whether this lineage has all writes of `other`.
+    /// Whether this lineage has all writes of `other`. Any id of `other` after its last write proves that too, which
+    /// matters if this lineage is shortened, or begins with the file of an earlier release.
     pub fn covers(&self, other: &Lineage) -> bool {
-        other.last_write().is_none_or(|position| self.reaches(position, other))
-    }
-
-    /// Whether this lineage has the writes of `other` up to `position`. Any later id of `other` proves that too,
-    /// which matters if this lineage is shortened, or begins with the file of an earlier release.
-    pub fn reaches(&self, position: Position, other: &Lineage) -> bool {
-        let mut later = other.entries.iter().skip_while(|entry| entry.id != position.id).skip(1);
-        self.find(position.id).is_some_and(|entry| entry.end >= position.offset.0)
+        let Some(write) = other.last_write() else { return true };
+        let mut later = other.entries.iter().skip_while(|entry| entry.id != write.id).skip(1);
+        self.find(write.id).is_some_and(|entry| entry.end >= write.offset.0)
             || later.any(|entry| self.find(entry.id).is_some())
     }
 
-    /// Whether this lineage has all writes of `other` under the ids that the two have in common.
-    pub fn covers_common_part(&self, other: &Lineage) -> bool {
-        let last_common = other.entries.iter().rev().find_map(|theirs| Some((self.find(theirs.id)?, theirs)));
-        last_common.is_some_and(|(own, theirs)| theirs.last_write.is_none_or(|write| own.end >= write))
+    /// Whether this is the dataset of `other` in a later epoch.
+    pub fn is_later_than(&self, other: &Lineage) -> bool {
+        self.is_related_to(other) && self.compare_decisions(other).is_gt()
+    }
+
+    /// Whether this is the dataset of `other` in a later epoch, or in the same one with all its writes and more.
+    pub fn is_ahead_of(&self, other: &Lineage) -> bool {
+        self.is_related_to(other) && self.compare(other).is_gt()
+    }
+
+    /// Orders two lineages of one dataset. They are equal if they have the same writes, or if each lacks some.
+    pub fn compare(&self, other: &Lineage) -> Ordering {
+        self.compare_decisions(other).then(self.covers(other).cmp(&other.covers(self)))
+    }
+
+    /// A key that is greater for the later epoch, and then for the later write.
+    pub fn progress(&self) -> impl Ord + use<> {
+        let written = self.entries.iter().rev().find(|entry| entry.last_write.is_some());
+        (self.current().epoch, written.map(|entry| (entry.began, entry.last_write)))
+    }
+
+    /// Each id, with the offset at which it ends.
+    pub fn ends(&self) -> Vec<Position> {
+        self.entries.iter().map(|entry| Position { id: entry.id, offset: ReplOffset(entry.end) }).collect()
     }
 
     /// The positions from which on the histories of this lineage are not those of `other`.
@@ -147,27 +158,13 @@ impl Lineage {
         self.entries.iter().any(|entry| other.find(entry.id).is_some())
     }
 
-    /// The first entry that `other` lacks after all that the two have in common.
-    pub fn fork_from(&self, other: &Lineage) -> Option<&Entry> {
-        let last_common = self.entries.iter().rposition(|entry| other.find(entry.id).is_some());
-        self.entries.get(last_common.map_or(0, |index| index + 1))
-    }
-
     /// Which of the two has the later decision. If the time of one is unknown, the promotions and restores
     /// that are counted in the ids decide.
     pub fn compare_decisions(&self, other: &Lineage) -> Ordering {
         match (self.current().epoch, other.current().epoch) {
-            (Some(own), Some(theirs)) => own.at.cmp(&theirs.at),
+            (Some(own), Some(theirs)) => own.cmp(&theirs),
             _ => rank_of(self.current().id).cmp(&rank_of(other.current().id)),
         }
-    }
-
-    /// Whether this lineage has seen the latest decision of `other`.
-    pub fn knows_decision_of(&self, other: &Lineage) -> bool {
-        let current = other.current();
-        let is_since_decision =
-            |entry: &&Entry| entry.epoch == current.epoch && rank_of(entry.id) == rank_of(current.id);
-        other.entries.iter().filter(is_since_decision).any(|entry| self.find(entry.id).is_some())
     }
 
     /// The latest `count` entries.
@@ -193,9 +190,7 @@ impl Entry {
         let end = words.next()?.parse().ok()?;
         let last_write = optional(words.next()?)?;
         let began = UnixMs(words.next()?.parse().ok()?);
-        let epoch = words.next()?;
-        let is_by_sentinel = epoch.ends_with('s');
-        let epoch = optional(epoch.trim_end_matches('s'))?.map(|at| Epoch { at: UnixMs(at), is_by_sentinel });
+        let epoch = optional(words.next()?.trim_end_matches('s'))?.map(UnixMs);
         let is_foreign = words.next() == Some("foreign");
         Some(Entry { id, end, last_write, began, epoch, is_foreign })
     }
@@ -208,8 +203,7 @@ impl fmt::Display for Lineage {
             let last_write = entry.last_write.map_or("-".to_owned(), |offset| offset.to_string());
             write!(f, "{separator}{}:{}:{last_write}:{}:", entry.id, entry.end, entry.began.0)?;
             match entry.epoch {
-                Some(Epoch { at, is_by_sentinel: true }) => write!(f, "{}s", at.0)?,
-                Some(Epoch { at, is_by_sentinel: false }) => write!(f, "{}", at.0)?,
+                Some(at) => write!(f, "{}", at.0)?,
                 None => f.write_str("-")?,
             }
             if entry.is_foreign {
@@ -217,5 +211,56 @@ impl fmt::Display for Lineage {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Continues a lineage under the id `number`, which also gives its time, and writes up to `end` if that is not zero.
+    fn went_on(earlier: &Lineage, number: u8, end: u64) -> Lineage {
+        let mut lineage = earlier.clone();
+        lineage.continue_as(ReplId::from_random([number; 20]), UnixMs(u64::from(number)));
+        lineage.current_mut().end = end;
+        lineage.current_mut().last_write = (end > 0).then_some(end);
+        lineage
+    }
+
+    fn promoted(earlier: &Lineage, number: u8, end: u64) -> Lineage {
+        let mut lineage = went_on(earlier, number, end);
+        lineage.current_mut().epoch = Some(earlier.next_epoch(UnixMs(u64::from(number))));
+        lineage
+    }
+
+    /// A dataset that has seen a promotion, under whose id it has writes up to `end`.
+    fn dataset(number: u8, end: u64) -> Lineage {
+        let empty = Lineage::new(ReplId::from_random([number; 20]), UnixMs(u64::from(number)));
+        promoted(&empty, number + 1, end)
+    }
+
+    #[test]
+    fn a_server_is_ahead_by_its_epoch_or_by_further_writes() {
+        let restarted = went_on(&dataset(1, 99), 3, 0);
+        assert!(dataset(1, 100).is_ahead_of(&restarted));
+        assert!(!dataset(1, 99).is_ahead_of(&restarted));
+        assert!(promoted(&dataset(1, 50), 4, 0).is_ahead_of(&restarted));
+        let parted = went_on(&dataset(1, 99), 3, 120);
+        assert!(!dataset(1, 100).is_ahead_of(&parted) && !parted.is_ahead_of(&dataset(1, 100)));
+        assert!(!dataset(10, 100).is_ahead_of(&restarted), "it is another dataset");
+    }
+
+    #[test]
+    fn a_crash_loop_does_not_make_a_primary_forget_its_writes() {
+        let replica = dataset(1, 100);
+        let primary = (3..=255).fold(replica.clone(), |lineage, number| went_on(&lineage, number, 0));
+        assert!(primary.covers(&replica));
+        assert_eq!(Lineage::parse(&primary.to_string()), Some(primary));
+    }
+
+    #[test]
+    fn a_stored_epoch_may_have_a_suffix() {
+        let lineage = dataset(1, 100);
+        assert_eq!(Lineage::parse(&format!("{lineage}s")), Some(lineage));
     }
 }

@@ -8,23 +8,23 @@
 //! an entry is the time of the latest decision up to it. A restart adds an entry, but is no decision. A
 //! counter could not take the place of the time, because a restored server cannot know what it has missed.
 //!
-//! - `list` is the lineage itself, and `rules` has the pure functions that judge two of them.
+//! - `list` is the lineage itself, with the pure functions that compare two of them.
 //! - `tracking` keeps this server's lineage in step with its history, and with its files.
-//! - `report` is what servers tell each other, and `exchange` does that before each sync.
-//! - `conflicts` makes a refusal known, and lets a refusing replica become outdated.
+//! - `report` is what servers tell each other. `exchange` does that before each sync, and `call` at other times.
+//! - `conflicts` makes known what only an operator can end.
 //! - `doubt` checks a role that the server has taken against its configuration.
 
+mod call;
 mod conflicts;
 mod doubt;
 mod exchange;
 mod list;
 mod report;
-mod rules;
 mod tracking;
 
-pub(super) use self::conflicts::{Conflicts, is_watched_by_squall};
+pub(super) use self::call::Call;
+pub(super) use self::conflicts::Conflicts;
 pub(super) use self::doubt::Doubt;
 pub(super) use self::list::Lineage;
 pub(super) use self::report::Report;
-pub(super) use self::rules::Order;
 pub(super) use self::tracking::Tracker;

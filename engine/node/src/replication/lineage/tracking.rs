@@ -1,25 +1,19 @@
 //! Keeps a plain server's lineage in step with its history: reads it from the files, adds an entry for each new
 //! replication id, notes the writes, and hands it to snapshots and the append-only file.
 
-use std::fmt;
-
-use squall_clock::{Mono, Nanos, UnixMs};
+use squall_clock::UnixMs;
 use squall_commands::Engine;
-use squall_commands::config::AppendFsync;
 use squall_replication::{Position, ReplId};
 use squall_store::rdb::{Aux, NO_DATASET_ID};
 
-use super::list::{Epoch, Lineage};
-use super::report::{LogPromise, parse_position};
+use super::list::Lineage;
 use crate::participation::is_plain;
 use crate::persistence::{Mark, Persistence};
 use crate::replication::Replication;
 use crate::replication::dataset_id::{DatasetId, named_after_keys};
 use crate::replication::generation::history_of_file;
 
-/// A primary that sends more this long after a write has that write in its log, unless its disk hangs.
-const SETTLING_TIME: Nanos = Nanos::from_secs(3);
-/// Separates the lineage in a replica's log from the fields of [`RecentWrites`].
+/// A stored lineage may be followed by this character and further fields, which mean nothing.
 const FIELD_SEPARATOR: char = ';';
 /// How many entries of a discarded lineage are kept for this server's own replicas.
 const GIVEN_UP_ENTRIES_MAX: usize = 8;
@@ -33,74 +27,15 @@ pub(in crate::replication) struct Tracker {
     uncounted_since: Option<u64>,
     /// Whether the lineage has changed since it was last given to the append-only file.
     is_unlogged: bool,
-    // The fields of these names in a `Report` explain the next five.
+    /// The end of the lineage that this server has discarded in its last sync.
     pub(in crate::replication) given_up: Option<Lineage>,
-    pub(super) log: Option<LogPromise>,
-    pub(super) snapshot_time: Option<UnixMs>,
-    pub(super) settled_write: Option<Position>,
-    pub(super) awaited_write: Option<Position>,
-    /// The write that becomes `settled_write` next, and since when it waits.
-    settling_write: Option<(Position, Mono)>,
-}
-
-/// What a replica's log says of its latest writes, which the log of a primary that has crashed may rightly lack. Otherwise:
-///
-/// 1. P sends a write to R, and both lose power. Only R has synced the write, for which no client has waited.
-/// 2. Both restart, and P acknowledges new writes.
-/// 3. R refuses P for the sake of that write. Either a failover loses the new writes, or R waits for an operator.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct RecentWrites {
-    /// They follow this write. `None` if all writes are recent.
-    settled: Option<Position>,
-    /// Whether a client may have waited for any of them. One WAIT since the last full sync is enough for that, because the
-    /// note of a later one could be lost in a power failure that spares its write.
-    are_awaited: bool,
-}
-
-impl RecentWrites {
-    const NOT_AWAITED: &str = "not-awaited";
-
-    /// Reads the fields after the lineage in `note`. Returns `None` if there are none.
-    fn parse(note: &str) -> Option<RecentWrites> {
-        let mut fields = note.split(FIELD_SEPARATOR).skip(1);
-        let settled = match fields.next()? {
-            "-" => None,
-            position => Some(parse_position(position)?),
-        };
-        Some(RecentWrites { settled, are_awaited: fields.next() != Some(RecentWrites::NOT_AWAITED) })
-    }
-}
-
-impl fmt::Display for RecentWrites {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.settled {
-            Some(write) => write!(f, "{FIELD_SEPARATOR}{write}")?,
-            None => write!(f, "{FIELD_SEPARATOR}-")?,
-        }
-        if self.are_awaited { Ok(()) } else { write!(f, "{FIELD_SEPARATOR}{}", RecentWrites::NOT_AWAITED) }
-    }
 }
 
 impl Tracker {
-    /// Takes a lineage over. It may have writes for which clients have waited.
     fn replace(&mut self, lineage: Lineage) {
-        self.settled_write = lineage.last_write();
-        self.awaited_write = None;
-        self.snapshot_time = None;
-        self.settling_write = None;
         self.lineage = Some(lineage);
         self.uncounted_since = None;
         self.is_unlogged = true;
-    }
-
-    fn recent_writes(&self) -> RecentWrites {
-        RecentWrites { settled: self.settled_write, are_awaited: self.awaited_write.is_some() }
-    }
-
-    /// Notes which of the loaded writes were recent when this replica stopped.
-    fn restore_recent_writes(&mut self, recent: RecentWrites) {
-        let last_write = std::mem::replace(&mut self.settled_write, recent.settled);
-        self.awaited_write = last_write.filter(|_| recent.are_awaited);
     }
 
     /// Notes that this server leads with the data, whose ids all later servers will know.
@@ -136,9 +71,6 @@ impl Replication {
     /// Reads the lineage from the loaded file, or begins one for an empty primary.
     pub(in crate::replication) fn load_lineage(&mut self, engine: &mut Engine, aux: Option<&Aux>) {
         let stored = aux.and_then(stored_lineage);
-        // The note of the recent writes is part of the stored lineage, and lapses with it.
-        let note = aux.filter(|_| stored.is_some()).and_then(|aux| Mark::Lineage.of(aux));
-        let recent_writes = note.and_then(RecentWrites::parse);
         let lineage = match (stored, aux, self.dataset_id) {
             (Some(lineage), _, _) => lineage,
             (None, Some(aux), known) => {
@@ -148,18 +80,7 @@ impl Replication {
             (None, None, Some(id)) => Lineage::new(id.name, engine.data.now.unix_ms()),
             (None, None, None) => return,
         };
-        let has_open_log = aux.and_then(|aux| Mark::OpenLog.of(aux)).is_some();
-        let is_own_log = engine.config.appendonly && engine.config.preload_file.is_empty();
-        self.tracker.log = (has_open_log && is_own_log).then_some(match engine.config.appendfsync {
-            AppendFsync::Always => LogPromise::Synced,
-            AppendFsync::Everysec | AppendFsync::No => LogPromise::Written,
-        });
         self.tracker.replace(lineage);
-        let snapshot = aux.filter(|aux| !engine.config.appendonly && aux.created_s > 0);
-        self.tracker.snapshot_time = snapshot.map(|aux| UnixMs(aux.created_s.saturating_mul(1_000)));
-        if let Some(recent) = recent_writes {
-            self.tracker.restore_recent_writes(recent);
-        }
         self.name_dataset_after_lineage();
         // A file without a usable position leaves the server under an id of its own, whose offset starts anew.
         self.continue_lineage(engine);
@@ -201,22 +122,27 @@ impl Replication {
         self.continue_lineage(engine);
     }
 
-    /// Makes the current entry that of a decision, and returns its time. `earlier` is the time of the same
-    /// decision in an earlier process, whose files have not got it.
+    /// Makes the current entry that of a decision, and returns its epoch, which is the current time unless it is given.
     pub(in crate::replication) fn decide_lineage(
         &mut self,
         engine: &Engine,
-        earlier: Option<UnixMs>,
-        is_by_sentinel: bool,
+        epoch: Option<UnixMs>,
     ) -> Option<UnixMs> {
         let lineage = self.tracker.lineage.as_mut()?;
-        let epoch = match earlier {
-            Some(at) => Epoch { at, is_by_sentinel },
-            None => lineage.next_epoch(engine.data.now.unix_ms(), is_by_sentinel),
-        };
+        let epoch = epoch.unwrap_or_else(|| lineage.next_epoch(engine.data.now.unix_ms()));
         lineage.current_mut().epoch = Some(epoch);
         self.tracker.is_unlogged = true;
-        Some(epoch.at)
+        Some(epoch)
+    }
+
+    /// The lineage of a server that has never had data.
+    pub(in crate::replication) fn empty_lineage(&self, engine: &Engine) -> Lineage {
+        Lineage::new(self.primary.history().id, engine.data.now.unix_ms())
+    }
+
+    /// The dataset id, as the lineage has it.
+    pub(in crate::replication) fn dataset_name(&self) -> Option<ReplId> {
+        self.tracker.lineage.as_ref().map(|lineage| lineage.first().id)
     }
 
     /// Notes that the stream up to the current offset ends with a write.
@@ -227,36 +153,12 @@ impl Replication {
     }
 
     #[inline]
-    fn note_write_at(&mut self, offset: u64) {
+    pub(in crate::replication) fn note_write_at(&mut self, offset: u64) {
         if let Some(lineage) = &mut self.tracker.lineage
             && self.tracker.uncounted_since.is_none()
         {
             lineage.current_mut().last_write = Some(offset);
         }
-    }
-
-    /// Notes a part of the primary's stream. `last_write` is the offset after its last write, if it has one.
-    pub(in crate::replication) fn note_stream(&mut self, last_write: Option<u64>, now: Mono) {
-        if let Some(offset) = last_write {
-            // The log may have begun anew since the settled write was noted in it, which matters from this write on.
-            let previous = self.tracker.lineage.as_ref().map(Lineage::last_write);
-            self.tracker.is_unlogged |= previous == Some(self.tracker.settled_write);
-            self.note_write_at(offset);
-        }
-        let tracker = &mut self.tracker;
-        let before = tracker.recent_writes();
-        if let Some((write, _)) = tracker.settling_write.take_if(|(_, at)| now.since(*at) >= SETTLING_TIME) {
-            tracker.settled_write = Some(write);
-        }
-        if tracker.settling_write.is_none() {
-            let write = tracker.lineage.as_ref().and_then(Lineage::last_write);
-            tracker.settling_write = write.map(|write| (write, now));
-        }
-        // The primary asks for an acknowledgement when a client has sent WAIT.
-        if self.upstream.link().is_some_and(|link| link.acknowledgement_wanted) {
-            tracker.awaited_write = tracker.lineage.as_ref().and_then(Lineage::last_write);
-        }
-        tracker.is_unlogged |= tracker.recent_writes() != before;
     }
 
     /// Takes over the lineage of a primary that continues this server's history. The primary may have
@@ -267,8 +169,6 @@ impl Replication {
         theirs: Option<Lineage>,
     ) {
         self.extend_lineage(engine);
-        self.tracker.log = None;
-        self.tracker.snapshot_time = None;
         let Some(own) = self.lineage(engine) else { return };
         let Some(mut theirs) = theirs.filter(|theirs| theirs.current().id == own.current().id) else {
             return;
@@ -309,7 +209,6 @@ impl Replication {
             self.tracker.given_up = Some(discarded.tail(GIVEN_UP_ENTRIES_MAX));
         }
         self.tracker.replace(lineage);
-        self.tracker.log = None;
         self.name_dataset_after_lineage();
         abandoned
     }
@@ -317,7 +216,7 @@ impl Replication {
     /// The beginning of the lineage of a primary that states none. Redis names no dataset either, so its first
     /// replication id becomes the dataset id. That stays through its restarts, until somebody names another primary.
     fn lineage_of_unnamed(&self, own: Option<&Lineage>, position: Position) -> Lineage {
-        let is_ordered = self.upstream.link().is_some_and(|link| link.order.is_some());
+        let is_ordered = self.upstream.link().is_some_and(|link| link.is_ordered);
         let kept = own.filter(|_| !is_ordered).map(|own| own.first().id);
         let name = self.dataset_id.map(|id| id.name).or(kept).unwrap_or(position.id);
         let mut lineage = Lineage::new(name, UnixMs(0));
@@ -332,7 +231,7 @@ impl Replication {
     }
 
     fn name_dataset_after_lineage(&mut self) {
-        let Some(name) = self.tracker.lineage.as_ref().map(|lineage| lineage.first().id) else { return };
+        let Some(name) = self.dataset_name() else { return };
         if self.dataset_id.is_none_or(|id| id.name != name) {
             self.dataset_id = Some(DatasetId::new(name).replacing(self.dataset_id));
         }
@@ -358,11 +257,7 @@ impl Replication {
     fn log_changed_lineage(&self, engine: &Engine, persistence: &mut Persistence) {
         if let Some(lineage) = self.lineage(engine) {
             persistence.log.note_position(self.position());
-            let note = match self.upstream.is_none() {
-                true => lineage.to_string(),
-                false => format!("{lineage}{}", self.tracker.recent_writes()),
-            };
-            persistence.log.note_lineage(&note);
+            persistence.log.note_lineage(&lineage.to_string());
         }
     }
 }

@@ -197,6 +197,7 @@ impl Replication {
         if let Some(link) = self.upstream.link_mut() {
             link.data_replaced(stream_db, now);
         }
+        self.note_sync(engine);
         self.poll_upstream(engine, persistence, effects);
         self.serve(engine, effects);
     }

@@ -329,6 +329,10 @@ impl Page {
                 "absent-replica" => {
                     format!("{target} has lost its data, and waits for a replica that is away")
                 }
+                "empty-primary" => {
+                    "this primary has started empty, and a replica of another make has data".to_owned()
+                }
+                "cut-off" => "this primary has lost most of its sentinels and a replica".to_owned(),
                 "circle" => "the replicas follow each other in a circle".to_owned(),
                 "outdated-files" => format!("the files of {target} are older than its last sync"),
                 kind => kind.to_owned(),
@@ -498,6 +502,11 @@ impl Page {
         let not_loaded = info.get("squall_not_loaded_file");
         if !not_loaded.is_empty() {
             self.line("set aside", &format!("{not_loaded}, which this server has not loaded"));
+        }
+        let copies = info.number("discarded_copies");
+        if copies > 0 {
+            let latest = info.get("discarded_last_copy");
+            self.line("discarded", &format!("writes are kept in {latest}; copies in all: {copies}"));
         }
         match info.number("squall_last_backup_time") {
             0 => self.line("last backup", "none with --backup"),

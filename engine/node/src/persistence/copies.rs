@@ -1,0 +1,193 @@
+//! The files `discarded-TIME.aof` and `discarded-TIME.rdb`, which keep writes that a server has discarded to follow
+//! another one. The server never deletes a finished copy, and counts them in INFO until an operator does.
+//!
+//! A copy counts only if it leaves room for the next save. Otherwise it would keep the new data off the disk.
+
+use bytes::Bytes;
+use squall_clock::{Mono, Nanos, Now};
+use squall_commands::Engine;
+use squall_commands::administration::info::InfoFields;
+use squall_store::rdb::Aux;
+
+use super::save::{Save, SaveTarget};
+use super::{Persistence, SaveFor};
+use crate::atomic_file::AtomicWrite;
+use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects};
+
+const PREFIX: &str = "discarded-";
+/// How long a failure stands before the copy is tried again.
+const RETRY_PERIOD: Nanos = Nanos::from_secs(60);
+/// How often the directory is listed while it has copies, so that the alert ends when they are deleted.
+const LISTING_PERIOD: Nanos = Nanos::from_secs(5);
+
+/// How far a copy has come.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Keeping {
+    Pending,
+    /// The writes are in a file, or there are none to keep.
+    Done,
+    /// The server has no persistence, or no room.
+    Impossible,
+}
+
+#[derive(Default)]
+pub(crate) struct Copies {
+    /// The names of the copies in the directory, the oldest first.
+    names: Vec<String>,
+    listing: Option<DiskTicket>,
+    next_listing: Mono,
+    /// The name of the latest copy that has been begun.
+    path: String,
+    stage: Stage,
+    /// The size of the latest snapshot or base, which the next one probably has too.
+    pub(super) saved_bytes: u64,
+}
+
+#[derive(Default)]
+enum Stage {
+    #[default]
+    Idle,
+    AwaitingCursor,
+    Saving,
+    Writing(Box<AtomicWrite>, u64),
+    /// The copy is written, and has this size. The free space is being measured.
+    Measuring(DiskTicket, u64),
+    Kept,
+    Failed(Mono),
+}
+
+impl Copies {
+    /// How far the latest copy has come. `None` if there is none, or if it is time to try again.
+    pub fn progress(&self, now: Mono) -> Option<Keeping> {
+        match self.stage {
+            Stage::Idle => None,
+            Stage::Kept => Some(Keeping::Done),
+            Stage::Failed(at) => (now.since(at) < RETRY_PERIOD).then_some(Keeping::Impossible),
+            _ => Some(Keeping::Pending),
+        }
+    }
+
+    /// Begins a copy of these commands, or else of the whole dataset.
+    pub fn begin(&mut self, effects: &mut Effects, commands: Option<Bytes>, now: Now) {
+        let extension = if commands.is_some() { "aof" } else { "rdb" };
+        self.path = format!("{PREFIX}{}.{extension}", now.unix_ms().0);
+        self.stage = commands.map_or(Stage::AwaitingCursor, |commands| {
+            let bytes = commands.len() as u64;
+            let write = AtomicWrite::begin(effects, DiskOwner::Snapshot, self.path.clone(), commands);
+            Stage::Writing(Box::new(write), bytes)
+        });
+    }
+
+    pub fn wants_cursor(&self) -> bool {
+        matches!(self.stage, Stage::AwaitingCursor)
+    }
+
+    /// Takes the copies from the names in the directory.
+    pub(super) fn note_names(&mut self, names: &[String]) {
+        let is_copy = |name: &&String| name.starts_with(PREFIX) && !name.ends_with(".tmp");
+        self.names = names.iter().filter(is_copy).cloned().collect();
+    }
+
+    /// Looks from time to time whether copies have been deleted.
+    pub fn review(&mut self, effects: &mut Effects, now: Mono) {
+        if !self.names.is_empty() && self.listing.is_none() && self.next_listing <= now {
+            self.next_listing = now + LISTING_PERIOD;
+            self.listing = Some(request(effects, DiskOp::List { path: ".".to_owned() }));
+        }
+    }
+
+    pub(super) fn owns(&self, ticket: DiskTicket) -> bool {
+        self.listing == Some(ticket)
+            || match &self.stage {
+                Stage::Writing(write, _) => write.owns(ticket),
+                Stage::Measuring(own, _) => *own == ticket,
+                _ => false,
+            }
+    }
+
+    pub(super) fn disk_done(&mut self, effects: &mut Effects, done: DiskDone, now: Mono) {
+        if self.listing.take_if(|ticket| *ticket == done.ticket).is_some() {
+            if let Ok(DiskResult::Names(names)) = &done.result {
+                self.note_names(names);
+            }
+            return;
+        }
+        match (&mut self.stage, &done.result) {
+            (Stage::Writing(write, bytes), _) => {
+                let bytes = *bytes;
+                if let Some(result) = write.advance(effects, done) {
+                    self.written(effects, result.map(|()| bytes).map_err(|error| error.message), now);
+                }
+            }
+            (Stage::Measuring(_, bytes), Ok(DiskResult::Len(free)))
+                if *free < self.saved_bytes.max(*bytes) =>
+            {
+                request(effects, DiskOp::Remove { path: self.path.clone() });
+                self.written(effects, Err("it would leave no room for the next save".to_owned()), now);
+            }
+            _ => {
+                effects.warning(format!(
+                    "This server's data is about to be replaced. What may be lost by that is kept in {}: look at the \
+                     file, and then delete it",
+                    self.path
+                ));
+                self.stage = Stage::Kept;
+                // A listing that is under way may or may not have the new name.
+                self.listing = None;
+                self.names.retain(|name| *name != self.path);
+                self.names.push(self.path.clone());
+            }
+        }
+    }
+
+    /// Goes on when the file is durable with that size, or has failed.
+    pub(super) fn written(&mut self, effects: &mut Effects, result: Result<u64, String>, now: Mono) {
+        self.stage = match result {
+            Ok(bytes) => {
+                Stage::Measuring(request(effects, DiskOp::FreeSpace { path: ".".to_owned() }), bytes)
+            }
+            Err(reason) => {
+                effects.warning(format!(
+                    "Can't keep the writes that a sync would discard in {}: {reason}",
+                    self.path
+                ));
+                Stage::Failed(now)
+            }
+        };
+    }
+
+    /// Lets the copy begin anew, because its snapshot has been aborted.
+    pub(super) fn snapshot_aborted(&mut self) {
+        self.stage = Stage::Idle;
+    }
+
+    pub(super) fn info(&self, fields: &mut InfoFields<'_>) {
+        fields.add("discarded_copies", self.names.len());
+        if let Some(name) = self.names.last().filter(|name| !name.contains(char::is_control)) {
+            fields.add("discarded_last_copy", name.as_str());
+        }
+    }
+}
+
+fn request(effects: &mut Effects, op: DiskOp) -> DiskTicket {
+    effects.disk(DiskOwner::Snapshot, DiskQueue::Meta, op)
+}
+
+impl Persistence {
+    /// Starts the snapshot of a copy that waits for the cursor, unless an earlier save is still being written.
+    pub fn begin_copy(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        aux: impl FnOnce(&Engine) -> Aux,
+    ) {
+        if self.copies.wants_cursor() && !self.is_saving() {
+            let sync_often = engine.config.rdb_save_incremental_fsync;
+            let target = SaveTarget { path: self.copies.path.clone(), as_commands: false, sync_often };
+            let aux = aux(engine);
+            self.saving =
+                Some(Save::begin(engine, effects, &aux, SaveFor::Copy, target).expect("the cursor is free"));
+            self.copies.stage = Stage::Saving;
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! A primary that its sentinels may have replaced takes no writes.
+
+use crate::lineage::conflict;
+use crate::mesh::{A, B, Mesh, pair, seconds};
+
+/// Connects as one of three sentinels that take A for the primary, with a lease of three seconds.
+fn name_as_primary(mesh: &mut Mesh, sentinel: &str) {
+    mesh.call(A, &["CLIENT", "SETNAME", &format!("sentinel-{sentinel}-cmd-primary-3-3000")]);
+    mesh.another_client(A);
+    mesh.run(seconds(1));
+}
+
+#[test]
+fn a_primary_stops_only_when_most_sentinels_and_a_replica_are_away() {
+    let mut mesh = pair(&[]);
+    mesh.call(A, &["SUBSCRIBE", "__sentinel__:hello"]);
+    mesh.another_client(A);
+    name_as_primary(&mut mesh, "one");
+    name_as_primary(&mut mesh, "two");
+    mesh.run(seconds(5));
+    assert_eq!(mesh.text(A, &["SET", "key", "1"]), "OK", "its replica has not been promoted");
+
+    mesh.isolate(B);
+    name_as_primary(&mut mesh, "one");
+    assert!(mesh.text(A, &["SET", "key", "2"]).starts_with("READONLY"), "one sentinel is no majority");
+    assert_eq!(mesh.text(A, &["GET", "key"]), "1");
+    assert!(conflict(&mut mesh, A).is_some_and(|conflict| conflict.starts_with("kind=cut-off")));
+
+    name_as_primary(&mut mesh, "three");
+    assert_eq!(mesh.text(A, &["SET", "key", "3"]), "OK");
+}
+
+#[test]
+fn an_operator_lets_a_cut_off_primary_go_on() {
+    let mut mesh = pair(&[]);
+    mesh.call(A, &["SUBSCRIBE", "__sentinel__:hello"]);
+    mesh.another_client(A);
+    name_as_primary(&mut mesh, "one");
+    name_as_primary(&mut mesh, "two");
+    mesh.isolate(B);
+    mesh.run(seconds(3));
+    assert!(mesh.text(A, &["SET", "key", "1"]).contains("REPLICAOF NO ONE"));
+    mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.text(A, &["SET", "key", "1"]), "OK");
+}
