@@ -42,7 +42,7 @@ impl ReplicaSet {
         if !self.is_objectively_down() || self.has_candidate(core) {
             return None;
         }
-        let by_failover = self.best_replica(core, false).map(|address| Promotion {
+        let by_failover = self.best_replica(core).map(|address| Promotion {
             kind: "stale-replica",
             server: &self.servers[&address],
             is_sent_to_server: false,
@@ -61,9 +61,8 @@ impl ReplicaSet {
             command: "REPLICAOF NO ONE".to_owned(),
         });
         let is_barred = |server: &&Server| {
-            server.info.priority == 0
-                && server.info.configured_priority.is_none()
-                && !self.lacks_dataset(server)
+            server.info.configured_priority() == 0
+                && !self.lacks_data(server)
                 && self.is_reachable(core, server)
                 && !self.is_foreign(server)
         };
@@ -75,35 +74,24 @@ impl ReplicaSet {
             command: "CONFIG SET replica-priority 100".to_owned(),
         });
         let promotions = [by_failover, of_primary, by_priority].into_iter().flatten();
-        promotions.min_by_key(|promotion| self.lacks_dataset(promotion.server))
+        promotions.min_by_key(|promotion| self.lacks_data(promotion.server))
     }
 
-    /// Whether the server is empty, or has only what it has taken as a primary since it returned empty.
-    fn lacks_dataset(&self, server: &Server) -> bool {
-        server.info.lacks_data || self.has_interim_dataset(server)
-    }
-
-    /// Logs why a failover has ignored a server that answers.
-    pub fn explain_missing_candidate(&self, core: &mut Core) {
+    /// Logs why no failover chooses a server that answers, once for each reason.
+    pub fn explain_missing_candidate(&mut self, core: &mut Core) {
         let Some(Promotion { server, command, .. }) = self.promotion_for_operator(core) else { return };
-        let reason = if self.lacks_dataset(server) {
-            "it has no copy of the data"
-        } else if server.info.configured_priority.unwrap_or(server.info.priority) == 0 {
-            "it has 'replica-priority 0'"
-        } else if self.predates_restore(server) {
-            "its data is from before the primary's restore"
-        } else if self.has_missed_failover(core, server) {
-            "it has not synced since it was replaced as the primary, so writes would be lost"
-        } else if !self.has_fresh_data(core, server) {
-            "it had lost the primary's stream before the primary failed, so writes would be lost"
-        } else {
-            "another server may return with writes that it lacks"
+        let reason = match server.info.configured_priority() {
+            0 => "it has 'replica-priority 0'",
+            _ => self.objection_to(server).unwrap_or("it has been told to follow another server"),
         };
         let message = format!(
             "{} is not promoted: {reason}. '{command}' promotes it nevertheless.",
             server.address.words()
         );
-        core.log(LogLevel::Warning, message);
+        if self.logged_objection.as_ref() != Some(&message) {
+            core.log(LogLevel::Warning, message.clone());
+            self.logged_objection = Some(message);
+        }
     }
 
     /// Logs conflicts that a server has not reported before.

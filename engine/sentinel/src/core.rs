@@ -69,6 +69,8 @@ pub(crate) struct Durability {
     /// The state that is being written.
     writing: Option<u64>,
     retry_at: Option<Mono>,
+    /// Why the last write has failed.
+    error: Option<String>,
     /// Output in order, with the state that has to be on disk before it leaves.
     held: BTreeMap<ConnectionId, VecDeque<(u64, Bytes)>>,
 }
@@ -173,6 +175,7 @@ impl Core {
 
     pub fn write_ended(&mut self, outcome: Result<(), String>) {
         let written = self.durability.writing.take();
+        self.durability.error = outcome.as_ref().err().map(|reason| reason.replace(['\r', '\n'], " "));
         match outcome {
             Ok(()) => {
                 self.durability.on_disk = written.unwrap_or_default();
@@ -186,6 +189,11 @@ impl Core {
                 self.log(LogLevel::Warning, message);
             }
         }
+    }
+
+    /// Why the configuration file cannot be written.
+    pub fn write_error(&self) -> Option<&str> {
+        self.durability.error.as_deref()
     }
 
     pub fn write_retry_at(&self) -> Option<Mono> {

@@ -19,18 +19,13 @@ impl ReplicaSet {
     pub fn detect_failures(&mut self, core: &mut Core, peers: &Peers) {
         let addresses: Vec<Address> = self.servers.keys().cloned().collect();
         for address in addresses {
-            let is_down = self.is_silent(core, &address)
-                || self.has_lost_its_role(core, &address)
-                || address == self.primary && self.primary_has_lost_its_data(core);
-            if !is_down && address == self.primary {
-                self.election_timeouts = 0;
-            }
+            let is_down =
+                self.is_silent(core, &address) || address == self.primary && self.primary_has_resigned(core);
             let now = core.now.mono;
             let server = self.servers.get_mut(&address).expect("it was listed");
             match (server.down_since, is_down) {
                 (None, true) => {
                     server.down_since = Some(now);
-                    server.has_outlived_failover = false;
                     self.event_of_server(core, LogLevel::Warning, "+sdown", &address, "");
                 }
                 (Some(_), false) => {
@@ -39,6 +34,10 @@ impl ReplicaSet {
                 }
                 _ => {}
             }
+        }
+        if !self.primary().is_down() {
+            self.election_timeouts = 0;
+            self.logged_objection = None;
         }
         self.detect_failed_peers(core, peers);
     }
@@ -68,9 +67,15 @@ impl ReplicaSet {
         loads_too_long || server.health.silence(server.commands.is_open(), now) > self.down_after()
     }
 
+    /// Whether the primary counts as down although it answers. One that asks for a failover does so only while there is a
+    /// candidate, because clients avoid a primary that is down, and it will lead again by itself.
+    fn primary_has_resigned(&self, core: &Core) -> bool {
+        self.primary_has_lost_its_role(core) || self.primary_asks_for_failover() && self.has_candidate(core)
+    }
+
     /// A primary that says it is a replica serves no writes: it counts as down, unless it changes its mind soon.
-    fn has_lost_its_role(&self, core: &Core, address: &Address) -> bool {
-        let server = &self.servers[address];
+    fn primary_has_lost_its_role(&self, core: &Core) -> bool {
+        let server = self.primary();
         let has_successor =
             !self.settings.is_redis_compatible && self.replicas().any(|other| self.leads_the_primary(other));
         // A server that already leads loses nothing by a failover, so only a newer configuration is waited for.
@@ -79,8 +84,7 @@ impl ReplicaSet {
         } else {
             Nanos(self.down_after().0 + 2 * core.timings.info_period().0)
         };
-        *address == self.primary
-            && self.failover.is_none()
+        self.failover.is_none()
             && server.reported == Role::Replica
             && core.now.mono.since(server.reported_at) > timeout
     }

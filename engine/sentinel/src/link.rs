@@ -25,7 +25,7 @@ pub(crate) struct Link {
     pub heard_at: Mono,
     pending: VecDeque<Request>,
     /// The end of the connection's name, as it was last sent.
-    purpose: &'static str,
+    purpose: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -102,13 +102,7 @@ impl Link {
     }
 
     /// The connection is established: authenticates, and names the connection for CLIENT LIST.
-    pub fn opened(
-        &mut self,
-        core: &mut Core,
-        local_host: &str,
-        credentials: &Credentials,
-        purpose: &'static str,
-    ) {
+    pub fn opened(&mut self, core: &mut Core, local_host: &str, credentials: &Credentials, purpose: &str) {
         let LinkState::Connecting(connection) = self.state else { return };
         local_host.clone_into(&mut self.local_host);
         self.state = LinkState::Open(connection);
@@ -118,15 +112,17 @@ impl Link {
             ("", password) => self.send(core, &["AUTH", password], Request::Login),
             (user, password) => self.send(core, &["AUTH", user, password], Request::Login),
         }
-        self.purpose = "";
+        self.purpose.clear();
         self.set_purpose(core, purpose);
     }
 
     /// Names the connection after its purpose, unless it has that name already.
-    pub fn set_purpose(&mut self, core: &mut Core, purpose: &'static str) {
-        if std::mem::replace(&mut self.purpose, purpose) == purpose {
+    pub fn set_purpose(&mut self, core: &mut Core, purpose: &str) {
+        // A request that a full link has dropped would never be repeated.
+        if self.purpose == purpose || self.pending.len() >= PENDING_REQUESTS_MAX {
             return;
         }
+        purpose.clone_into(&mut self.purpose);
         let name = format!("sentinel-{}-{purpose}", &core.my_id[..8]);
         self.send(core, &["CLIENT", "SETNAME", &name], Request::Other);
     }

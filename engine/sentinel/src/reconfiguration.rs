@@ -5,7 +5,7 @@ use squall_base::{Address, LogLevel};
 use squall_clock::Nanos;
 
 use crate::core::Core;
-use crate::failover::Failover;
+use crate::failover::{Failover, Step};
 use crate::replica_set::ReplicaSet;
 use crate::server::{Reconfiguration, Role, Server, Stage};
 use crate::server_info::ServerInfo;
@@ -21,39 +21,22 @@ impl ReplicaSet {
         let is_primary = *address == self.primary;
         let Some(role) = info.role else { return };
         let confirmed = self.confirms(&info);
-        // The replica set's dataset has taken no writes since the first of several restarts.
-        let was_empty = is_primary && self.primary_has_other_dataset();
         let Some(server) = self.servers.get_mut(address) else { return };
         let has_restarted = !server.info.run_id.is_empty() && server.info.run_id != info.run_id;
         if has_restarted {
             server.is_confirmed = false;
-            server.was_linked = false;
-            server.has_outlived_failover = false;
-            if !was_empty {
-                server.seen_before_restart = server.info_at;
-            }
         }
+        server.is_confirmed |= confirmed;
         if server.info.offset != info.offset {
             server.advanced_at = now;
-        }
-        server.was_linked |= info.is_linked;
-        server.is_confirmed |= confirmed;
-        match info.link_down_seconds {
-            _ if info.is_linked => server.linked_at = Some(now),
-            Some(seconds) if server.was_linked => {
-                let linked = squall_clock::Mono(now.0.saturating_sub(Nanos::from_secs(seconds).0));
-                server.linked_at = server.linked_at.max(Some(linked));
-            }
-            _ => {}
         }
         let has_other_role = server.reported != role;
         if has_other_role {
             (server.reported, server.reported_at) = (role, now);
         }
-        if role == Role::Primary {
-            server.led_at = Some(now);
+        if server.info.keeps_files != info.keeps_files {
+            core.changed();
         }
-        let replicas = info.replicas.clone();
         let new_conflicts: Vec<String> = info
             .conflicts
             .iter()
@@ -70,31 +53,31 @@ impl ReplicaSet {
             let more = format!(" new reported role is {}", role.word());
             self.event_of_server(core, LogLevel::Verbose, name, address, &more);
         }
-        if is_primary && role == Role::Primary {
-            self.learn_restore(core);
-            self.learn_dataset(core);
-            for replica in &replicas {
-                self.learn_replica(core, replica);
-                if let Some(server) = self.servers.get_mut(replica) {
-                    server.is_confirmed = true;
-                }
-            }
-        }
-        if is_primary && role == Role::Replica {
-            self.learn_primary_of_primary(core);
+        match (is_primary, role) {
+            (true, Role::Primary) => self.learn_listed_replicas(core),
+            (true, Role::Replica) => self.learn_successor(core),
+            (false, _) => self.note_sync(core, address),
         }
         self.log_conflicts(core, address, &new_conflicts);
-        self.note_interim_dataset(address);
-        self.warn_of_lost_dataset(core, address);
-        self.note_sync_of_replaced_primary(core, address);
         if core.tilt_since.is_some() {
             return;
         }
-        match role {
-            Role::Primary if is_primary => {}
-            Role::Primary => self.replica_is_primary(core, address),
-            Role::Replica if is_primary => self.primary_is_replica(core, has_kept_role(core, self.primary())),
-            Role::Replica => self.replica_is_replica(core, address),
+        match (is_primary, role) {
+            (true, Role::Replica) if has_kept_role(core, self.primary()) => {
+                self.restore_role_of_primary(core)
+            }
+            (true, _) => {}
+            (false, Role::Primary) => self.replica_is_primary(core, address),
+            (false, Role::Replica) => self.replica_is_replica(core, address),
+        }
+    }
+
+    fn learn_listed_replicas(&mut self, core: &mut Core) {
+        for replica in &self.primary().info.replicas.clone() {
+            self.learn_replica(core, replica);
+            if let Some(server) = self.servers.get_mut(replica) {
+                server.is_confirmed = true;
+            }
         }
     }
 
@@ -102,7 +85,7 @@ impl ReplicaSet {
     fn confirms(&self, info: &ServerInfo) -> bool {
         let history = &self.primary().info.replication_id;
         !history.is_empty() && info.replication_id == *history
-            || info.dataset.is_some() && info.dataset == self.dataset
+            || info.dataset.is_some() && info.dataset == self.primary().info.dataset
             || info.primary.as_ref().is_some_and(|primary| self.server_at(primary).is_some())
     }
 
@@ -111,9 +94,7 @@ impl ReplicaSet {
             return self.promoted(core, address);
         }
         let server = &self.servers[address];
-        let is_overdue = has_kept_role(core, server);
-        // No newer configuration names an empty server, and each write that it acknowledges is lost.
-        let is_due = is_overdue || self.has_interim_dataset(server) || self.is_predecessor(server);
+        let is_due = has_kept_role(core, server) || self.is_predecessor(server);
         if is_due && self.failover.is_none() && self.primary_is_sane(core) {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));
@@ -137,7 +118,9 @@ impl ReplicaSet {
         let has_only_restarted = server.info.has_lineage()
             && server.info.lineage_epoch == successor.lineage_epoch
             && server.info.former_replication_id.as_ref() == Some(&successor.replication_id);
-        (has_same_history || has_earlier_epoch || has_only_restarted) && !self.settings.is_redis_compatible
+        let is_empty = server.has_started_empty_beside(self.primary());
+        (has_same_history || has_earlier_epoch || has_only_restarted || is_empty)
+            && !self.settings.is_redis_compatible
     }
 
     /// Whether the replica's own primary is the replica set's.
@@ -153,8 +136,14 @@ impl ReplicaSet {
     }
 
     fn replica_is_replica(&mut self, core: &mut Core, address: &Address) {
-        if self.failover.is_some() {
-            return self.note_reconfiguration(core, address);
+        match self.failover.as_ref().map(|failover| &failover.step) {
+            None => {}
+            // The old primary holds its writers only briefly after the swap, and they have to be disconnected before that ends.
+            Some(Step::PlannedFailover(_)) => {
+                self.servers.get_mut(address).expect("it has answered").info_asked_at = None;
+                return;
+            }
+            Some(_) => return self.note_reconfiguration(core, address),
         }
         let server = &self.servers[address];
         if self.follows_primary(server) || self.is_foreign(server) {
@@ -191,13 +180,12 @@ impl ReplicaSet {
         self.event_of_server(core, LogLevel::Notice, name, address, "");
     }
 
-    /// Whether the primary is up, has the replica set's data and says that it is one, so that others can be told to follow it.
+    /// Whether the primary is up and takes writes, so that others can be told to follow it.
     pub fn primary_is_sane(&self, core: &Core) -> bool {
         let primary: &Server = self.primary();
         let age_max = Nanos(2 * core.timings.info_period().0);
-        primary.reported == Role::Primary
+        primary.is_serving()
             && !primary.is_down()
-            && !self.primary_has_other_dataset()
             && primary.info_at.is_some_and(|at| core.now.mono.since(at) < age_max)
     }
 }

@@ -23,14 +23,6 @@ pub(crate) struct ReplicaSet {
     pub opinions: BTreeMap<String, Opinion>,
     /// The epoch of the failover that made this server the primary.
     pub config_epoch: u64,
-    /// The id of the dataset that the primary should have.
-    pub dataset: Option<String>,
-    /// The latest restore of the primary. Data from before it must not lead again.
-    pub restore_stamp: Option<String>,
-    /// Former primaries that have not been seen in sync since they were replaced.
-    pub replaced_primaries: Vec<Address>,
-    /// The latest datasets that primaries have had in place of that one. Replicas have to give these up, and no others.
-    pub interim_datasets: Vec<String>,
     /// A host name under which the primary follows a server that is known under another address.
     pub alias: Option<Address>,
     /// The epoch of this sentinel's last vote, and whom it was for. A restart forgets the name.
@@ -42,10 +34,10 @@ pub(crate) struct ReplicaSet {
     pub failover: Option<Failover>,
     /// When a failover was tried last, by this sentinel or by one that it has voted for.
     pub tried_at: Option<Mono>,
-    /// If this sentinel was elected last and found no replica to promote: the replicas for which it tries again at once.
-    pub awaited_candidates: Option<Vec<Address>>,
     /// Until when no failover begins, so that the primary can return with writes that its replicas lack.
     pub primary_awaited_until: Option<Mono>,
+    /// What the log was last told about a replica that only an operator may promote.
+    pub logged_objection: Option<String>,
     /// The link to the primary was replaced in the last tick, before a failover.
     pub has_redialled_primary: bool,
     /// The attempt after which the log was told that the next one has to wait.
@@ -61,6 +53,10 @@ impl ReplicaSet {
         for address in config.replicas {
             servers.entry(address.clone()).or_insert_with(|| Server::new(address, Role::Replica, now));
         }
+        for (address, server) in &mut servers {
+            server.is_stale = config.stale_replicas.contains(address);
+            server.info.keeps_files = !config.servers_without_files.contains(address);
+        }
         ReplicaSet {
             name: config.name,
             settings: config.settings,
@@ -68,10 +64,6 @@ impl ReplicaSet {
             servers,
             opinions: config.sentinels.iter().map(|(id, _)| (id.clone(), Opinion::new(now))).collect(),
             config_epoch: config.config_epoch,
-            dataset: config.dataset,
-            restore_stamp: config.restore_stamp,
-            replaced_primaries: config.replaced_primaries,
-            interim_datasets: Vec::new(),
             alias: None,
             vote_epoch: config.vote_epoch,
             voted_for: None,
@@ -80,8 +72,8 @@ impl ReplicaSet {
             objectively_down_since: None,
             failover: None,
             tried_at: None,
-            awaited_candidates: None,
             primary_awaited_until: None,
+            logged_objection: None,
             has_redialled_primary: false,
             wait_logged_for: None,
             election_timeouts: 0,
@@ -140,21 +132,17 @@ impl ReplicaSet {
         let told = if self.primary == *address { &self.current_primary().address } else { &self.primary };
         let old = told.clone();
         if self.primary().reported == Role::Primary && !self.settings.is_redis_compatible {
-            self.replaced_primaries.push(self.primary.clone());
-            let replaced = self.servers.get_mut(&self.primary).expect("the primary is a known server");
-            replaced.has_outlived_failover = !replaced.is_down();
+            self.primary_mut().is_stale = true;
         }
-        self.replaced_primaries.retain(|replaced| replaced != address);
         self.primary = address.clone();
         let now = core.now;
         self.servers
             .entry(address.clone())
             .or_insert_with(|| Server::new(address.clone(), Role::Primary, now));
-        self.dataset = self.primary().info.dataset.clone();
-        self.restore_stamp = self.primary().info.restore_stamp.clone();
+        self.primary_mut().is_stale = false;
+        self.primary_mut().missed = Nanos::ZERO;
         self.objectively_down_since = None;
         self.failover = None;
-        self.awaited_candidates = None;
         // The failover that this sentinel has voted for is over, so the next one need not wait.
         self.voted_at = None;
         self.tried_at = None;
@@ -162,7 +150,6 @@ impl ReplicaSet {
         for server in self.servers.values_mut() {
             server.reconfiguration = None;
             server.down_since = None;
-            server.seen_before_restart = None;
             server.reported_at = now.mono;
             // INFO tells soon whether each server has the role that it should have.
             server.info_asked_at = None;
@@ -185,9 +172,6 @@ impl ReplicaSet {
         self.servers.clear();
         self.servers.insert(primary.clone(), Server::new(primary, Role::Primary, core.now));
         self.opinions.clear();
-        self.dataset = None;
-        self.restore_stamp = None;
-        self.replaced_primaries.clear();
         self.objectively_down_since = None;
         self.failover = None;
         self.tried_at = None;

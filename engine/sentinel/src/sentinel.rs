@@ -17,7 +17,7 @@ use crate::options::Options;
 use crate::peer::Peers;
 use crate::reconnection::connect_links;
 use crate::replica_set::{ReplicaSet, ReplicaSets};
-use crate::server::Role;
+use crate::server::{Role, Server};
 use crate::users::Users;
 
 /// How often the replica sets are looked at. The random part keeps sentinels from acting at the same moment.
@@ -106,10 +106,7 @@ impl Sentinel {
                 let credentials = &replica_set.settings.credentials;
                 server.resolved = (address.host != peer && !peer.is_empty()).then(|| peer.to_owned());
                 if is_feed {
-                    // The name tells a replica that it will be promoted if its primary loses writes.
-                    let purpose =
-                        if replica_set.settings.is_redis_compatible { "pubsub" } else { "pubsub-squall" };
-                    server.feed.opened(&mut self.core, local, credentials, purpose);
+                    server.feed.opened(&mut self.core, local, credentials, "pubsub");
                     let subscribe = replica_set.settings.command("SUBSCRIBE");
                     server.feed.send(&mut self.core, &[subscribe, CHANNEL], Request::Other);
                 } else {
@@ -262,6 +259,7 @@ impl Sentinel {
         self.forget_unused_peers();
         connect_links(&mut self.core, &mut self.replica_sets, &mut self.peers);
         for replica_set in self.replica_sets.values_mut() {
+            replica_set.name_connections(&mut self.core);
             replica_set.send_requests(&mut self.core);
             replica_set.say_hello(&mut self.core, &mut self.peers);
         }
@@ -423,21 +421,9 @@ impl ReplicaSet {
     fn send_requests(&mut self, core: &mut Core) {
         let now = core.now.mono;
         let ping_period = core.timings.ping_period().min(self.down_after());
-        // Replicas report every second while they may have to change their role.
-        let is_recent = |seen: Mono| core.now.mono.since(seen).0 < 2 * core.timings.info_period().0;
-        let primary = self.primary();
-        // A sentinel that has restarted too knows of the restart only from the report. It learns from later ones which
-        // replicas refuse the primary, and each second until then loses writes.
-        let uptime = Nanos::from_secs(primary.info.uptime_seconds);
-        let reports_restart = primary.info.has_lineage()
-            && primary.info.former_replication_id.is_some()
-            && uptime.0 < 2 * core.timings.info_period().0;
-        let has_restarted = reports_restart || primary.seen_before_restart.is_some_and(is_recent);
-        let is_urgent = self.primary().is_down()
-            || self.failover.is_some()
-            || self.primary_has_other_dataset()
-            || (has_restarted && !self.settings.is_redis_compatible);
-        for (address, server) in &mut self.servers {
+        let info_periods: Vec<Nanos> =
+            self.servers.values().map(|server| self.info_period(core, server)).collect();
+        for (server, info_period) in self.servers.values_mut().zip(info_periods) {
             if !server.commands.is_open() {
                 if self.settings.is_redis_compatible {
                     // Silence counts from the loss of the connection instead of the last reply.
@@ -445,24 +431,6 @@ impl ReplicaSet {
                 }
                 continue;
             }
-            // A replica that has no link will have one soon, or its data gets old.
-            let is_unlinked = server.reported == Role::Replica && !server.info.is_linked;
-            // A former primary that has returned acknowledges writes which are lost. Only a reply to INFO leads to the order
-            // that ends this, so that order must not wait for a whole period.
-            let is_second_primary = server.reported == Role::Primary
-                && *address != self.primary
-                && !self.settings.is_redis_compatible;
-            let is_watched = is_unlinked || is_second_primary || server.has_returned_empty(&self.dataset);
-            let info_period = if is_urgent || is_watched {
-                core.timings.ping_period()
-            } else if *address == self.primary && !self.settings.is_redis_compatible {
-                // Replicas that start together with their primary attach within seconds, and no failover can choose one
-                // that no report has named. So the period grows with the primary's uptime.
-                uptime.max(core.timings.ping_period())
-            } else {
-                core.timings.info_period()
-            };
-            let info_period = info_period.min(core.timings.info_period());
             if server.info_asked_at.is_none_or(|at| now.since(at) >= info_period) {
                 server.info_asked_at = Some(now);
                 server.commands.send(core, &[self.settings.command("INFO")], Request::Info);
@@ -474,12 +442,38 @@ impl ReplicaSet {
         }
     }
 
+    /// How often a server is asked for INFO. That is every second while it may have to change its role.
+    fn info_period(&self, core: &Core, server: &Server) -> Nanos {
+        let (short, usual) = (core.timings.ping_period(), core.timings.info_period());
+        let primary = self.primary();
+        // A replica that has no link will have one soon, or its data gets old.
+        let is_unlinked = server.reported == Role::Replica && !server.info.is_linked;
+        let period = if primary.is_down() || self.failover.is_some() || is_unlinked {
+            short
+        } else if self.settings.is_redis_compatible {
+            usual
+        } else if primary.loading_since.is_some() || primary.info.needs_failover {
+            short
+        } else if server.address == self.primary {
+            // Replicas that start together with their primary attach within seconds, and no failover can choose one
+            // that no report has named. So the period grows with the primary's uptime.
+            Nanos::from_secs(primary.info.uptime_seconds).max(short)
+        } else if server.is_stale || !self.is_in_sync(server) {
+            // This includes a former primary that has returned, whose writes are lost until a report leads to its demotion.
+            short
+        } else {
+            usual
+        };
+        period.min(usual)
+    }
+
     fn server_answered(&mut self, core: &mut Core, address: &Address, value: Value) {
         let now = core.now.mono;
         let Some(server) = self.servers.get_mut(address) else { return };
         server.commands.heard_at = now;
         match server.commands.answered() {
             Some(Request::Ping) => {
+                let since_previous_answer = now.since(server.health.answered_at);
                 server.health.answered(is_alive(&value), now);
                 let is_loading = matches!(&value, Value::Error(text) if text.starts_with("LOADING"));
                 server.loading_since = is_loading.then(|| server.loading_since.unwrap_or(now));
@@ -487,6 +481,9 @@ impl ReplicaSet {
                     // A script that does not end keeps the server from answering anybody.
                     let script = self.settings.command("SCRIPT");
                     server.commands.send(core, &[script, "KILL"], Request::Other);
+                }
+                if *address == self.primary && is_alive(&value) && server.is_serving() {
+                    self.count_missed_time(core, since_previous_answer);
                 }
             }
             Some(Request::Info) => {

@@ -1,7 +1,7 @@
 //! A server of a monitored replica set: its address, its links, and what it has reported.
 
 use squall_base::Address;
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 
 use crate::link::{Health, Link};
 use crate::server_info::ServerInfo;
@@ -43,19 +43,13 @@ pub(crate) struct Server {
     pub info_text: String,
     pub reported: Role,
     pub reported_at: Mono,
-    /// When it last reported that it is a primary.
-    pub led_at: Option<Mono>,
-    /// It was working when a failover replaced it as the primary, and has been neither down nor restarted since.
-    pub has_outlived_failover: bool,
-    /// The last report of its previous process, if it has restarted since the last failover.
-    pub seen_before_restart: Option<Mono>,
     /// When its offset was last seen to change, or its link to the primary was last replaced because it did not.
     pub advanced_at: Mono,
     pub published_at: Option<Mono>,
-    /// When the replica was last known to receive its primary's stream.
-    pub linked_at: Option<Mono>,
-    /// Whether this process has been seen linked. A process counts the seconds without a link from its own start.
-    pub was_linked: bool,
+    /// For how long the primary has served since this replica was last in sync.
+    pub missed: Nanos,
+    /// Its data is much older than the primary's: see `staleness`.
+    pub is_stale: bool,
     pub reconfiguration: Option<Reconfiguration>,
     /// Since when the replica follows another server than the primary.
     pub misdirected_since: Option<Mono>,
@@ -95,13 +89,10 @@ impl Server {
             info_text: String::new(),
             reported: role,
             reported_at: now.mono,
-            led_at: None,
-            has_outlived_failover: false,
-            seen_before_restart: None,
             advanced_at: now.mono,
             published_at: None,
-            linked_at: None,
-            was_linked: false,
+            missed: Nanos::ZERO,
+            is_stale: false,
             reconfiguration: None,
             misdirected_since: None,
             is_hearsay: false,
@@ -117,6 +108,19 @@ impl Server {
 
     pub fn is_down(&self) -> bool {
         self.down_since.is_some()
+    }
+
+    /// Whether it is a primary that takes writes, and has no wish to be replaced.
+    pub fn is_serving(&self) -> bool {
+        self.reported == Role::Primary && self.loading_since.is_none() && !self.info.needs_failover
+    }
+
+    /// Whether it acts as a primary with another dataset than `other`, and has never been promoted.
+    pub fn has_started_empty_beside(&self, other: &Server) -> bool {
+        let datasets = self.info.dataset.as_ref().zip(other.info.dataset.as_ref());
+        self.reported == Role::Primary
+            && self.info.former_replication_id.is_none()
+            && datasets.is_some_and(|(own, theirs)| own != theirs)
     }
 
     /// Whether a server that can be reached has not reported since then.

@@ -2,7 +2,7 @@
 
 use squall_base::Address;
 
-use crate::config::{is_id, is_restore_stamp};
+use crate::config::is_id;
 use crate::server::Role;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,15 +15,11 @@ pub(crate) struct ServerInfo {
     pub former_replication_id: Option<String>,
     /// Only Squall names its dataset. The id changes when a primary restarts without its files.
     pub dataset: Option<String>,
-    /// Names the latest restore in the history of the data: see `restored_primary`.
-    pub restore_stamp: Option<String>,
     pub uptime_seconds: u64,
-    /// It has started without files, and has been a primary ever since. So no sentinel has promoted it.
-    pub has_started_empty: bool,
-    /// It is a primary that has just started without shared settings, and cannot tell whether it has lost them.
-    pub may_lack_settings: bool,
-    /// It is a primary that refuses writes, because it has none of the replicas that `min-replicas-to-write` demands.
-    pub lacks_good_replicas: bool,
+    /// It is a primary that has lost writes in a restart, and would rather be replaced than fetch them.
+    pub needs_failover: bool,
+    /// Whether it has any persistence. Only Squall tells, so other servers count as having some.
+    pub keeps_files: bool,
     /// The epoch of its lineage, which each promotion raises and which a restart keeps. Only Squall has one.
     pub lineage_epoch: Option<u64>,
     /// The conflicts that it reports, in its own words.
@@ -34,21 +30,19 @@ pub(crate) struct ServerInfo {
     pub excluded_replicas: Vec<Address>,
     pub primary: Option<Address>,
     pub is_linked: bool,
-    /// The replica keeps its dataset, because its primary offers another one.
-    pub refuses_dataset: bool,
-    /// The replication id of that primary, if promoting the replica would end the refusal.
-    pub outdated_history: Option<String>,
+    /// The replica keeps its data, because it could not save a copy of what a sync would discard.
+    pub refuses_primary: bool,
+    /// The lineage of the replica's primary has a history that the replica once led.
+    pub follows_successor: bool,
     /// The chain of its primaries leads back to it, under whatever names they know each other.
     pub is_in_circle: bool,
-    /// It would refuse another dataset.
-    pub keeps_dataset: bool,
     /// How long the link to the primary has been down. `None` if it is up, or has never been up.
     pub link_down_seconds: Option<u64>,
     /// How long ago the replica has applied anything of its primary's stream. Only Squall tells.
     pub last_applied_ms: Option<u64>,
     pub priority: u32,
-    /// The priority that it would have, if it reports zero because its data is missing, outdated or not saved yet.
-    pub configured_priority: Option<u32>,
+    /// The priority that it would have, if it reports zero because its data is missing or not saved yet.
+    withheld_priority: Option<u32>,
     /// The replica has never had the data, or has only files that it has given up. Only Squall tells.
     pub lacks_data: bool,
     /// The end of the stream that the server has.
@@ -65,25 +59,22 @@ impl Default for ServerInfo {
             replication_id: String::new(),
             former_replication_id: None,
             dataset: None,
-            restore_stamp: None,
             uptime_seconds: 0,
-            has_started_empty: false,
-            may_lack_settings: false,
-            lacks_good_replicas: false,
+            needs_failover: false,
+            keeps_files: true,
             lineage_epoch: None,
             conflicts: Vec::new(),
             replicas: Vec::new(),
             excluded_replicas: Vec::new(),
             primary: None,
             is_linked: false,
-            refuses_dataset: false,
-            outdated_history: None,
+            refuses_primary: false,
+            follows_successor: false,
             is_in_circle: false,
-            keeps_dataset: false,
             link_down_seconds: None,
             last_applied_ms: None,
             priority: 100,
-            configured_priority: None,
+            withheld_priority: None,
             lacks_data: false,
             offset: 0,
             is_announced: true,
@@ -95,6 +86,11 @@ impl ServerInfo {
     /// Whether the server keeps a lineage, and so judges by itself whether it may follow another one that keeps one.
     pub fn has_lineage(&self) -> bool {
         self.lineage_epoch.is_some()
+    }
+
+    /// The server's `replica-priority`, even if it reports zero for the time being.
+    pub fn configured_priority(&self) -> u32 {
+        self.withheld_priority.unwrap_or(self.priority)
     }
 
     /// Reads the reply. What is missing or malformed keeps its default: releases differ in what they report.
@@ -118,25 +114,22 @@ impl ServerInfo {
                 "master_replid2" => info.former_replication_id = Some(value.to_owned()),
                 "master_replid" => info.replication_id = value.to_owned(),
                 "dataset_id" if is_id(value) => info.dataset = Some(value.to_owned()),
-                "restore_stamp" if is_restore_stamp(value) => info.restore_stamp = Some(value.to_owned()),
                 "uptime_in_seconds" => info.uptime_seconds = value.parse().unwrap_or_default(),
-                "started_empty" => info.has_started_empty = value == "1",
-                "may_lack_shared_settings" => info.may_lack_settings = value == "1",
-                "min_slaves_good_slaves" => info.lacks_good_replicas = value == "0",
+                "needs_failover" => info.needs_failover = value == "1",
+                "keeps_files" => info.keeps_files = value != "0",
                 "master_host" => host = value,
                 "master_port" => port = value,
                 "master_link_status" => info.is_linked = value == "up",
-                "master_dataset_refused" => info.refuses_dataset = value == "1",
-                "master_outdated_replid" => info.outdated_history = Some(value.to_owned()),
+                "master_dataset_refused" => info.refuses_primary = value == "1",
+                "master_is_successor" => info.follows_successor = value == "1",
                 "master_in_circle" => info.is_in_circle = value == "1",
-                "replica_keeps_dataset" => info.keeps_dataset = value == "1",
                 "master_link_down_since_seconds" => info.link_down_seconds = value.parse().ok(),
                 "slave_last_applied_ms_ago" => info.last_applied_ms = value.parse().ok(),
                 "slave_priority" => info.priority = value.parse().unwrap_or(info.priority),
                 "slave_repl_offset" => replica_offset = value.parse().ok(),
                 "master_repl_offset" => info.offset = value.parse().unwrap_or_default(),
                 "replica_announced" => info.is_announced = value != "0",
-                "slave_configured_priority" => info.configured_priority = value.parse().ok(),
+                "slave_configured_priority" => info.withheld_priority = value.parse().ok(),
                 "replica_lacks_data" => info.lacks_data = value == "1",
                 "lineage_epoch" => info.lineage_epoch = value.parse().ok(),
                 _ if is_numbered(name, "slave") => info.replicas.extend(replica(value)),

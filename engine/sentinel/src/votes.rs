@@ -37,7 +37,6 @@ impl ReplicaSet {
             core.changed();
             self.event(core, LogLevel::Warning, "+vote-for-leader", &format!("{candidate} {epoch}"));
             if candidate != core.my_id {
-                self.awaited_candidates = None;
                 // The other one has time to succeed before this sentinel tries.
                 self.tried_at = Some(core.now.mono + core.random_ms(crate::failover::DELAY_MAX_MS));
             }
@@ -67,13 +66,6 @@ impl ReplicaSet {
         self.vote(core, &choice, epoch);
         let winner = self.votes_in(epoch).into_iter().find(|(_, count)| *count >= self.votes_needed());
         winner.map(|(name, _)| name.to_owned())
-    }
-
-    /// Whether nobody can win the epoch any more, even with all votes that are still unknown.
-    pub fn is_vote_split(&self, epoch: u64) -> bool {
-        let votes = self.votes_in(epoch);
-        let unknown = self.opinions.len() + 1 - votes.values().sum::<usize>();
-        votes.values().all(|count| count + unknown < self.votes_needed()) && !votes.is_empty()
     }
 
     /// How many votes each candidate is known to have in an epoch, with that of this sentinel.

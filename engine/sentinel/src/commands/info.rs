@@ -66,6 +66,9 @@ impl Sentinel {
             core.scripts.running(),
             core.scripts.len(),
         );
+        if let Some(reason) = core.write_error() {
+            let _ = write!(text, "sentinel_config_write_error:{reason}\r\n");
+        }
         for (index, replica_set) in self.replica_sets.values().enumerate() {
             let address = replica_set.shown(core, &replica_set.current_primary().address);
             let (replicas, sentinels) = (replica_set.replicas().count(), replica_set.opinions.len() + 1);

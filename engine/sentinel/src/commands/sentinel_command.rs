@@ -38,8 +38,10 @@ impl Sentinel {
             }
             "replicas" | "slaves" => {
                 let replica_set = self.replica_set(words[0])?;
-                call.reply.array(replica_set.replicas().count());
-                for replica in replica_set.replicas() {
+                let announced: Vec<_> =
+                    replica_set.replicas().filter(|replica| replica.info.is_announced).collect();
+                call.reply.array(announced.len());
+                for replica in announced {
                     write_fields(&mut call.reply, &replica_fields(core, replica_set, replica));
                 }
             }
@@ -95,6 +97,9 @@ impl Sentinel {
 
     fn check_quorum(&self, mut call: Call<'_>) -> Outcome {
         let replica_set = self.replica_set(call.words[2])?;
+        if let Some(reason) = self.core.write_error() {
+            return Err(format!("NOQUORUM This Sentinel cannot vote until it can write its file: {reason}"));
+        }
         let usable = 1 + replica_set.opinions.values().filter(|opinion| opinion.down_since.is_none()).count();
         let voters = replica_set.opinions.len() + 1;
         let (has_quorum, has_majority) =
@@ -149,10 +154,10 @@ impl Sentinel {
             Some(_) => return Err("ERR syntax error".to_owned()),
         };
         let replica_set = self.replica_sets.get_mut(call.words[2]).ok_or(NO_REPLICA_SET)?;
-        if replica_set.failover.is_some() && !replica_set.is_failover_futile(&self.core) {
+        if replica_set.failover.is_some() {
             return Err("INPROG Failover already in progress".to_owned());
         }
-        if !replica_set.has_good_replica(&self.core) {
+        if replica_set.best_replica(&self.core).is_none() {
             return Err("NOGOODSLAVE No suitable replica to promote".to_owned());
         }
         if kind == FailoverKind::Coordinated

@@ -11,9 +11,8 @@
 //! sentinel leader-epoch <name> <epoch>                  of the last vote
 //! sentinel known-replica <name> <host> <port>           `known-slave` until 5.0
 //! sentinel known-sentinel <name> <host> <port> <id>
-//! # known-dataset <name> <id>                           a comment, since Redis refuses unknown directives
-//! # known-restore <name> <stamp>
-//! # replaced-primary <name> <host:port>
+//! # stale-replica <name> <host:port>                    a comment, since Redis refuses unknown directives
+//! # keeps-no-files <name> <host:port>                   a server without persistence
 //! ```
 //!
 //! Files that `include` names may hold settings, such as passwords, but nothing that the sentinel rewrites.
@@ -32,13 +31,13 @@ pub(crate) use parse::{is_id, is_replica_set_name};
 pub(crate) use settings::{Globals, SetError, Settings};
 pub(crate) use write::rewritten;
 
-const KNOWN_DATASET: &str = "# known-dataset ";
-const KNOWN_RESTORE: &str = "# known-restore ";
+const STALE_REPLICA: &str = "# stale-replica ";
+const KEEPS_NO_FILES: &str = "# keeps-no-files ";
+/// The form in which 0.5.0 notes a stale former primary.
 const REPLACED_PRIMARY: &str = "# replaced-primary ";
-
-pub(crate) fn is_restore_stamp(text: &str) -> bool {
-    text.len() == 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
-}
+/// The comments that a rewrite replaces. Only files of 0.5.0 have the last three.
+const NOTES: [&str; 5] =
+    [STALE_REPLICA, KEEPS_NO_FILES, REPLACED_PRIMARY, "# known-dataset ", "# known-restore "];
 
 /// A parsed file.
 #[derive(Clone, Debug, Default)]
@@ -60,9 +59,8 @@ pub(crate) struct ReplicaSetConfig {
     pub settings: Settings,
     pub config_epoch: u64,
     pub vote_epoch: u64,
-    pub dataset: Option<String>,
-    pub restore_stamp: Option<String>,
-    pub replaced_primaries: Vec<Address>,
+    pub stale_replicas: Vec<Address>,
+    pub servers_without_files: Vec<Address>,
     pub replicas: Vec<Address>,
     /// Ids and addresses.
     pub sentinels: Vec<(String, Address)>,
@@ -77,9 +75,8 @@ impl ReplicaSetConfig {
             settings: Settings::new(quorum),
             config_epoch: 0,
             vote_epoch: 0,
-            dataset: None,
-            restore_stamp: None,
-            replaced_primaries: Vec::new(),
+            stale_replicas: Vec::new(),
+            servers_without_files: Vec::new(),
             replicas: Vec::new(),
             sentinels: Vec::new(),
         }

@@ -6,8 +6,8 @@ use squall_base::Address;
 use squall_resp::split_line;
 
 use super::{
-    ConfigError, KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY, ReplicaSetConfig, SentinelConfig, SetError,
-    Settings, is_restore_stamp, is_sentinel_line,
+    ConfigError, KEEPS_NO_FILES, REPLACED_PRIMARY, ReplicaSetConfig, STALE_REPLICA, SentinelConfig, SetError,
+    Settings, is_sentinel_line,
 };
 
 /// Returns the names and the texts of the files that the path of an `include` line matches.
@@ -97,29 +97,10 @@ impl SentinelConfig {
             config.included.extend(line.file.map(|_| words[1..].to_vec()));
         }
         let text = String::from_utf8_lossy(text);
-        for (name, id) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_DATASET)?.split_once(' ')) {
-            if let Some(replica_set) =
-                config.replica_sets.iter_mut().find(|replica_set| replica_set.name == name && is_id(id))
-            {
-                replica_set.dataset = Some(id.to_owned());
-            }
-        }
-        for (name, stamp) in text.lines().filter_map(|line| line.strip_prefix(KNOWN_RESTORE)?.split_once(' '))
-        {
-            if let Some(replica_set) =
-                config.replica_sets.iter_mut().find(|replica_set| replica_set.name == name)
-            {
-                replica_set.restore_stamp = is_restore_stamp(stamp).then(|| stamp.to_owned());
-            }
-        }
-        for (name, address) in
-            text.lines().filter_map(|line| line.strip_prefix(REPLACED_PRIMARY)?.split_once(' '))
-        {
-            if let Some(replica_set) =
-                config.replica_sets.iter_mut().find(|replica_set| replica_set.name == name)
-            {
-                replica_set.replaced_primaries.extend(address.parse::<Address>().ok());
-            }
+        for replica_set in &mut config.replica_sets {
+            let noted = |note| noted_addresses(&text, note, &replica_set.name);
+            replica_set.stale_replicas = [noted(STALE_REPLICA), noted(REPLACED_PRIMARY)].concat();
+            replica_set.servers_without_files = noted(KEEPS_NO_FILES);
         }
         (config, errors)
     }
@@ -200,6 +181,12 @@ impl SentinelConfig {
         }
         Ok(())
     }
+}
+
+/// The servers of a replica set that the comments of one kind name.
+fn noted_addresses(text: &str, note: &str, replica_set: &str) -> Vec<Address> {
+    let start = format!("{note}{replica_set} ");
+    text.lines().filter_map(|line| line.strip_prefix(&start)?.parse().ok()).collect()
 }
 
 /// The words of a `sentinel` line, with the directives in lower case.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::parse::words;
-use super::{KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY, is_sentinel_line};
+use super::{KEEPS_NO_FILES, NOTES, STALE_REPLICA, is_sentinel_line};
 use crate::core::Core;
 use crate::peer::Peers;
 use crate::replica_set::ReplicaSets;
@@ -42,10 +42,7 @@ pub(crate) fn rewritten(
     let body = old.strip_suffix(b"\n").unwrap_or(old);
     for line in body.split(|byte| *byte == b'\n').filter(|_| !old.is_empty()) {
         has_heading |= line == HEADING.as_bytes();
-        if [KNOWN_DATASET, KNOWN_RESTORE, REPLACED_PRIMARY]
-            .iter()
-            .any(|note| line.starts_with(note.as_bytes()))
-        {
+        if NOTES.iter().any(|note| line.starts_with(note.as_bytes())) {
             continue;
         }
         if !is_sentinel_line(line) {
@@ -65,18 +62,14 @@ pub(crate) fn rewritten(
         }
         push(&mut out, entry.line.as_bytes());
     }
-    for (name, dataset) in replica_sets
-        .values()
-        .filter_map(|replica_set| Some((&replica_set.name, replica_set.dataset.as_ref()?)))
-    {
-        push(&mut out, format!("{KNOWN_DATASET}{name} {dataset}").as_bytes());
-    }
-    for replica_set in replica_sets.values() {
-        for address in &replica_set.replaced_primaries {
-            push(&mut out, format!("{REPLACED_PRIMARY}{} {address}", replica_set.name).as_bytes());
-        }
-        if let Some(stamp) = &replica_set.restore_stamp {
-            push(&mut out, format!("{KNOWN_RESTORE}{} {stamp}", replica_set.name).as_bytes());
+    for (name, replica_set) in replica_sets {
+        for (address, server) in &replica_set.servers {
+            if server.is_stale {
+                push(&mut out, format!("{STALE_REPLICA}{name} {address}").as_bytes());
+            }
+            if !server.info.keeps_files {
+                push(&mut out, format!("{KEEPS_NO_FILES}{name} {address}").as_bytes());
+            }
         }
     }
     out.into()

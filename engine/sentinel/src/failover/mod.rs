@@ -71,7 +71,7 @@ impl Failover {
 }
 
 impl ReplicaSet {
-    /// Starts a failover if the primary is objectively down, and no other attempt was made recently.
+    /// Starts a failover if the primary is objectively down, there is a candidate, and no other attempt was made recently.
     pub fn start_failover_if_needed(&mut self, core: &mut Core) {
         let has_redialled = std::mem::take(&mut self.has_redialled_primary);
         if !self.is_objectively_down() || self.failover.is_some() {
@@ -81,15 +81,14 @@ impl ReplicaSet {
         if self.awaits_primary(core) {
             return;
         }
-        let is_empty = self.primary_has_lost_its_data(core);
-        let rest = if self.has_awaited_candidate(core) {
-            // The votes for a leader that found no replica are still its own.
-            Nanos::ZERO
-        } else if is_empty {
-            // Each moment with an empty primary loses writes.
-            self.election_timeout(core)
-        } else {
-            Nanos(2 * self.failover_timeout().0)
+        // A leader without a candidate would only keep the votes from a sentinel that knows one.
+        if !self.settings.is_redis_compatible && !self.has_candidate(core) {
+            return self.explain_missing_candidate(core);
+        }
+        let rest = match self.primary_asks_for_failover() {
+            // An empty primary keeps a replica of Redis from syncing only for a minute.
+            true => self.election_timeout(core),
+            false => Nanos(2 * self.failover_timeout().0),
         };
         if let Some(tried) = self.tried_at
             && core.now.mono.since(tried) < rest
@@ -146,7 +145,7 @@ impl ReplicaSet {
 
     /// For how long the best replica's link had been silent when the primary was heard last, if it had stalled.
     fn time_missed_by_best_replica(&self, core: &Core) -> Option<Nanos> {
-        let replica = &self.servers[&self.best_replica(core, true)?];
+        let replica = &self.servers[&self.best_candidate(core)?];
         let heard_at = self.primary().health.available_at;
         let reported_at = replica.info_at.filter(|at| *at >= heard_at)?;
         let age = Nanos::from_millis(replica.info.last_applied_ms?);
@@ -159,7 +158,6 @@ impl ReplicaSet {
         core.epoch = core.epoch.saturating_add(1);
         core.changed();
         let since = core.now.mono;
-        self.awaited_candidates = None;
         self.failover = Some(Failover { epoch: core.epoch, kind, step: Step::Electing, since });
         self.tried_at = Some(since + core.random_ms(DELAY_MAX_MS));
         for opinion in self.opinions.values_mut() {
@@ -207,20 +205,16 @@ impl ReplicaSet {
             return self.enter(core, Step::Selecting);
         }
         let timeout = self.election_timeout(core);
-        // Each moment with a primary that has lost data loses writes, so nobody waits for an election that cannot be won.
-        let is_urgent = self.primary_has_lost_its_data(core);
-        if is_urgent && self.is_vote_split(failover.epoch) {
-            // The pause of one timeout counts from `tried_at`. Only the random delay is left of it.
-            let next_attempt = core.now.mono + core.random_ms(DELAY_MAX_MS);
-            self.tried_at = Some(Mono(next_attempt.0.saturating_sub(timeout.0)));
-        } else if core.now.mono.since(failover.since) <= timeout {
+        if core.now.mono.since(failover.since) <= timeout {
             return;
-        } else if !self.settings.is_redis_compatible {
+        }
+        if !self.settings.is_redis_compatible {
             self.election_timeouts += 1;
             // Sentinels that start within the time that a vote takes would split the votes again.
             self.tried_at = self.tried_at.map(|tried| tried + core.random_ms(timeout.as_millis()));
         }
-        if is_urgent && self.voted_for.as_ref() == Some(&core.my_id) {
+        // This sentinel is not at work, so its vote for itself need not keep it from voting for another.
+        if self.voted_for.as_ref() == Some(&core.my_id) {
             self.voted_at = None;
         }
         self.event_of_primary(core, LogLevel::Warning, "-failover-abort-not-elected", "");
@@ -239,11 +233,13 @@ impl ReplicaSet {
         if !is_late && self.replicas().any(|replica| replica.owes_report(failover.since)) {
             return;
         }
-        let Some(replica) = self.best_replica(core, failover.kind == FailoverKind::Automatic) else {
+        let best = match failover.kind {
+            FailoverKind::Automatic => self.best_candidate(core),
+            FailoverKind::Forced | FailoverKind::Coordinated => self.best_replica(core),
+        };
+        let Some(replica) = best else {
             self.event_of_primary(core, LogLevel::Warning, "-failover-abort-no-good-slave", "");
             self.explain_missing_candidate(core);
-            self.awaited_candidates =
-                (!self.settings.is_redis_compatible).then(|| self.recent_replicas(core));
             self.failover = None;
             return;
         };
@@ -262,6 +258,7 @@ impl ReplicaSet {
             let words = ["FAILOVER", "TO", &target.host, &port, "TIMEOUT", &timeout];
             self.order_primary(core, &words, Request::PlannedFailover);
             self.event_of_server(core, LogLevel::Notice, "+failover-state-wait-promotion", &replica, "");
+            self.servers.get_mut(&replica).expect("it was selected").info_asked_at = None;
             return self.enter(core, Step::PlannedFailover(replica));
         }
         self.event_of_server(core, LogLevel::Notice, "+failover-state-send-slaveof-noone", &replica, "");
@@ -326,11 +323,6 @@ impl ReplicaSet {
         let (epoch, is_coordinated) = (failover.epoch, failover.kind == FailoverKind::Coordinated);
         self.config_epoch = epoch;
         core.changed();
-        // An operator may have chosen a replica with another dataset.
-        if self.servers[replica].has_other_data_than(self.primary()) {
-            self.dataset.clone_from(&self.servers[replica].info.dataset);
-            self.give_up_dataset_of(&self.primary.clone());
-        }
         self.event_of_server(core, LogLevel::Warning, "+promoted-slave", replica, "");
         core.crash_if_wanted(Crash::AfterPromotion);
         self.event_of_primary(core, LogLevel::Warning, "+failover-state-reconf-slaves", "");
@@ -339,9 +331,6 @@ impl ReplicaSet {
         // The other sentinels are told at once, and the old primary is, if it can still be reached.
         self.servers.values_mut().for_each(|server| server.published_at = None);
         self.opinions.values_mut().for_each(|opinion| opinion.published_at = None);
-        // A primary that has lost data in a restart counts as down, and takes writes all the same.
-        let answers = !self.primary().is_down()
-            || (self.primary_has_just_started() && !self.is_silent(core, &self.primary));
         if is_coordinated {
             // Redis and Valkey would otherwise restart in their former roles.
             self.order_primary(core, &["CONFIG", "REWRITE"], Request::Other);
@@ -355,7 +344,7 @@ impl ReplicaSet {
             // The old primary is a replica already. Its clients have to ask where the new one is.
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "normal"], Request::Other);
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "pubsub"], Request::Other);
-        } else if answers && !self.settings.is_redis_compatible {
+        } else if !self.is_silent(core, &self.primary) && !self.settings.is_redis_compatible {
             let old = self.primary.clone();
             self.order_role(core, &old, Some(replica));
         }
@@ -408,23 +397,6 @@ impl ReplicaSet {
         server.reconfiguration = Some(Reconfiguration { stage: Stage::Sent, since: core.now.mono });
         self.order_role(core, replica, Some(promoted));
         self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
-    }
-
-    /// Whether this sentinel is trying an automatic failover that will find no replica. It repeats such attempts for as long
-    /// as it reports the conflict, so they must not stand in the way of the command that it names.
-    pub fn is_failover_futile(&self, core: &Core) -> bool {
-        let has_yet_to_select = |failover: &Failover| {
-            failover.kind == FailoverKind::Automatic
-                && matches!(failover.step, Step::Electing | Step::Selecting)
-        };
-        self.failover.as_ref().is_some_and(has_yet_to_select)
-            && !self.has_candidate(core)
-            && !self.settings.is_redis_compatible
-    }
-
-    /// Whether one of its replicas may be promoted, before a failover that an operator orders.
-    pub fn has_good_replica(&self, core: &Core) -> bool {
-        self.best_replica(core, false).is_some()
     }
 
     /// Orders a server to become a primary, or a replica of another one. Its clients are disconnected, so that they

@@ -5,14 +5,8 @@ use squall_clock::Nanos;
 use crate::world::World;
 
 /// What a replica of Squall reports before its first sync.
-const EMPTY_REPLICA: &str = "slave_priority:0\r\nslave_configured_priority:100\r\nreplica_lacks_data:1\r\n";
-
-/// Gives a server the dataset with this one-letter name.
-fn hold(world: &mut World, host: &str, dataset: &str) {
-    let server = world.servers.get_mut(host).expect("it exists");
-    server.history = dataset.to_owned();
-    server.extra_info = format!("dataset_id:{}\r\nreplica_keeps_dataset:1\r\n", dataset.repeat(40));
-}
+pub const EMPTY_REPLICA: &str =
+    "slave_priority:0\r\nslave_configured_priority:100\r\nreplica_lacks_data:1\r\n";
 
 #[test]
 fn a_replica_replaces_a_failed_primary() {
@@ -119,56 +113,6 @@ fn a_cut_off_sentinel_learns_the_new_primary_later() {
 }
 
 #[test]
-fn a_replica_that_had_lost_the_stream_is_not_promoted() {
-    let mut world = World::new(3, 1);
-    world.run_for(15);
-    world.kill_server("10.0.0.2");
-    // The primary goes on without it for longer than `down-after-milliseconds`.
-    world.run_for(30);
-    world.kill_server("10.0.0.1");
-    world.run_for(1);
-    world.restart_server("10.0.0.2");
-    world.run_for(60);
-    assert!(world.servers["10.0.0.2"].orders.is_empty(), "{}", world.log.join("\n"));
-    assert!(world.log.iter().any(|line| line.contains("is not promoted")), "{}", world.log.join("\n"));
-}
-
-/// The primary and one replica return empty, and the primary fails again. The only copy stays away.
-#[test]
-fn an_empty_replica_is_promoted_only_after_the_last_copy_has_had_its_time() {
-    let (mut world, [primary, empty, late]) = (World::new(3, 2), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
-    [primary, empty, late].into_iter().for_each(|host| hold(&mut world, host, "a"));
-    world.run_for(15);
-    [primary, empty, late].into_iter().for_each(|host| world.kill_server(host));
-    for host in [primary, empty] {
-        world.restart_server(host);
-        hold(&mut world, host, "b");
-    }
-    world.run_for(8);
-    world.kill_server(primary);
-    world.run_for(60);
-    assert_eq!(world.primaries(), [primary; 3], "the last copy may still return");
-    world.run_while(60, |world| world.primaries() != [empty; 3]);
-}
-
-#[test]
-fn a_replica_that_left_long_before_its_primary_returned_empty_is_not_awaited() {
-    let (mut world, [primary, replica, retired]) = (World::new(3, 2), ["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
-    [primary, replica, retired].into_iter().for_each(|host| hold(&mut world, host, "a"));
-    world.run_for(15);
-    world.kill_server(retired);
-    world.run_for(40);
-    for host in [primary, replica] {
-        world.kill_server(host);
-        world.restart_server(host);
-        hold(&mut world, host, "b");
-    }
-    world.run_for(12);
-    world.kill_server(primary);
-    world.run_while(10, |world| world.primaries() != [replica; 3]);
-}
-
-#[test]
 fn only_an_operator_promotes_an_empty_replica_and_only_in_place_of_a_failed_primary() {
     let mut world = World::new(3, 1);
     world.servers.get_mut("10.0.0.2").expect("it exists").extra_info = EMPTY_REPLICA.to_owned();
@@ -181,18 +125,6 @@ fn only_an_operator_promotes_an_empty_replica_and_only_in_place_of_a_failed_prim
     assert!(world.log.iter().any(|line| line.contains("it has no copy of the data. 'SENTINEL FAILOVER")));
     world.command(0, "SENTINEL FAILOVER mymaster");
     world.run_while(5, |world| world.primaries() != ["10.0.0.2"; 3]);
-}
-
-#[test]
-fn an_attempt_without_a_candidate_gives_way_to_a_forced_failover() {
-    let mut world = World::new(1, 1);
-    world.servers.get_mut("10.0.0.2").expect("it exists").extra_info = EMPTY_REPLICA.to_owned();
-    world.run_for(15);
-    world.kill_server("10.0.0.1");
-    let attempts = |world: &World| world.log.iter().filter(|line| line.contains("+try-failover")).count();
-    world.run_while(60, |world| attempts(world) < 2);
-    world.command(0, "SENTINEL FAILOVER mymaster");
-    world.run_while(5, |world| world.primaries() != ["10.0.0.2"]);
 }
 
 #[test]
@@ -260,33 +192,23 @@ fn two_forced_failovers_end_in_one_configuration() {
 }
 
 #[test]
-fn only_a_replica_with_the_restored_data_replaces_a_restored_primary() {
-    let mut world = World::new(3, 1);
-    world.run_for(15);
-    let primary = world.servers.get_mut("10.0.0.1").expect("it exists");
-    primary.history = "second6b49d200".to_owned();
-    primary.extra_info = "restore_stamp:6b49d200\r\n".to_owned();
-    world.run_for(11);
-    world.kill_server("10.0.0.1");
-    for index in 0..3 {
-        world.kill(index);
-        world.start(index);
-    }
-    world.run_for(60);
-    assert_eq!(world.primaries(), ["10.0.0.1"; 3]);
-    assert!(world.log.iter().any(|line| line.contains("from before the primary's restore")));
-    // Like Redis, this replica reports no stamp of its own.
-    world.servers.get_mut("10.0.0.2").expect("it exists").history = "second6b49d200".to_owned();
-    world.run_while(90, |world| world.primaries() != ["10.0.0.2"; 3]);
-}
-
-#[test]
 fn both_servers_rewrite_their_configuration_after_a_coordinated_failover() {
     let mut world = World::new(3, 1);
     world.run_for(15);
     world.command(0, "SENTINEL FAILOVER mymaster COORDINATED");
     world.run_while(20, |world| world.primaries() != ["10.0.0.2"; 3]);
     assert!(world.servers.values().all(|server| server.has_rewritten_config));
+}
+
+#[test]
+fn a_coordinated_failover_disconnects_the_writers_within_half_a_second() {
+    let mut world = World::new(3, 1);
+    world.run_for(15);
+    world.command(0, "SENTINEL FAILOVER mymaster COORDINATED");
+    world.run_while(5, |world| world.servers["10.0.0.1"].primary.is_none());
+    let swapped = world.now.mono;
+    world.run_while(5, |world| !world.servers["10.0.0.1"].has_disconnected_clients);
+    assert!(world.now.mono.since(swapped) < Nanos::from_millis(500));
 }
 
 #[test]
@@ -309,26 +231,6 @@ fn a_former_primary_does_not_replace_its_successor_before_it_has_followed_it() {
         world.run_for(60);
         world.kill_server("10.0.0.2");
         world.run_while(60, |world| world.primaries() != ["10.0.0.1"; 3]);
-    }
-}
-
-#[test]
-fn a_former_primary_that_has_gone_on_leading_is_promoted_again_only_if_it_takes_writes() {
-    for good_replicas in [0, 1] {
-        let mut world = World::new(3, 1);
-        let former = world.servers.get_mut("10.0.0.1").expect("it exists");
-        former.extra_info = format!("min_slaves_good_slaves:{good_replicas}\r\n");
-        world.run_for(15);
-        // No sentinel reaches both servers, so none makes the former primary a replica.
-        world.cut("10.0.1.1", "10.0.0.2");
-        world.cut("10.0.1.2", "10.0.0.1");
-        world.cut("10.0.1.3", "10.0.0.1");
-        world.run_while(60, |world| world.primaries() != ["10.0.0.2"; 3]);
-        world.kill_server("10.0.0.2");
-        // The first sentinel has to win an election, which takes several attempts.
-        world.run_for(600);
-        let has_promoted_again = world.log.iter().any(|line| line.contains("+promoted-slave slave 10.0.0.1"));
-        assert_eq!(has_promoted_again, good_replicas > 0, "{}", world.log.join("\n"));
     }
 }
 
@@ -390,32 +292,8 @@ fn a_primary_that_restarts_as_the_replica_of_its_dead_predecessor_leads_again() 
     world.run_while(30, |world| world.servers["10.0.0.2"].primary.is_some());
 }
 
-/// Both servers are down, and the replica returns first. Returns whether it is promoted within a few seconds.
-fn is_returning_replica_promoted_at_once(seconds_down_before: u64, bytes_behind: u64) -> bool {
-    let mut world = World::new(3, 1);
-    world.servers.get_mut("10.0.0.1").expect("it exists").offset += bytes_behind;
-    world.run_for(15);
-    world.kill_server("10.0.0.2");
-    world.run_for(seconds_down_before);
-    world.kill_server("10.0.0.1");
-    world.run_while(20, |world| !world.log.iter().any(|line| line.contains("abort-no-good-slave")));
-    world.restart_server("10.0.0.2");
-    world.run_for(5);
-    let is_promoted = !world.servers["10.0.0.2"].orders.is_empty();
-    // If the primary stays away, the replica is promoted in any case.
-    world.run_while(120, |world| world.primaries() != ["10.0.0.2"; 3]);
-    is_promoted
-}
-
 #[test]
-fn the_primary_gets_time_to_return_if_the_only_candidate_has_missed_writes() {
-    assert!(is_returning_replica_promoted_at_once(0, 0));
-    assert!(!is_returning_replica_promoted_at_once(6, 0));
-    assert!(!is_returning_replica_promoted_at_once(0, 50));
-}
-
-#[test]
-fn a_forced_failover_takes_no_working_primary_back_to_outdated_data() {
+fn a_forced_failover_replaces_no_working_primary_with_a_replica_that_refuses_it() {
     let mut world = World::new(3, 1);
     let replica = world.servers.get_mut("10.0.0.2").expect("it exists");
     replica.extra_info = "master_dataset_refused:1\r\nslave_configured_priority:100\r\n".to_owned();

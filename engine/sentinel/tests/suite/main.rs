@@ -1,7 +1,9 @@
 //! Three sentinels and their servers in memory.
 
+mod candidates;
 mod configuration;
 mod failovers;
+mod reports;
 mod users;
 mod votes;
 mod world;

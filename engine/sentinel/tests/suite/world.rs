@@ -37,6 +37,12 @@ pub struct Server {
     pub has_rewritten_config: bool,
     pub has_disconnected_clients: bool,
     subscribers: BTreeSet<u64>,
+    /// The last name of a connection for commands, by the beginning of the sentinel's id.
+    pub names: BTreeMap<String, String>,
+    /// Whether it answers a PING with LOADING.
+    pub is_loading: bool,
+    /// Whether it has no link, although its primary runs.
+    pub is_unlinked: bool,
     /// The replication id. A replica takes it from its primary.
     pub history: String,
     /// Further lines of INFO. They come last, and so override the usual ones.
@@ -94,6 +100,9 @@ impl World {
                     has_rewritten_config: false,
                     has_disconnected_clients: false,
                     subscribers: BTreeSet::new(),
+                    names: BTreeMap::new(),
+                    is_loading: false,
+                    is_unlinked: false,
                     history: "first".to_owned(),
                     extra_info: String::new(),
                 },
@@ -127,6 +136,32 @@ impl World {
         let client = machine.accepted("127.0.0.1:1", "127.0.0.1:26379", now);
         machine.data(client, &mut format!("{line}\r\n").as_bytes().into(), now);
         self.perform(index);
+    }
+
+    /// The reply to a command of a client.
+    pub fn ask(&mut self, index: usize, line: &str) -> String {
+        let (now, machine) = (self.now, self.machine(index));
+        let client = machine.accepted("127.0.0.1:1", "127.0.0.1:26379", now);
+        machine.data(client, &mut format!("{line}\r\n").as_bytes().into(), now);
+        match machine.poll_effect() {
+            Some(Effect::Send { data, .. }) => String::from_utf8_lossy(&data).into_owned(),
+            other => panic!("{line} has led to {other:?}"),
+        }
+    }
+
+    pub fn server(&mut self, host: &str) -> &mut Server {
+        self.servers.get_mut(host).expect("it exists")
+    }
+
+    pub fn has_logged(&self, text: &str) -> bool {
+        self.log.iter().any(|line| line.contains(text))
+    }
+
+    pub fn restart_sentinels(&mut self) {
+        for index in 0..self.sentinels.len() {
+            self.kill(index);
+            self.start(index);
+        }
     }
 
     /// Ends a sentinel as a crash does: what is not on its disk is lost.
@@ -365,6 +400,7 @@ impl World {
             return Bytes::new();
         }
         match words[0].as_str() {
+            "PING" if server.is_loading => Bytes::from_static(b"-LOADING\r\n"),
             "PING" => Bytes::from_static(b"+PONG\r\n"),
             "INFO" => {
                 let text = self.info(host);
@@ -390,6 +426,11 @@ impl World {
             "CLIENT" if words[1..] == ["KILL", "TYPE", "normal"] => {
                 server.has_disconnected_clients = true;
                 Bytes::from_static(b"+QUEUED\r\n")
+            }
+            "CLIENT" if words[1] == "SETNAME" && words[2].contains("-cmd") => {
+                let (id, purpose) = words[2]["sentinel-".len()..].split_once('-').expect("it has a purpose");
+                server.names.insert(id.to_owned(), purpose.to_owned());
+                Bytes::from_static(b"+OK\r\n")
             }
             "FAILOVER" if words[1] == "TO" => {
                 server.primary = Some(words[2].clone());
@@ -421,7 +462,7 @@ impl World {
             Some(primary) => {
                 let is_up = self.servers.get(primary).is_some_and(|server| server.is_running);
                 let status = match server.unlinked_since.map(|since| self.now.mono.since(since).as_secs()) {
-                    _ if is_up => "up".to_owned(),
+                    _ if is_up && !server.is_unlinked => "up".to_owned(),
                     None => "down\r\nmaster_link_down_since_seconds:-1".to_owned(),
                     Some(seconds) => format!("down\r\nmaster_link_down_since_seconds:{seconds}"),
                 };

@@ -341,6 +341,13 @@ impl Page {
     }
 
     fn sentinel(&mut self, info: Info<'_>) {
+        let write_error = info.get("sentinel_config_write_error");
+        if !write_error.is_empty() {
+            self.fault(format!(
+                "this sentinel cannot vote for a failover until it can write its file {}: {write_error}",
+                info.get("config_file")
+            ));
+        }
         for primary in info.numbered("master") {
             let [name, status, address, replicas, sentinels] =
                 ["name", "status", "address", "slaves", "sentinels"].map(|name| part_of(primary, name));
@@ -659,6 +666,7 @@ last backup    2026-12-20 12:00:00, 63 min ago
             ("loading:0", "site_takes_writes:0", "refused by this site"),
             ("loading:0", "site_peer0:name=fra,state=away", "the site fra is not connected"),
             ("loading:0", "redis_mode:sentinel\r\nmaster0:name=m,status=sdown", "the primary of m is down"),
+            ("loading:0", "redis_mode:sentinel\r\nsentinel_config_write_error:disk full", "cannot vote"),
             ("loading:0", "decisions_unsaved:1", "a restart would undo it"),
             ("loading:0", "aof_disk_hang_seconds:45", "has not answered for 45 s"),
             ("loading:0", "squall_health:limited\r\nsquall_health_cause:writes wait", "writes wait"),
