@@ -18,12 +18,14 @@ use crate::link::Request;
 use crate::replica_set::ReplicaSet;
 use crate::server::{Reconfiguration, Role, Server, Stage};
 
+/// The most time that a primary gets to return, beyond `down-after-milliseconds`, if its best replica has missed writes.
+const PRIMARY_WAIT_MAX: Nanos = Nanos::from_secs(10);
+/// The time that a report or a message may take on a working link.
+const LINK_DELAY_MAX: Nanos = Nanos::from_millis(500);
 /// Sentinels begin after a random delay, so that one of them gets all votes.
 pub(crate) const DELAY_MAX_MS: u64 = 1_000;
 /// How long a forced failover waits for its replica to catch up. If the replica cannot, the writes of this time are lost too.
 const CATCH_UP_MAX: Nanos = Nanos::from_secs(2);
-/// The most time that a primary gets to return, beyond `down-after-milliseconds`, if its best replica has missed writes.
-const PRIMARY_WAIT_MAX: Nanos = Nanos::from_secs(10);
 /// A replica that is behind, and receives nothing for this long, has a link that has stalled.
 const STALL_TIME: Nanos = Nanos::from_millis(500);
 
@@ -132,7 +134,7 @@ impl ReplicaSet {
         let down_since = self.primary().down_since.unwrap_or(now);
         let will_tell =
             |replica: &Server| replica.info.last_applied_ms.is_some() && replica.owes_report(down_since);
-        if now.since(down_since) < STALL_TIME && self.replicas().any(will_tell) {
+        if now.since(down_since) < LINK_DELAY_MAX && self.replicas().any(will_tell) {
             return true;
         }
         let Some(missed) = self.time_missed_by_best_replica(core) else { return false };
@@ -151,7 +153,7 @@ impl ReplicaSet {
         let age = Nanos::from_millis(replica.info.last_applied_ms?);
         let missed = heard_at.since(Mono(reported_at.0.saturating_sub(age.0)));
         // Even without writes, a working link carries the messages that this sentinel publishes at the primary.
-        (missed > core.timings.publish_period() + STALL_TIME).then_some(missed)
+        (missed > core.timings.publish_period() + LINK_DELAY_MAX).then_some(missed)
     }
 
     pub fn start_failover(&mut self, core: &mut Core, kind: FailoverKind) {

@@ -87,6 +87,27 @@ fn another_sentinel_finishes_what_the_leader_has_begun() {
 }
 
 #[test]
+fn a_primary_may_return_for_as_long_as_its_replica_had_been_without_the_stream() {
+    for (stalled_ms, has_primary_returned, expected) in
+        [(0, true, "10.0.0.2"), (12_000, true, "10.0.0.1"), (12_000, false, "10.0.0.2")]
+    {
+        let mut world = World::new(3, 1);
+        let replica = world.servers.get_mut("10.0.0.2").expect("it exists");
+        // This world's servers always report the same age, which therefore includes the first seconds of the outage.
+        replica.extra_info = format!("slave_last_applied_ms_ago:{stalled_ms}\r\n");
+        world.run_for(15);
+        world.kill_server("10.0.0.1");
+        world.run_while(20, |world| !world.log.iter().any(|line| line.contains("+odown")));
+        world.run_for(2);
+        if has_primary_returned {
+            world.restart_server("10.0.0.1");
+        }
+        world.run_for(12);
+        assert_eq!(world.primaries(), [expected; 3], "{}", world.log.join("\n"));
+    }
+}
+
+#[test]
 fn a_minority_promotes_nothing() {
     let mut world = World::new(3, 1);
     world.run_for(15);
@@ -140,6 +161,21 @@ fn the_advice_prefers_a_copy_with_priority_zero_to_an_empty_replica() {
     assert!(world.log.iter().any(|line| line.contains(advice)), "{}", world.log.join("\n"));
     world.servers.get_mut("10.0.0.3").expect("it exists").extra_info.clear();
     world.run_while(5, |world| world.primaries() != ["10.0.0.3"; 3]);
+}
+
+#[test]
+fn a_forced_failover_first_lets_its_replica_catch_up() {
+    // The command meets the sentinel at different points between two reports.
+    for seconds in 2..=15 {
+        let mut world = World::new(3, 1);
+        world.run_for(seconds);
+        world.servers.get_mut("10.0.0.1").expect("it exists").offset = 200;
+        world.command(0, "SENTINEL FAILOVER mymaster");
+        world.run_for(1);
+        assert!(world.servers["10.0.0.2"].orders.is_empty(), "{}", world.log.join("\n"));
+        // The operator's order is carried out even if the replica stays behind.
+        world.run_while(5, |world| world.primaries() != ["10.0.0.2"; 3]);
+    }
 }
 
 #[test]
@@ -253,27 +289,6 @@ fn a_primary_that_answers_on_a_new_connection_is_not_replaced() {
 }
 
 #[test]
-fn a_primary_may_return_for_as_long_as_its_replica_had_been_without_the_stream() {
-    for (stalled_ms, has_primary_returned, expected) in
-        [(0, true, "10.0.0.2"), (12_000, true, "10.0.0.1"), (12_000, false, "10.0.0.2")]
-    {
-        let mut world = World::new(3, 1);
-        let replica = world.servers.get_mut("10.0.0.2").expect("it exists");
-        // This world's servers always report the same age, which therefore includes the first seconds of the outage.
-        replica.extra_info = format!("slave_last_applied_ms_ago:{stalled_ms}\r\n");
-        world.run_for(15);
-        world.kill_server("10.0.0.1");
-        world.run_while(20, |world| !world.log.iter().any(|line| line.contains("+odown")));
-        world.run_for(2);
-        if has_primary_returned {
-            world.restart_server("10.0.0.1");
-        }
-        world.run_for(12);
-        assert_eq!(world.primaries(), [expected; 3], "{}", world.log.join("\n"));
-    }
-}
-
-#[test]
 fn a_replica_that_follows_an_unknown_name_is_redirected_unless_the_primary_lists_it() {
     let mut world = World::new(3, 2);
     world.run_for(15);
@@ -311,21 +326,6 @@ fn a_replica_that_falls_silent_during_a_failover_is_passed_over() {
     world.cut("10.0.1.1", "10.0.0.3");
     world.command(0, "SENTINEL FAILOVER mymaster");
     world.run_while(15, |world| world.primaries() != ["10.0.0.2"; 3]);
-}
-
-#[test]
-fn a_forced_failover_first_lets_its_replica_catch_up() {
-    // The command meets the sentinel at different points between two reports.
-    for seconds in 2..=15 {
-        let mut world = World::new(3, 1);
-        world.run_for(seconds);
-        world.servers.get_mut("10.0.0.1").expect("it exists").offset = 200;
-        world.command(0, "SENTINEL FAILOVER mymaster");
-        world.run_for(1);
-        assert!(world.servers["10.0.0.2"].orders.is_empty(), "{}", world.log.join("\n"));
-        // The operator's order is carried out even if the replica stays behind.
-        world.run_while(5, |world| world.primaries() != ["10.0.0.2"; 3]);
-    }
 }
 
 /// Returns the seconds for which a former primary goes on as a second one, if it restarts with this epoch just after its failover.
