@@ -32,28 +32,6 @@ fn reconnect_period(core: &Core) -> Nanos {
 }
 
 impl ReplicaSet {
-    /// Replaces the link to a silent primary, and returns whether it has done so. A failover waits one tick for the answer on
-    /// the new link. Otherwise:
-    ///
-    /// 1. A partition cuts the primary off from the sentinels and its replicas, while its clients go on writing.
-    /// 2. The partition ends. The links between the sentinels happen to recover first, and they agree that the primary is down.
-    /// 3. They replace a primary that they could reach, and the writes of the whole partition are lost.
-    pub(crate) fn redial_primary(&mut self, core: &mut Core) -> bool {
-        if self.settings.is_redis_compatible || !self.is_silent(core, &self.primary) {
-            return false;
-        }
-        let address = self.primary.clone();
-        let owner =
-            LinkOwner::Server { replica_set: self.name.clone(), address: address.clone(), is_feed: false };
-        // A forwarder accepts the connection for a server that is gone, so only an answer may end the silence.
-        let health = &mut self.primary_mut().health;
-        health.unanswered_since.get_or_insert(health.available_at);
-        let link = &mut self.primary_mut().commands;
-        link.close(core);
-        link.connect(core, &address, owner);
-        true
-    }
-
     fn connect_links(&mut self, core: &mut Core) {
         let timeout = Nanos(self.down_after().0 / 2);
         let usual_age = self.link_age_min(core);

@@ -38,8 +38,6 @@ pub(crate) struct ReplicaSet {
     pub primary_awaited_until: Option<Mono>,
     /// What the log was last told about a replica that only an operator may promote.
     pub logged_objection: Option<String>,
-    /// The link to the primary was replaced in the last tick, before a failover.
-    pub has_redialled_primary: bool,
     /// The attempt after which the log was told that the next one has to wait.
     pub wait_logged_for: Option<Mono>,
     /// Elections of this sentinel that have timed out since the primary was last up.
@@ -74,7 +72,6 @@ impl ReplicaSet {
             tried_at: None,
             primary_awaited_until: None,
             logged_objection: None,
-            has_redialled_primary: false,
             wait_logged_for: None,
             election_timeouts: 0,
         }

@@ -113,10 +113,6 @@ impl Sentinel {
                     server.commands.opened(&mut self.core, local, credentials, "cmd");
                     server.info_asked_at = None;
                     server.health.pinged_at = None;
-                    // The failover begins in the next tick, unless the primary has answered by then.
-                    if replica_set.has_redialled_primary {
-                        replica_set.send_requests(&mut self.core);
-                    }
                 }
             }
             Some(LinkOwner::Peer(id)) => {
@@ -165,13 +161,6 @@ impl Sentinel {
         match self.core.links.remove(&connection) {
             Some(LinkOwner::Server { replica_set, address, is_feed }) => {
                 let replica_set = self.replica_sets.get_mut(&replica_set);
-                let is_redialled = |replica_set: &&mut ReplicaSet| {
-                    replica_set.has_redialled_primary && replica_set.primary == address
-                };
-                // The primary has refused the new connection, so the failover need not wait for the next tick.
-                if !is_feed && replica_set.as_ref().is_some_and(is_redialled) {
-                    self.next_tick = now.mono;
-                }
                 if let Some(server) =
                     replica_set.and_then(|replica_set| replica_set.servers.get_mut(&address))
                 {

@@ -75,7 +75,6 @@ impl Failover {
 impl ReplicaSet {
     /// Starts a failover if the primary is objectively down, there is a candidate, and no other attempt was made recently.
     pub fn start_failover_if_needed(&mut self, core: &mut Core) {
-        let has_redialled = std::mem::take(&mut self.has_redialled_primary);
         if !self.is_objectively_down() || self.failover.is_some() {
             self.primary_awaited_until = None;
             return;
@@ -102,10 +101,6 @@ impl ReplicaSet {
                     format!("Next failover delay: I will not start a failover for {seconds} seconds");
                 core.log(LogLevel::Warning, message);
             }
-            return;
-        }
-        if !has_redialled && self.redial_primary(core) {
-            self.has_redialled_primary = true;
             return;
         }
         self.start_failover(core, FailoverKind::Automatic);

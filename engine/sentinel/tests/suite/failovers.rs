@@ -270,24 +270,6 @@ fn a_former_primary_does_not_replace_its_successor_before_it_has_followed_it() {
     }
 }
 
-/// The links of this world lose what is sent during a cut, so they stay silent like those of TCP between two retransmissions.
-#[test]
-fn a_primary_that_answers_on_a_new_connection_is_not_replaced() {
-    let mut world = World::new(3, 1);
-    world.run_for(15);
-    let sentinels = ["10.0.1.1", "10.0.1.2", "10.0.1.3"];
-    for sentinel in sentinels {
-        world.cut(sentinel, "10.0.0.1");
-    }
-    // The cut ends just after two sentinels have begun to take the primary for down, and before they have agreed on it.
-    let suspicions = |world: &World| world.log.iter().filter(|line| line.contains("+sdown master")).count();
-    world.run_while(20, |world| suspicions(world) < 2);
-    world.heal();
-    world.run_for(20);
-    assert_eq!(world.primaries(), ["10.0.0.1"; 3], "{}", world.log.join("\n"));
-    assert!(world.servers["10.0.0.2"].orders.is_empty());
-}
-
 #[test]
 fn a_replica_that_follows_an_unknown_name_is_redirected_unless_the_primary_lists_it() {
     let mut world = World::new(3, 2);
