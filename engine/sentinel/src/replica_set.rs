@@ -34,8 +34,6 @@ pub(crate) struct ReplicaSet {
     pub failover: Option<Failover>,
     /// When a failover was tried last, by this sentinel or by one that it has voted for.
     pub tried_at: Option<Mono>,
-    /// Until when no failover begins, so that the primary can return with writes that its replicas lack.
-    pub primary_awaited_until: Option<Mono>,
     /// What the log was last told about a replica that only an operator may promote.
     pub logged_objection: Option<String>,
     /// The attempt after which the log was told that the next one has to wait.
@@ -70,7 +68,6 @@ impl ReplicaSet {
             objectively_down_since: None,
             failover: None,
             tried_at: None,
-            primary_awaited_until: None,
             logged_objection: None,
             wait_logged_for: None,
             election_timeouts: 0,

@@ -38,8 +38,6 @@ pub(crate) struct ServerInfo {
     pub is_in_circle: bool,
     /// How long the link to the primary has been down. `None` if it is up, or has never been up.
     pub link_down_seconds: Option<u64>,
-    /// How long ago the replica has applied anything of its primary's stream. Only Squall tells.
-    pub last_applied_ms: Option<u64>,
     pub priority: u32,
     /// The priority that it would have, if it reports zero because its data is missing or not saved yet.
     withheld_priority: Option<u32>,
@@ -72,7 +70,6 @@ impl Default for ServerInfo {
             follows_successor: false,
             is_in_circle: false,
             link_down_seconds: None,
-            last_applied_ms: None,
             priority: 100,
             withheld_priority: None,
             lacks_data: false,
@@ -124,7 +121,6 @@ impl ServerInfo {
                 "master_is_successor" => info.follows_successor = value == "1",
                 "master_in_circle" => info.is_in_circle = value == "1",
                 "master_link_down_since_seconds" => info.link_down_seconds = value.parse().ok(),
-                "slave_last_applied_ms_ago" => info.last_applied_ms = value.parse().ok(),
                 "slave_priority" => info.priority = value.parse().unwrap_or(info.priority),
                 "slave_repl_offset" => replica_offset = value.parse().ok(),
                 "master_repl_offset" => info.offset = value.parse().unwrap_or_default(),

@@ -16,12 +16,8 @@ use squall_clock::{Mono, Nanos};
 use crate::core::{Core, Crash};
 use crate::link::Request;
 use crate::replica_set::ReplicaSet;
-use crate::server::{Reconfiguration, Role, Server, Stage};
+use crate::server::{Reconfiguration, Role, Stage};
 
-/// The most time that a primary gets to return, beyond `down-after-milliseconds`, if its best replica has missed writes.
-const PRIMARY_WAIT_MAX: Nanos = Nanos::from_secs(10);
-/// The time that a report or a message may take on a working link.
-const LINK_DELAY_MAX: Nanos = Nanos::from_millis(500);
 /// Sentinels begin after a random delay, so that one of them gets all votes.
 pub(crate) const DELAY_MAX_MS: u64 = 1_000;
 /// How long a forced failover waits for its replica to catch up. If the replica cannot, the writes of this time are lost too.
@@ -76,10 +72,6 @@ impl ReplicaSet {
     /// Starts a failover if the primary is objectively down, there is a candidate, and no other attempt was made recently.
     pub fn start_failover_if_needed(&mut self, core: &mut Core) {
         if !self.is_objectively_down() || self.failover.is_some() {
-            self.primary_awaited_until = None;
-            return;
-        }
-        if self.awaits_primary(core) {
             return;
         }
         // A leader without a candidate would only keep the votes from a sentinel that knows one.
@@ -104,51 +96,6 @@ impl ReplicaSet {
             return;
         }
         self.start_failover(core, FailoverKind::Automatic);
-    }
-
-    /// Whether a silent primary gets more time to return, because the best replica's link had stalled before. It gets as much as
-    /// the replica has missed, so the outage grows by no more than the loss would be. Otherwise:
-    ///
-    /// 1. A partition ends, but the replica's connection stays silent until TCP retransmits.
-    /// 2. The primary restarts, which takes a little longer than `down-after-milliseconds`.
-    /// 3. The failover shortens the outage by a second, and loses all writes since the partition began.
-    ///
-    /// The wait precedes the election, because a leader that fails while it has the votes delays the failover by minutes.
-    fn awaits_primary(&mut self, core: &mut Core) -> bool {
-        // A primary that answers has lost its data or its role, or loads for too long. No wait helps with that.
-        let is_gone = self.is_silent(core, &self.primary) && self.primary().loading_since.is_none();
-        if !is_gone || self.settings.is_redis_compatible {
-            return false;
-        }
-        let now = core.now.mono;
-        // The time is fixed once, since a replica that restarts no longer knows what it has missed.
-        if let Some(until) = self.primary_awaited_until {
-            return now < until;
-        }
-        // The replicas are asked anew once the primary counts as down, and their answers are worth a short wait.
-        let down_since = self.primary().down_since.unwrap_or(now);
-        let will_tell =
-            |replica: &Server| replica.info.last_applied_ms.is_some() && replica.owes_report(down_since);
-        if now.since(down_since) < LINK_DELAY_MAX && self.replicas().any(will_tell) {
-            return true;
-        }
-        let Some(missed) = self.time_missed_by_best_replica(core) else { return false };
-        let heard_at = self.primary().health.available_at;
-        self.primary_awaited_until = Some(heard_at + self.down_after() + missed.min(PRIMARY_WAIT_MAX));
-        let details = format!(" #best replica lacks {} ms", missed.as_millis());
-        self.event_of_primary(core, LogLevel::Warning, "+await-master", &details);
-        true
-    }
-
-    /// For how long the best replica's link had been silent when the primary was heard last, if it had stalled.
-    fn time_missed_by_best_replica(&self, core: &Core) -> Option<Nanos> {
-        let replica = &self.servers[&self.best_candidate(core)?];
-        let heard_at = self.primary().health.available_at;
-        let reported_at = replica.info_at.filter(|at| *at >= heard_at)?;
-        let age = Nanos::from_millis(replica.info.last_applied_ms?);
-        let missed = heard_at.since(Mono(reported_at.0.saturating_sub(age.0)));
-        // Even without writes, a working link carries the messages that this sentinel publishes at the primary.
-        (missed > core.timings.publish_period() + LINK_DELAY_MAX).then_some(missed)
     }
 
     pub fn start_failover(&mut self, core: &mut Core, kind: FailoverKind) {

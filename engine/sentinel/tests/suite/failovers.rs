@@ -87,27 +87,6 @@ fn another_sentinel_finishes_what_the_leader_has_begun() {
 }
 
 #[test]
-fn a_primary_may_return_for_as_long_as_its_replica_had_been_without_the_stream() {
-    for (stalled_ms, has_primary_returned, expected) in
-        [(0, true, "10.0.0.2"), (12_000, true, "10.0.0.1"), (12_000, false, "10.0.0.2")]
-    {
-        let mut world = World::new(3, 1);
-        let replica = world.servers.get_mut("10.0.0.2").expect("it exists");
-        // This world's servers always report the same age, which therefore includes the first seconds of the outage.
-        replica.extra_info = format!("slave_last_applied_ms_ago:{stalled_ms}\r\n");
-        world.run_for(15);
-        world.kill_server("10.0.0.1");
-        world.run_while(20, |world| !world.log.iter().any(|line| line.contains("+odown")));
-        world.run_for(2);
-        if has_primary_returned {
-            world.restart_server("10.0.0.1");
-        }
-        world.run_for(12);
-        assert_eq!(world.primaries(), [expected; 3], "{}", world.log.join("\n"));
-    }
-}
-
-#[test]
 fn a_minority_promotes_nothing() {
     let mut world = World::new(3, 1);
     world.run_for(15);
