@@ -34,12 +34,10 @@ fn reconnect_period(core: &Core) -> Nanos {
 impl ReplicaSet {
     fn connect_links(&mut self, core: &mut Core) {
         let timeout = Nanos(self.down_after().0 / 2);
-        let usual_age = self.link_age_min(core);
-        let age_while_down = self.link_age_min_while_down(core);
+        let age_min = self.link_age_min(core);
         for (address, server) in &mut self.servers {
-            let age_min = if server.is_down() { age_while_down } else { usual_age };
             server.close_silent_link(core, timeout, age_min);
-            server.close_silent_feed(core, usual_age);
+            server.close_silent_feed(core, age_min);
             let owner = |is_feed| LinkOwner::Server {
                 replica_set: self.name.clone(),
                 address: address.clone(),
@@ -57,17 +55,6 @@ impl ReplicaSet {
             true => reconnect_period(core),
             false => reconnect_period(core).max(self.down_after()),
         }
-    }
-
-    /// The same for a server that counts as down already, so that a new link cannot make matters worse. It is replaced sooner,
-    /// because a former primary acknowledges writes that are lost until a sentinel reaches both it and its successor.
-    fn link_age_min_while_down(&self, core: &Core) -> Nanos {
-        if self.settings.is_redis_compatible {
-            return self.link_age_min(core);
-        }
-        // The link needs time both to connect and to get its first reply.
-        let round_trip_max = self.down_after().max(core.timings.ping_period());
-        Nanos(round_trip_max.0.saturating_mul(2)).min(self.link_age_min(core))
     }
 }
 
