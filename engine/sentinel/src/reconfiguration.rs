@@ -27,9 +27,6 @@ impl ReplicaSet {
             server.is_confirmed = false;
         }
         server.is_confirmed |= confirmed;
-        if server.info.offset != info.offset {
-            server.advanced_at = now;
-        }
         let has_other_role = server.reported != role;
         if has_other_role {
             (server.reported, server.reported_at) = (role, now);

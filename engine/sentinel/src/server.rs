@@ -43,8 +43,6 @@ pub(crate) struct Server {
     pub info_text: String,
     pub reported: Role,
     pub reported_at: Mono,
-    /// When its offset was last seen to change, or its link to the primary was last replaced because it did not.
-    pub advanced_at: Mono,
     pub published_at: Option<Mono>,
     /// For how long the primary has served since this replica was last in sync.
     pub missed: Nanos,
@@ -89,7 +87,6 @@ impl Server {
             info_text: String::new(),
             reported: role,
             reported_at: now.mono,
-            advanced_at: now.mono,
             published_at: None,
             missed: Nanos::ZERO,
             is_stale: false,

@@ -20,10 +20,6 @@ use crate::server::{Reconfiguration, Role, Stage};
 
 /// Sentinels begin after a random delay, so that one of them gets all votes.
 pub(crate) const DELAY_MAX_MS: u64 = 1_000;
-/// How long a forced failover waits for its replica to catch up. If the replica cannot, the writes of this time are lost too.
-const CATCH_UP_MAX: Nanos = Nanos::from_secs(2);
-/// A replica that is behind, and receives nothing for this long, has a link that has stalled.
-const STALL_TIME: Nanos = Nanos::from_millis(500);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Failover {
@@ -192,9 +188,6 @@ impl ReplicaSet {
         if self.servers[&replica].owes_report(failover.since) && !self.settings.is_redis_compatible {
             return;
         }
-        if failover.kind == FailoverKind::Forced && self.lets_replica_catch_up(core, failover, &replica) {
-            return;
-        }
         self.event_of_server(core, LogLevel::Warning, "+selected-slave", &replica, "");
         if failover.kind == FailoverKind::Coordinated {
             let target = self.shown(core, &replica);
@@ -207,44 +200,6 @@ impl ReplicaSet {
         }
         self.event_of_server(core, LogLevel::Notice, "+failover-state-send-slaveof-noone", &replica, "");
         self.enter(core, Step::Promoting { replica, is_ordered: false });
-    }
-
-    /// Whether a forced failover waits, because the replica lacks writes that it can still get from the primary. Otherwise:
-    ///
-    /// 1. The replica restarts with an outdated `replicaof`, and falls behind.
-    /// 2. An operator forces a failover while the primary is healthy, and loses all writes since that restart.
-    fn lets_replica_catch_up(&mut self, core: &mut Core, failover: &Failover, address: &Address) -> bool {
-        let replica = &self.servers[address];
-        let primary = self.primary();
-        let elapsed = core.now.mono.since(failover.since);
-        // An offset from before the failover would hide that the replica is behind.
-        if primary.owes_report(failover.since) && elapsed < STALL_TIME && !self.settings.is_redis_compatible {
-            return true;
-        }
-        let has_time = elapsed < CATCH_UP_MAX;
-        // An operator who promotes a replica with other writes than the primary's wants to keep those.
-        let is_merely_behind = replica.reported == Role::Replica
-            && replica.info.replication_id == primary.info.replication_id
-            && replica.info.offset < primary.info.offset;
-        if self.settings.is_redis_compatible || !has_time || !is_merely_behind || !self.primary_is_sane(core)
-        {
-            return false;
-        }
-        let names_primary = replica.info.primary.as_ref().is_some_and(|named| primary.is_at(named));
-        if !names_primary && !replica.info.is_linked {
-            let primary = self.primary.clone();
-            self.order_role(core, address, Some(&primary));
-        }
-        let replica = self.servers.get_mut(address).expect("it was found above");
-        // After a partition, TCP may stay silent for as long again, while a new connection works at once.
-        let waited = core.now.mono.since(replica.advanced_at.max(failover.since));
-        if replica.info.is_linked && waited > STALL_TIME {
-            replica.advanced_at = core.now.mono;
-            let words = [self.settings.command("CLIENT"), "KILL", "TYPE", "master"];
-            replica.commands.send(core, &words, Request::Other);
-        }
-        replica.info_asked_at = None;
-        true
     }
 
     fn promote(&mut self, core: &mut Core, since: &Mono, replica: &Address, is_ordered: bool) {

@@ -143,21 +143,6 @@ fn the_advice_prefers_a_copy_with_priority_zero_to_an_empty_replica() {
 }
 
 #[test]
-fn a_forced_failover_first_lets_its_replica_catch_up() {
-    // The command meets the sentinel at different points between two reports.
-    for seconds in 2..=15 {
-        let mut world = World::new(3, 1);
-        world.run_for(seconds);
-        world.servers.get_mut("10.0.0.1").expect("it exists").offset = 200;
-        world.command(0, "SENTINEL FAILOVER mymaster");
-        world.run_for(1);
-        assert!(world.servers["10.0.0.2"].orders.is_empty(), "{}", world.log.join("\n"));
-        // The operator's order is carried out even if the replica stays behind.
-        world.run_while(5, |world| world.primaries() != ["10.0.0.2"; 3]);
-    }
-}
-
-#[test]
 fn steps_of_the_wall_clock_delay_no_failover() {
     let mut world = World::new(3, 1);
     world.run_for(15);
