@@ -16,16 +16,10 @@ use squall_clock::{Mono, Nanos};
 use crate::core::{Core, Crash};
 use crate::link::Request;
 use crate::replica_set::ReplicaSet;
-use crate::server::{Reconfiguration, Role, Server, Stage};
+use crate::server::{Reconfiguration, Role, Stage};
 
 /// Sentinels begin after a random delay, so that one of them gets all votes.
 pub(crate) const DELAY_MAX_MS: u64 = 1_000;
-/// How long a forced failover waits for its replica to catch up. If the replica cannot, the writes of this time are lost too.
-const CATCH_UP_MAX: Nanos = Nanos::from_secs(2);
-/// The most time that a primary gets to return, beyond `down-after-milliseconds`, if its best replica has missed writes.
-const PRIMARY_WAIT_MAX: Nanos = Nanos::from_secs(10);
-/// A replica that is behind, and receives nothing for this long, has a link that has stalled.
-const STALL_TIME: Nanos = Nanos::from_millis(500);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Failover {
@@ -71,25 +65,19 @@ impl Failover {
 }
 
 impl ReplicaSet {
-    /// Starts a failover if the primary is objectively down, and no other attempt was made recently.
+    /// Starts a failover if the primary is objectively down, there is a candidate, and no other attempt was made recently.
     pub fn start_failover_if_needed(&mut self, core: &mut Core) {
-        let has_redialled = std::mem::take(&mut self.has_redialled_primary);
         if !self.is_objectively_down() || self.failover.is_some() {
-            self.primary_awaited_until = None;
             return;
         }
-        if self.awaits_primary(core) {
-            return;
+        // A leader without a candidate would only keep the votes from a sentinel that knows one.
+        if !self.settings.is_redis_compatible && !self.has_candidate(core) {
+            return self.explain_missing_candidate(core);
         }
-        let is_empty = self.primary_has_lost_its_data(core);
-        let rest = if self.has_awaited_candidate(core) {
-            // The votes for a leader that found no replica are still its own.
-            Nanos::ZERO
-        } else if is_empty {
-            // Each moment with an empty primary loses writes.
-            self.election_timeout(core)
-        } else {
-            Nanos(2 * self.failover_timeout().0)
+        let rest = match self.primary_asks_for_failover() {
+            // An empty primary keeps a replica of Redis from syncing only for a minute.
+            true => self.election_timeout(core),
+            false => Nanos(2 * self.failover_timeout().0),
         };
         if let Some(tried) = self.tried_at
             && core.now.mono.since(tried) < rest
@@ -103,63 +91,13 @@ impl ReplicaSet {
             }
             return;
         }
-        if !has_redialled && self.redial_primary(core) {
-            self.has_redialled_primary = true;
-            return;
-        }
         self.start_failover(core, FailoverKind::Automatic);
-    }
-
-    /// Whether a silent primary gets more time to return, because the best replica's link had stalled before. It gets as much as
-    /// the replica has missed, so the outage grows by no more than the loss would be. Otherwise:
-    ///
-    /// 1. A partition ends, but the replica's connection stays silent until TCP retransmits.
-    /// 2. The primary restarts, which takes a little longer than `down-after-milliseconds`.
-    /// 3. The failover shortens the outage by a second, and loses all writes since the partition began.
-    ///
-    /// The wait precedes the election, because a leader that fails while it has the votes delays the failover by minutes.
-    fn awaits_primary(&mut self, core: &mut Core) -> bool {
-        // A primary that answers has lost its data or its role, or loads for too long. No wait helps with that.
-        let is_gone = self.is_silent(core, &self.primary) && self.primary().loading_since.is_none();
-        if !is_gone || self.settings.is_redis_compatible {
-            return false;
-        }
-        let now = core.now.mono;
-        // The time is fixed once, since a replica that restarts no longer knows what it has missed.
-        if let Some(until) = self.primary_awaited_until {
-            return now < until;
-        }
-        // The replicas are asked anew once the primary counts as down, and their answers are worth a short wait.
-        let down_since = self.primary().down_since.unwrap_or(now);
-        let will_tell =
-            |replica: &Server| replica.info.last_applied_ms.is_some() && replica.owes_report(down_since);
-        if now.since(down_since) < STALL_TIME && self.replicas().any(will_tell) {
-            return true;
-        }
-        let Some(missed) = self.time_missed_by_best_replica(core) else { return false };
-        let heard_at = self.primary().health.available_at;
-        self.primary_awaited_until = Some(heard_at + self.down_after() + missed.min(PRIMARY_WAIT_MAX));
-        let details = format!(" #best replica lacks {} ms", missed.as_millis());
-        self.event_of_primary(core, LogLevel::Warning, "+await-master", &details);
-        true
-    }
-
-    /// For how long the best replica's link had been silent when the primary was heard last, if it had stalled.
-    fn time_missed_by_best_replica(&self, core: &Core) -> Option<Nanos> {
-        let replica = &self.servers[&self.best_replica(core, true)?];
-        let heard_at = self.primary().health.available_at;
-        let reported_at = replica.info_at.filter(|at| *at >= heard_at)?;
-        let age = Nanos::from_millis(replica.info.last_applied_ms?);
-        let missed = heard_at.since(Mono(reported_at.0.saturating_sub(age.0)));
-        // Even without writes, a working link carries the messages that this sentinel publishes at the primary.
-        (missed > core.timings.publish_period() + STALL_TIME).then_some(missed)
     }
 
     pub fn start_failover(&mut self, core: &mut Core, kind: FailoverKind) {
         core.epoch = core.epoch.saturating_add(1);
         core.changed();
         let since = core.now.mono;
-        self.awaited_candidates = None;
         self.failover = Some(Failover { epoch: core.epoch, kind, step: Step::Electing, since });
         self.tried_at = Some(since + core.random_ms(DELAY_MAX_MS));
         for opinion in self.opinions.values_mut() {
@@ -207,20 +145,16 @@ impl ReplicaSet {
             return self.enter(core, Step::Selecting);
         }
         let timeout = self.election_timeout(core);
-        // Each moment with a primary that has lost data loses writes, so nobody waits for an election that cannot be won.
-        let is_urgent = self.primary_has_lost_its_data(core);
-        if is_urgent && self.is_vote_split(failover.epoch) {
-            // The pause of one timeout counts from `tried_at`. Only the random delay is left of it.
-            let next_attempt = core.now.mono + core.random_ms(DELAY_MAX_MS);
-            self.tried_at = Some(Mono(next_attempt.0.saturating_sub(timeout.0)));
-        } else if core.now.mono.since(failover.since) <= timeout {
+        if core.now.mono.since(failover.since) <= timeout {
             return;
-        } else if !self.settings.is_redis_compatible {
+        }
+        if !self.settings.is_redis_compatible {
             self.election_timeouts += 1;
             // Sentinels that start within the time that a vote takes would split the votes again.
             self.tried_at = self.tried_at.map(|tried| tried + core.random_ms(timeout.as_millis()));
         }
-        if is_urgent && self.voted_for.as_ref() == Some(&core.my_id) {
+        // This sentinel is not at work, so its vote for itself need not keep it from voting for another.
+        if self.voted_for.as_ref() == Some(&core.my_id) {
             self.voted_at = None;
         }
         self.event_of_primary(core, LogLevel::Warning, "-failover-abort-not-elected", "");
@@ -239,20 +173,19 @@ impl ReplicaSet {
         if !is_late && self.replicas().any(|replica| replica.owes_report(failover.since)) {
             return;
         }
-        let Some(replica) = self.best_replica(core, failover.kind == FailoverKind::Automatic) else {
+        let best = match failover.kind {
+            FailoverKind::Automatic => self.best_candidate(core),
+            FailoverKind::Forced | FailoverKind::Coordinated => self.best_replica(core),
+        };
+        let Some(replica) = best else {
             self.event_of_primary(core, LogLevel::Warning, "-failover-abort-no-good-slave", "");
             self.explain_missing_candidate(core);
-            self.awaited_candidates =
-                (!self.settings.is_redis_compatible).then(|| self.recent_replicas(core));
             self.failover = None;
             return;
         };
         // An order on a silent link is carried out whenever a partition ends, and perhaps while no sentinel can tell the old
         // primary. Both would then take writes. So the replica has to answer first, or it counts as down and another is chosen.
         if self.servers[&replica].owes_report(failover.since) && !self.settings.is_redis_compatible {
-            return;
-        }
-        if failover.kind == FailoverKind::Forced && self.lets_replica_catch_up(core, failover, &replica) {
             return;
         }
         self.event_of_server(core, LogLevel::Warning, "+selected-slave", &replica, "");
@@ -262,48 +195,11 @@ impl ReplicaSet {
             let words = ["FAILOVER", "TO", &target.host, &port, "TIMEOUT", &timeout];
             self.order_primary(core, &words, Request::PlannedFailover);
             self.event_of_server(core, LogLevel::Notice, "+failover-state-wait-promotion", &replica, "");
+            self.servers.get_mut(&replica).expect("it was selected").info_asked_at = None;
             return self.enter(core, Step::PlannedFailover(replica));
         }
         self.event_of_server(core, LogLevel::Notice, "+failover-state-send-slaveof-noone", &replica, "");
         self.enter(core, Step::Promoting { replica, is_ordered: false });
-    }
-
-    /// Whether a forced failover waits, because the replica lacks writes that it can still get from the primary. Otherwise:
-    ///
-    /// 1. The replica restarts with an outdated `replicaof`, and falls behind.
-    /// 2. An operator forces a failover while the primary is healthy, and loses all writes since that restart.
-    fn lets_replica_catch_up(&mut self, core: &mut Core, failover: &Failover, address: &Address) -> bool {
-        let replica = &self.servers[address];
-        let primary = self.primary();
-        let elapsed = core.now.mono.since(failover.since);
-        // An offset from before the failover would hide that the replica is behind.
-        if primary.owes_report(failover.since) && elapsed < STALL_TIME && !self.settings.is_redis_compatible {
-            return true;
-        }
-        let has_time = elapsed < CATCH_UP_MAX;
-        // An operator who promotes a replica with other writes than the primary's wants to keep those.
-        let is_merely_behind = replica.reported == Role::Replica
-            && replica.info.replication_id == primary.info.replication_id
-            && replica.info.offset < primary.info.offset;
-        if self.settings.is_redis_compatible || !has_time || !is_merely_behind || !self.primary_is_sane(core)
-        {
-            return false;
-        }
-        let names_primary = replica.info.primary.as_ref().is_some_and(|named| primary.is_at(named));
-        if !names_primary && !replica.info.is_linked {
-            let primary = self.primary.clone();
-            self.order_role(core, address, Some(&primary));
-        }
-        let replica = self.servers.get_mut(address).expect("it was found above");
-        // After a partition, TCP may stay silent for as long again, while a new connection works at once.
-        let waited = core.now.mono.since(replica.advanced_at.max(failover.since));
-        if replica.info.is_linked && waited > STALL_TIME {
-            replica.advanced_at = core.now.mono;
-            let words = [self.settings.command("CLIENT"), "KILL", "TYPE", "master"];
-            replica.commands.send(core, &words, Request::Other);
-        }
-        replica.info_asked_at = None;
-        true
     }
 
     fn promote(&mut self, core: &mut Core, since: &Mono, replica: &Address, is_ordered: bool) {
@@ -326,11 +222,6 @@ impl ReplicaSet {
         let (epoch, is_coordinated) = (failover.epoch, failover.kind == FailoverKind::Coordinated);
         self.config_epoch = epoch;
         core.changed();
-        // An operator may have chosen a replica with another dataset.
-        if self.servers[replica].has_other_data_than(self.primary()) {
-            self.dataset.clone_from(&self.servers[replica].info.dataset);
-            self.give_up_dataset_of(&self.primary.clone());
-        }
         self.event_of_server(core, LogLevel::Warning, "+promoted-slave", replica, "");
         core.crash_if_wanted(Crash::AfterPromotion);
         self.event_of_primary(core, LogLevel::Warning, "+failover-state-reconf-slaves", "");
@@ -339,9 +230,6 @@ impl ReplicaSet {
         // The other sentinels are told at once, and the old primary is, if it can still be reached.
         self.servers.values_mut().for_each(|server| server.published_at = None);
         self.opinions.values_mut().for_each(|opinion| opinion.published_at = None);
-        // A primary that has lost data in a restart counts as down, and takes writes all the same.
-        let answers = !self.primary().is_down()
-            || (self.primary_has_just_started() && !self.is_silent(core, &self.primary));
         if is_coordinated {
             // Redis and Valkey would otherwise restart in their former roles.
             self.order_primary(core, &["CONFIG", "REWRITE"], Request::Other);
@@ -355,7 +243,7 @@ impl ReplicaSet {
             // The old primary is a replica already. Its clients have to ask where the new one is.
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "normal"], Request::Other);
             self.order_primary(core, &["CLIENT", "KILL", "TYPE", "pubsub"], Request::Other);
-        } else if answers && !self.settings.is_redis_compatible {
+        } else if !self.is_silent(core, &self.primary) && !self.settings.is_redis_compatible {
             let old = self.primary.clone();
             self.order_role(core, &old, Some(replica));
         }
@@ -408,23 +296,6 @@ impl ReplicaSet {
         server.reconfiguration = Some(Reconfiguration { stage: Stage::Sent, since: core.now.mono });
         self.order_role(core, replica, Some(promoted));
         self.event_of_server(core, LogLevel::Notice, "+slave-reconf-sent", replica, "");
-    }
-
-    /// Whether this sentinel is trying an automatic failover that will find no replica. It repeats such attempts for as long
-    /// as it reports the conflict, so they must not stand in the way of the command that it names.
-    pub fn is_failover_futile(&self, core: &Core) -> bool {
-        let has_yet_to_select = |failover: &Failover| {
-            failover.kind == FailoverKind::Automatic
-                && matches!(failover.step, Step::Electing | Step::Selecting)
-        };
-        self.failover.as_ref().is_some_and(has_yet_to_select)
-            && !self.has_candidate(core)
-            && !self.settings.is_redis_compatible
-    }
-
-    /// Whether one of its replicas may be promoted, before a failover that an operator orders.
-    pub fn has_good_replica(&self, core: &Core) -> bool {
-        self.best_replica(core, false).is_some()
     }
 
     /// Orders a server to become a primary, or a replica of another one. Its clients are disconnected, so that they
