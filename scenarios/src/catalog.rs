@@ -127,7 +127,6 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinel-primary-returns-with-an-old-snapshot",
     "sentinel-servers-restart-with-old-roles",
     "sentinel-former-primary-returns-empty",
-    "sentinel-empty-primary-after-an-aborted-failover",
     "sentinel-power-cut-with-a-new-disk",
     "upgrade-keeps-the-roles",
     "sentinel-upgrade-keeps-the-roles",

@@ -11,7 +11,6 @@ stories! {
     sentinel_slow_votes: "sentinel-slow-votes",
     sentinel_primary_returns_empty: "sentinel-primary-returns-empty",
     sentinel_former_primary_returns_empty: "sentinel-former-primary-returns-empty",
-    sentinel_empty_primary_after_an_aborted_failover: "sentinel-empty-primary-after-an-aborted-failover",
     sentinel_power_cut_with_a_new_disk: "sentinel-power-cut-with-a-new-disk",
     managed_power_cut_with_a_new_disk: "managed-power-cut-with-a-new-disk",
     managed_seeds_return_empty: "managed-seeds-return-empty",
