@@ -52,6 +52,9 @@ impl Exchange {
             Connection::Accepted(_) => peer.accepted = Some(connection),
         }
         peer.heard_at = Some(now.mono);
+        // This cannot wait for the next tick. A new writer that has only one of its two connections would count
+        // as away until then, although its clients are writing.
+        peer.is_recent = true;
         // A status that was overtaken on the other connection must not replace the newer one.
         if peer.status.as_ref().is_none_or(|known| known.serial < status.serial) {
             peer.lead_ms = status.unix_ms.wrapping_sub(now.unix_ms().0) as i64;
