@@ -4,7 +4,7 @@ use squall_clock::Nanos;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 use crate::site_limits::{late_reply, reconcile};
-use crate::sites::{assert_at_rest, assert_says, heal, say, sites_with, start, start_as};
+use crate::sites::{assert_at_rest, assert_says, flat, heal, say, sites_with, start, start_as};
 
 const SMALL_LIMIT: [&str; 2] = ["--site-log-max-size", "1mb"];
 const DOUBT: &str = "has not heard from another site whether its dataset is current";
@@ -114,9 +114,8 @@ fn a_promoted_replica_needs_another_site_or_an_operator() {
     say(mesh, C, "REPLICAOF NO ONE");
     mesh.run(seconds(4));
     assert_says(mesh, C, "INCR n", DOUBT);
-    say(mesh, C, "SITES REMOVE fra");
-    mesh.run(Nanos::from_millis(200));
-    assert_eq!(say(mesh, C, "INCR n"), "1");
+    assert_eq!(mesh.ask(C, &["SITES", "REMOVE", "fra"]).as_ref().map(flat).as_deref(), Some("OK"));
+    assert_eq!(mesh.ask(C, &["INCR", "n"]).as_ref().map(flat).as_deref(), Some("1"));
 }
 
 #[test]

@@ -345,7 +345,7 @@ impl World {
                 site.options
                     .peers
                     .extend((self.story == Story::Join && at != last).then(|| NAMES[last].to_owned()));
-                site.exchange.set_options(site.options.clone());
+                site.exchange.set_options(site.options.clone(), ledger(&site.past));
             }
             Story::LostDisk if at == last => self.restart(at, 0),
             Story::Backup | Story::RecentBackup if at == last => {

@@ -149,7 +149,7 @@ impl SitePrimary {
         }
     }
 
-    pub fn config_changed(&mut self, engine: &Engine) {
+    pub fn config_changed(&mut self, engine: &mut Engine) {
         for writer in &mut self.writers {
             writer.config_changed(engine);
         }

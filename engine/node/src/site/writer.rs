@@ -195,9 +195,12 @@ impl RangeWriter {
         }
     }
 
-    pub fn config_changed(&mut self, engine: &Engine) {
-        self.exchange.set_options(options(engine));
+    /// Follows the configuration at once, since the next request may count on a change that ends a refusal.
+    pub fn config_changed(&mut self, engine: &mut Engine) {
+        self.exchange.set_options(options(engine), ledger(engine, self.slots));
         self.bytes_max = engine.config.site_log_bytes_max;
+        self.measure_versions(engine);
+        self.inform(engine);
     }
 
     pub fn wants_sync_slice(&self) -> bool {

@@ -255,7 +255,7 @@ impl Exchange {
         self.writer
     }
 
-    pub fn set_options(&mut self, options: Options) {
+    pub fn set_options(&mut self, options: Options, ledger: Option<&Ledger>) {
         let gone = self.peers.iter().filter(|(name, _)| !options.peers.contains(name));
         for connection in gone.flat_map(|(_, peer)| peer.connections()).collect::<Vec<_>>() {
             self.close(connection);
@@ -263,6 +263,9 @@ impl Exchange {
         self.peers.retain(|name, _| options.peers.contains(name));
         options.peers.iter().for_each(|name| _ = self.peers.entry(name.clone()).or_default());
         self.options = options;
+        if let Some(ledger) = ledger {
+            self.take_answers(ledger);
+        }
     }
 
     /// Lengthens all waits for other sites by this factor, because the link to one of them is slow. With fixed waits:

@@ -146,8 +146,8 @@ impl Exchange {
         self.safe.as_ref().filter(|_| self.is_whole && self.may_write(ledger))
     }
 
-    /// Evaluates the newest status of each site. It is called once a tick.
-    pub(super) fn take_reports(&mut self, ledger: &Ledger) {
+    /// Finds out whether the answers of the other sites confirm this dataset.
+    pub(super) fn take_answers(&mut self, ledger: &Ledger) {
         let is_here = |seen: &VersionVector| ledger.seen.covers(seen);
         // An answer has all that its site will ever get directly from this site's earlier writers.
         self.is_whole |= self.peers.values().all(|peer| peer.answer.as_ref().is_some_and(is_here));
@@ -157,6 +157,12 @@ impl Exchange {
         let mut current =
             self.peers.values().filter(|peer| peer.status.as_ref().is_some_and(|it| !it.may_be_outdated));
         self.is_current |= current.any(|peer| peer.answer.as_ref().is_some_and(is_here));
+    }
+
+    /// Evaluates the newest status of each site. It is called once a tick.
+    pub(super) fn take_reports(&mut self, ledger: &Ledger) {
+        self.take_answers(ledger);
+        let is_here = |seen: &VersionVector| ledger.seen.covers(seen);
         for peer in self.peers.values_mut() {
             if peer.connected().is_some() {
                 peer.left_at = None;
