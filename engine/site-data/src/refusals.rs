@@ -123,14 +123,7 @@ impl SiteData<'_> {
                 let mut series = args.iter().skip(1).step_by(3).filter_map(|name| self.series(db, name));
                 series.find_map(|series| self.of_sample(Some(series), args.first(0)))
             }
-            "ts.alter" => {
-                let series = self.series(db, args.get(1)?)?;
-                let retention = parse_i64(option(args.skip(2), "RETENTION")?)?;
-                (retention as u64 != series.options.retention).then_some(
-                    "sites drop old samples at different moments, so they could not agree on a new RETENTION. \
-                     Use a new series",
-                )
-            }
+            "ts.alter" => of_alteration(self.series(db, args.get(1)?)?, args.skip(2)),
             "ts.del" if args.len() == 4 => self.of_deletion(db, args),
             _ => None,
         }
@@ -148,7 +141,7 @@ impl SiteData<'_> {
             .unwrap_or(own.name().as_bytes());
         let combining = [DuplicatePolicy::Sum, DuplicatePolicy::Min, DuplicatePolicy::Max];
         combining.iter().any(|it| policy.eq_ignore_ascii_case(it.name().as_bytes())).then_some(
-            "the policies SUM, MIN and MAX cannot combine the samples of two sites. Use the policy LAST, or ZINCRBY \
+            "the policies SUM, MIN and MAX cannot combine the samples of two sites. Use ON_DUPLICATE LAST, or ZINCRBY \
              or ZADD GT with the timestamp as the member",
         )
     }
@@ -223,6 +216,25 @@ fn of_command(command: &str, args: Args<'_>) -> Option<&'static str> {
         "ts.createrule" => COMPACTION,
         _ => return None,
     })
+}
+
+/// Why TS.ALTER cannot be merged. The options, labels and rules of a series travel as one element, so only one of them may
+/// change, or two sites would undo each other's changes of different ones.
+fn of_alteration(series: &TimeSeries, options: Args<'_>) -> Option<&'static str> {
+    // The handler finds these even among the labels.
+    let has_option = ["RETENTION", "CHUNK_SIZE", "DUPLICATE_POLICY", "IGNORE"]
+        .iter()
+        .any(|it| options.position(it).is_some());
+    if has_option || options.position("LABELS").is_none() {
+        Some(
+            "sites merge only a change of the LABELS. Use ON_DUPLICATE of TS.ADD for another policy, and a new \
+             series for other options",
+        )
+    } else if !series.rules().is_empty() || series.source.is_some() {
+        Some("the labels would undo a concurrent change of a compaction rule. Use TS.DELETERULE first")
+    } else {
+        None
+    }
 }
 
 /// Whether BITFIELD has an INCRBY that saturates or fails at the bounds of its integer.

@@ -227,6 +227,14 @@ const REFUSED: &[&str] = &[
     "TS.ADD sums 1 1",
     "TS.MADD sums 1 1",
     "TS.ALTER kept RETENTION 5",
+    "TS.ALTER kept RETENTION 9",
+    "TS.ALTER kept CHUNK_SIZE 128",
+    "TS.ALTER kept DUPLICATE_POLICY LAST LABELS a b",
+    "TS.ALTER kept IGNORE 1 1",
+    "JSON.NUMINCRBY numbers $.small 6000000000000000000",
+    "JSON.NUMINCRBY numbers $.small -1e308",
+    "JSON.NUMINCRBY numbers $.* 1",
+    "JSON.NUMINCRBY numbers $.large -9223372036854775807",
     "TS.DEL kept 2 2",
     "INCRBYFLOAT exponent 1",
     "INCRBYFLOAT k 1e18",
@@ -290,6 +298,7 @@ fn both_of_two_concurrent_changes_count() {
 fn a_refusal_names_an_alternative_and_changes_nothing() {
     let mesh = &mut sites(2);
     say(mesh, A, "TS.CREATE sums DUPLICATE_POLICY SUM; TS.ADD kept 2 2 RETENTION 9; SET exponent 1e3");
+    say(mesh, A, r#"JSON.SET numbers $ {"small":1,"large":9223372036854775807}"#);
     heal(mesh);
     let before = mesh.digest(A);
     for command in REFUSED {

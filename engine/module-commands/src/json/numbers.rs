@@ -47,6 +47,12 @@ pub(super) fn numpowby(context: &mut DataContext<'_>) -> CommandResult {
 
 const OVERFLOW: CommandError = CommandError::Line(std::borrow::Cow::Borrowed("ERR numeric overflow"));
 
+/// The bound of the numbers that a site increments. Each site checks only its own sum, so without that margin concurrent
+/// increments could overflow when they merge.
+const SITE_NUMBER_MAX: f64 = (1_u64 << 59) as f64;
+const BEYOND_SITE_NUMBERS: &str = "ERR JSON.NUMINCRBY is not allowed with site-id: sites add up only numbers below 2^59. \
+                                   Use a smaller number, or JSON.SET";
+
 fn integer(number: Number, takes_unsigned: bool) -> Option<i128> {
     match number {
         Number::Int(number) => Some(number.into()),
@@ -93,6 +99,8 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
         _ => Err(CommandError::line("bad input number")),
     });
     let is_replaying = context.data.is_replaying();
+    let is_bounded = context.data.is_shared && !is_replaying;
+    let mut passes_bound = false;
     let root = read(context.data, context.db, context.args.at(1))?.ok_or(NO_KEY)?.value();
     // Numbers for which it matters whether they are in an array. They are rare, and finding out takes time.
     let (mut large, mut in_arrays, mut has_number) = (Vec::new(), true, false);
@@ -100,6 +108,8 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
         let View::Number(number) = value.view() else { return true };
         has_number = true;
         let Ok(operand) = operand else { return false };
+        passes_bound |= is_bounded
+            && number.to_f64().abs().max((number.to_f64() + operand.to_f64()).abs()) >= SITE_NUMBER_MAX;
         let is_unsigned = [number, operand].iter().any(|number| matches!(number, Number::Unsigned(_)));
         if is_unsigned || operation.check(number, operand, false).is_err() {
             let parent = location.split_last().and_then(|(_, parent)| root.at(parent));
@@ -109,6 +119,9 @@ fn calculate(context: &mut DataContext<'_>, operation: &Operation) -> CommandRes
         true
     });
     let operand = if has_number { operand? } else { Number::Int(0) };
+    if passes_bound {
+        return Err(CommandError::line(BEYOND_SITE_NUMBERS));
+    }
     // An error of one match leaves all of them as they are. Earlier releases have logged results that overflow.
     if !is_replaying {
         large.into_iter().try_for_each(|number| operation.check(number, operand, in_arrays))?;
