@@ -1,6 +1,7 @@
 //! The dataset as a whole: its keys, and what belongs to it beside them ([`Attachments`]). A load and a full
 //! synchronisation replace it; a reset empties it.
 
+use squall_site::SlotRange;
 use squall_store::Keyspace;
 use squall_store::rdb::Attachments;
 
@@ -45,6 +46,7 @@ impl Engine {
             indexes: self.data.indexes.commands(),
             graphs: self.data.indexes.graphs(),
             site: self.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
+            stream_gaps: squall_site_data::encode_gaps(&self.data, SlotRange::all()),
             author: self.data.author,
             delayed_flush: self.data.delayed_flush,
         }
@@ -55,6 +57,7 @@ impl Engine {
     pub fn adopt(&mut self, attachments: &Attachments) -> Result<(), String> {
         let migrations = attachments.slot_migrations.iter().filter_map(|line| line.split_once(' '));
         squall_site_data::adopt_site(&mut self.data, &mut self.site, &attachments.site)?;
+        squall_site_data::adopt_gaps(&mut self.data, &attachments.stream_gaps)?;
         self.data.adopt_indexes(&attachments.indexes, &attachments.graphs)?;
         self.slot_migration_notes = migrations.map(|(job, note)| (job.to_owned(), note.to_owned())).collect();
         if !self.config.cluster_enabled {

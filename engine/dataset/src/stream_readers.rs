@@ -7,7 +7,7 @@
 //! then a *gap*: a reader with one of them may have missed the entry, and gets an error. To pass through a gap, a
 //! connection begins before it, and goes on with the ids that it is given.
 //!
-//! All of this belongs to the process. It is neither stored nor replicated.
+//! A site stores and replicates the gaps. All else belongs to the process.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,19 @@ pub struct StreamReaders {
     /// How many streams were added since the last sweep, and how many that sweep has left.
     added: usize,
     kept: usize,
-    /// When this server became a primary, in Unix milliseconds. Its predecessor may have shown all older entries.
-    pub primary_since_ms: u64,
+    /// Other servers of this site may have shown the entries before this time, in Unix milliseconds. Those are this
+    /// primary's predecessors and its replicas.
+    pub shown_elsewhere_ms: u64,
+    /// The gaps that late entries have opened or widened, until the site takes them to pass them on.
+    pub new_gaps: Vec<Gap>,
+}
+
+/// The ids of a stream with which a reader may have missed a late entry.
+pub struct Gap {
+    pub db: usize,
+    pub key: Vec<u8>,
+    pub first: StreamId,
+    pub last: StreamId,
 }
 
 #[derive(Default)]
@@ -51,13 +62,17 @@ impl Shown {
         self.gaps.get(at).map(|(first, _)| *first).filter(|first| *first <= id)
     }
 
-    fn add_gap(&mut self, mut first: StreamId, mut last: StreamId) {
+    /// Returns false if the gap lies within a known one.
+    fn add_gap(&mut self, mut first: StreamId, mut last: StreamId) -> bool {
+        let is_new = self.gap_at(last).is_none_or(|known| known > first);
+        self.released = self.released.max(last);
         self.positions.retain(|_, position| *position < first);
         while let Some(overlapped) = self.gaps.pop_if(|(_, end)| *end >= first) {
             first = first.min(overlapped.0);
             last = last.max(overlapped.1);
         }
         self.gaps.push((first, last));
+        is_new
     }
 }
 
@@ -118,36 +133,49 @@ impl StreamReaders {
     /// Notes an entry of another site, before it is added to its stream.
     pub fn note_arrival(&mut self, keyspace: &Keyspace, db: usize, key: &[u8], id: StreamId) {
         let Some(stream) = stream_in(keyspace, db, key).filter(|stream| id < stream.last_id) else { return };
-        let released = self.get(db, key).map_or(StreamId::MIN, |shown| shown.released);
-        let last = released.max(StreamId { ms: self.primary_since_ms, seq: 0 }).min(stream.last_id);
+        let last = self.last_shown(db, key, stream);
         if id < last && stream.find(id).is_none() {
-            self.get_or_add(keyspace, db, key).add_gap(id, last);
+            self.open_gap(keyspace, Gap { db, key: key.to_vec(), first: id, last });
         }
     }
 
-    /// Notes the late entries that a full sync brings. The keys of `received` for which `is_replaced` holds are about to
-    /// replace those of `live`.
-    pub fn note_full_sync(
-        &mut self,
-        live: &Keyspace,
-        received: &Keyspace,
-        is_replaced: impl Fn(usize, &[u8]) -> bool,
-    ) {
-        for (&db, streams) in &mut self.by_db {
-            for (key, shown) in streams.iter_mut().filter(|(key, _)| is_replaced(db, key)) {
-                let Some((old, new)) = stream_in(live, db, key).zip(stream_in(received, db, key)) else {
-                    continue;
-                };
-                let last = shown.released;
-                let mut had = old.range(StreamId::MIN, last).map(|entry| entry.id).peekable();
-                let late = new.range(StreamId::MIN, last).map(|entry| entry.id).find(|id| {
-                    while had.next_if(|known| known < id).is_some() {}
-                    had.peek() != Some(id)
-                });
-                if let Some(first) = late {
-                    shown.add_gap(first, last);
-                }
-            }
+    /// The greatest id of a stream that any server of this site may have shown.
+    fn last_shown(&self, db: usize, key: &[u8], stream: &Stream) -> StreamId {
+        let released = self.get(db, key).map_or(StreamId::MIN, |shown| shown.released);
+        released.max(StreamId { ms: self.shown_elsewhere_ms, seq: 0 }).min(stream.last_id)
+    }
+
+    fn open_gap(&mut self, keyspace: &Keyspace, gap: Gap) {
+        if self.get_or_add(keyspace, gap.db, &gap.key).add_gap(gap.first, gap.last) {
+            self.new_gaps.push(gap);
+        }
+    }
+
+    /// Takes over a gap from a file or from another server, unless its stream is gone.
+    pub fn adopt_gap(&mut self, keyspace: &Keyspace, Gap { db, key, first, last }: Gap) {
+        if db < keyspace.databases() && stream_in(keyspace, db, &key).is_some() {
+            self.get_or_add(keyspace, db, &key).add_gap(first, last);
+        }
+    }
+
+    pub fn gaps(&self) -> impl Iterator<Item = Gap> {
+        let streams = self.by_db.iter().flat_map(|(db, streams)| streams.iter().map(|it| (*db, it)));
+        streams.flat_map(|(db, (key, shown))| {
+            shown.gaps.iter().map(move |&(first, last)| Gap { db, key: key.clone(), first, last })
+        })
+    }
+
+    /// Notes the late entries that a full sync brings, before the stream in `received` replaces that in `live`.
+    pub fn note_full_sync(&mut self, live: &Keyspace, received: &Keyspace, db: usize, key: &[u8]) {
+        let Some((old, new)) = stream_in(live, db, key).zip(stream_in(received, db, key)) else { return };
+        let last = self.last_shown(db, key, old);
+        let mut had = old.range(StreamId::MIN, last).map(|entry| entry.id).peekable();
+        let late = new.range(StreamId::MIN, last).map(|entry| entry.id).find(|id| {
+            while had.next_if(|known| known < id).is_some() {}
+            had.peek() != Some(id)
+        });
+        if let Some(first) = late {
+            self.open_gap(live, Gap { db, key: key.to_vec(), first, last });
         }
     }
 

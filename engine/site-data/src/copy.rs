@@ -60,6 +60,8 @@ pub(crate) struct Received {
     pub changes: usize,
     /// The database and the name of each stream whose consumer groups still have the other site's positions.
     streams_with_groups: Vec<(usize, Vec<u8>)>,
+    /// The same of each stream that has not been searched for late entries yet.
+    streams: Vec<(usize, Vec<u8>)>,
 }
 
 impl Received {
@@ -80,6 +82,14 @@ impl Received {
         let steps = self.shared.put_edits_in_order(&mut self.data);
         self.data.take_notifications();
         steps
+    }
+
+    /// Tells XREAD which entries of the streams in `slots` are late for the readers of `live`.
+    fn note_late_entries(&mut self, live: &mut Dataset, slots: SlotRange) {
+        let is_due = |(db, name): &mut (usize, Vec<u8>)| is_in(live, slots, Key { db: *db, name });
+        for (db, name) in Vec::from_iter(self.streams.extract_if(.., is_due)) {
+            live.stream_readers.note_full_sync(&live.keyspace, &self.data.keyspace, db, &name);
+        }
     }
 
     /// Gives the consumer groups in `slots` the positions that they have in `live`, whose state is `own`.
@@ -125,8 +135,9 @@ impl IncomingCopy {
             }
             let Decoder { data, range, loader, .. } = *self.decoder.take().expect("it was just used");
             let shared = range.finish().and_then(|range| range.shared).ok_or(UNREADABLE)?;
-            let streams_with_groups = loader.streams_with_groups;
-            self.received = Some(Box::new(Received { data, shared, changes: 0, streams_with_groups }));
+            let Loader { streams, streams_with_groups, .. } = loader;
+            self.received =
+                Some(Box::new(Received { data, shared, changes: 0, streams_with_groups, streams }));
         }
         let received = self.received.as_mut().expect("it is complete");
         while let Some(bytes) = self.changes.get(received.changes) {
@@ -222,12 +233,7 @@ impl SiteRange {
             return Err("it has other slots".to_owned());
         }
         received.resume_groups(data, self.shared.as_ref(), SlotRange { last, ..self.slots });
-        let mut readers = std::mem::take(&mut data.stream_readers);
-        readers.note_full_sync(&data.keyspace, &received.data.keyspace, |db, name| {
-            let slot = data.slot_of_key(db, name);
-            Some(slot) > installed && slot <= last
-        });
-        data.stream_readers = readers;
+        received.note_late_entries(data, SlotRange { last, ..self.slots });
         for slot in self.slots.slots().filter(|slot| Some(*slot) > installed && *slot <= last) {
             for db in 0..data.keyspace.databases() {
                 let theirs = received.data.keyspace.db(db);
@@ -273,7 +279,7 @@ impl SiteRange {
         }
         if self.slots.is_all() {
             received.resume_groups(data, self.shared.as_ref(), self.slots);
-            data.stream_readers.note_full_sync(&data.keyspace, &received.data.keyspace, |_, _| true);
+            received.note_late_entries(data, self.slots);
             data.dirty += received.data.keyspace.len() as u64;
             let empty = squall_store::Keyspace::new(0, 0, squall_store::Partitioning::ByHash);
             let old = data.keyspace.take_keys_of(std::mem::replace(&mut received.data.keyspace, empty));

@@ -75,7 +75,7 @@
 //! | the state beside the keys | `site`, `stored` (its form in snapshots), `list_ids`, `sorted_ids` |
 //! | writes | `refusals`, `capture`, `author`, `births`, `elements`, `definitions` |
 //! | effects by type | `numbers`, `patches`, `deletes`, `list_effects`, `stream_effects`, `edits` |
-//! | merges | `records`, `keys`, `orphans`, `contests`, `settled_entries` |
+//! | merges | `records`, `keys`, `orphans`, `contests`, `settled_entries`, `stream_gaps` |
 //! | expiry and eviction | `expiry`, `field_expiry`, `expired_keys`, `pacing`, `checkpoints`, `eviction` |
 //! | full syncs | `copy`, `recovery`, `reconciliation` |
 //! | lost writes | `losses`, `prolonged_keys` |
@@ -116,6 +116,7 @@ mod site;
 mod sorted_ids;
 mod stored;
 mod stream_effects;
+mod stream_gaps;
 mod values;
 
 pub use capture::SiteCommand;
@@ -126,3 +127,4 @@ pub use losses::{LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, Losses};
 pub use records::{adopt_site, apply_record, parse_record, propagate_record, record_name};
 pub use recovery::RecoveryProgress;
 pub use site::{Site, SiteData, SiteRange, site_slot};
+pub use stream_gaps::{adopt_gaps, encode_gaps};

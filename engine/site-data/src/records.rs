@@ -21,6 +21,7 @@ use crate::definitions::{DEFINITIONS_DB, follow_definitions, in_force};
 use crate::keys::Keys;
 use crate::site::{BesideKeys, Shared, Site, SiteData, SiteRange, is_in, observe};
 use crate::stored::read_ranges;
+use crate::stream_gaps::adopt_gaps;
 
 pub(crate) const NO_DATASET: &str = "this server has no dataset of a site";
 pub(crate) const UNREADABLE: &str = "what it holds for sites is damaged, or of a newer version";
@@ -124,6 +125,8 @@ pub fn apply_record(
     // The changes of keys that follow are not this server's writes, and must not become effects again.
     data.is_shared = false;
     data.observer.keeps_changes = false;
+    // Only a primary takes the new gaps after each record.
+    data.stream_readers.new_gaps.clear();
     let caller = std::mem::replace(&mut data.caller, merging_caller());
     let site = own.get_or_insert_default();
     let muted = data.propagation.pause_recording(true);
@@ -189,6 +192,7 @@ fn apply_to(
             site.insert(ranges.pop().filter(|range| range.slots == slots).ok_or(UNREADABLE)?);
             return Ok(true);
         }
+        Record::StreamGaps(gaps) => adopt_gaps(data, gaps)?,
         Record::Leave => {
             let copy = range.copy.discard(data);
             let shared = range.shared.take();

@@ -13,6 +13,13 @@ use crate::stream_effects::entry_name;
 const HELD_MS_MAX: u64 = 5_000;
 
 impl SiteData<'_> {
+    /// Notes that the replicas of this primary show the entries that have been held for long enough. A replica has only
+    /// its primary's gaps in its append-only file, so those have to cover the replica's readers too.
+    pub fn allow_for_replicas(&mut self) {
+        let shown_ms = &mut self.data.stream_readers.shown_elsewhere_ms;
+        *shown_ms = (*shown_ms).max(self.data.now.unix_ms().0.saturating_sub(HELD_MS_MAX));
+    }
+
     /// Releases the settled entries of a stream for XREAD.
     pub fn release_entries(&mut self, key: Key<'_>) {
         let slot = site_slot(self.data, key.db, key.name);

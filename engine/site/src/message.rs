@@ -32,7 +32,7 @@ pub enum Protocol {
     Sixth,
     /// Prolongations that are bound to the birth of their key, and that leave the text of a field alone.
     Seventh,
-    /// Scores of which the greatest or the least counts, and patches of integers within a string.
+    /// Scores of which the greatest or the least counts, patches of integers within a string, and the gaps of streams.
     Eighth,
 }
 

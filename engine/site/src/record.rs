@@ -38,6 +38,8 @@ pub enum Record {
     /// Encoded rows for the [changed keys](crate::ChangedKeys::into_removals) of a dataset that is about to become
     /// a fork. They tell which keys may have been removed by the batches that the fork counts without merging them.
     Removals(Bytes),
+    /// Encoded ranges of ids with which the readers of a stream at this site may have missed a late entry.
+    StreamGaps(Bytes),
     /// The next bytes of another site's dataset.
     FullSyncPart(Bytes),
     /// Records that change the received dataset before it replaces this one. They add this site's own writes
@@ -78,6 +80,7 @@ impl Record {
         let name: &[u8] = match self {
             Record::Batch(batch) => return (b"unit", batch.bytes.clone()),
             Record::FullSyncPart(bytes) => return (b"copy-part", bytes.clone()),
+            Record::StreamGaps(gaps) => return (b"stream-gaps", gaps.clone()),
             Record::Found(origin) => {
                 out.number(*origin);
                 b"found"
@@ -153,6 +156,7 @@ impl Record {
         Some(match name {
             b"unit" => Record::Batch(Batch::read(Bytes::copy_from_slice(content))?),
             b"copy-part" => Record::FullSyncPart(Bytes::copy_from_slice(content)),
+            b"stream-gaps" => Record::StreamGaps(Bytes::copy_from_slice(content)),
             b"found" => Record::Found(from.number()?),
             b"settle" => {
                 let stable = VersionVector::read(from)?;

@@ -1,6 +1,7 @@
 //! XREAD at a site delivers every entry of every site, or says that it cannot.
 
-use squall_clock::Nanos;
+use squall_clock::{Nanos, Now};
+use squall_site::{Connection, Exchange, Ledger, Message, Options, Protocol, Status, Writer};
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 use crate::site_generations::overflow_log;
@@ -69,14 +70,51 @@ fn a_late_entry_is_noticed_after_a_restart_and_in_a_full_sync() {
         say(mesh, B, "CONFIG SET site-log-max-size 1mb");
         overflow_log(mesh, B);
     };
-    for (disturb, copies) in [(restart, "0"), (overflow, "1")] {
+    for (disturbances, copies) in [(&[restart][..], "0"), (&[overflow], "1"), (&[restart, overflow], "1")] {
         let mesh = &mut sites(2);
         read_past_an_absent_site(mesh);
-        disturb(mesh);
+        disturbances.iter().for_each(|disturb| disturb(mesh));
         reconcile(mesh);
         assert_eq!(mesh.info(A, "site_copies"), copies);
         assert_says(mesh, A, "XREAD STREAMS s 30", LATE);
     }
+}
+
+#[test]
+fn a_late_entry_is_remembered_through_a_restart() {
+    for before_restart in ["PING", "BGREWRITEAOF"] {
+        let mesh = &mut sites_with(2, &[]);
+        read_past_an_absent_site(mesh);
+        heal(mesh);
+        say(mesh, A, before_restart);
+        mesh.run(seconds(1));
+        start(mesh, A, 2);
+        assert_says(mesh, A, "XREAD STREAMS s 30", LATE);
+        assert_eq!(say(mesh, A, "XREAD STREAMS s 10"), "s 20-0 f b 30-0 f c");
+        assert_eq!(say(mesh, A, "XREAD STREAMS s 30"), "nil");
+    }
+}
+
+#[test]
+fn a_replica_knows_the_late_entries_of_its_primary() {
+    let mesh = &mut sites_with(2, &[]);
+    start_as(mesh, C, "fra", &[B]);
+    say(mesh, C, &format!("REPLICAOF host {}", port(A)));
+    mesh.run(seconds(8));
+    read_past_an_absent_site(mesh);
+    heal(mesh);
+    say(mesh, C, "REPLICAOF NO ONE");
+    assert_says(mesh, C, "XREAD STREAMS s 30", LATE);
+}
+
+#[test]
+fn an_entry_is_held_back_for_a_new_primary_that_has_only_one_connection_yet() {
+    let options = Options { site: "fra".into(), peers: vec!["nyc".into()], ..Options::default() };
+    let mut exchange = Exchange::new(options, Writer(1), None);
+    let status =
+        Status { site: "nyc".into(), writer: Writer(2), protocol: Protocol::NEWEST, ..Status::default() };
+    exchange.receive(Connection::Accepted(1), Message::Status(Box::new(status)), None, Now::default());
+    assert_eq!(exchange.settled(&Ledger::default()).len(), 1, "the entries have to wait for nyc");
 }
 
 #[test]

@@ -322,6 +322,7 @@ fn what_a_file_says_about_itself_comes_back() {
                 fields.loaded = vec!["versions".into(), vec![7; 100_000].into()];
                 fields
             },
+            stream_gaps: "gaps".into(),
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec(), vec![0; 300]]],
             functions: vec!["#!lua name=lib\nreturn 1".into()],
             slot_migrations: vec!["job IMPORTING a b 1 2".into(), "other GRANTED c d 3 3".into()],

@@ -125,6 +125,12 @@ impl Engine {
         {
             unit.begin(&mut self.data);
         }
+        // The gaps go first, so that no log can end with a late entry and without its gap.
+        if !self.data.stream_readers.new_gaps.is_empty()
+            && let Some(gaps) = self.own_site().take_new_gaps(slots)
+        {
+            propagate_record(&mut self.data, slots, &gaps);
+        }
         propagate_record(&mut self.data, slots, record);
         if !orphans.is_empty()
             && let Some(adoption) = self.own_site().adopt(slots, orphans)

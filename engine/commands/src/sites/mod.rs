@@ -13,5 +13,5 @@ pub use commands::COMMANDS;
 pub use merge_unit::MergeUnit;
 pub use squall_site_data::{
     ExpirySlice, Histories, LOST_NAMES_BYTES, LOST_VALUES_BYTES_MAX, ObservedKeys, RecoveryProgress,
-    SiteData, SiteRange, SlotScan, different_keys, record_name,
+    SiteData, SiteRange, SlotScan, different_keys, encode_gaps, record_name,
 };

@@ -181,6 +181,9 @@ impl SitePrimary {
             writer.exchange.set_backlog(engine.config.site_backlog_bytes.min(limit / BACKLOG_PARTS) / count);
             writer.tick(engine, effects);
         }
+        if !self.replicas.is_empty() || !engine.config.group_members.is_empty() {
+            engine.own_site().allow_for_replicas();
+        }
         // Later writers, as after a full sync or a slot migration, need not ask the other sites again.
         let is_current =
             !self.writers.is_empty() && !self.writers.iter().any(|it| it.exchange.doubts_dataset());

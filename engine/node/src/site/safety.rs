@@ -60,6 +60,10 @@ impl Safety {
 }
 
 impl Replicas {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The offset that all replicas have acknowledged, including those that have left recently. Without
     /// replicas it is `u64::MAX`, so that only the disk counts.
     pub fn acknowledged(&mut self, connected: impl Iterator<Item = (String, u64)>, now: Mono) -> u64 {

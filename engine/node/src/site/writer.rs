@@ -119,7 +119,7 @@ impl RangeWriter {
             may_have_settled: true,
         };
         engine.own_site().set_writer(slots, Some(writer));
-        engine.data.stream_readers.primary_since_ms = engine.data.now.unix_ms().0;
+        engine.data.stream_readers.shown_elsewhere_ms = engine.data.now.unix_ms().0;
         begun.exchange.set_provenance(engine.own_site().site.provenance);
         // The backlog stays until the first tick gives this range its share.
         begun.exchange.set_backlog(u64::MAX);

@@ -59,7 +59,8 @@ pub struct Loader {
     /// The key of the pair that the input ends in.
     unfinished_key: Option<Vec<u8>>,
     loaded: Loaded,
-    /// The databases and the keys of the streams that have consumer groups.
+    /// The databases and the keys of all streams, and of those that have consumer groups.
+    pub streams: Vec<(usize, Vec<u8>)>,
     pub streams_with_groups: Vec<(usize, Vec<u8>)>,
     /// Whether a database is sized for all its keys at once. That is faster, but takes 10 ms for each million.
     pub reserves_keys: bool,
@@ -128,6 +129,7 @@ impl Loader {
             refused_key: None,
             unfinished_key: None,
             loaded: Loaded::default(),
+            streams: Vec::new(),
             streams_with_groups: Vec::new(),
             reserves_keys: true,
             offset: 0,
@@ -443,8 +445,9 @@ impl Loader {
             self.loaded.empty_keys += 1;
             return Ok(());
         }
-        if matches!(&value, Value::Stream(stream) if stream.groups().len() > 0) {
-            self.streams_with_groups.push((self.db, key.to_vec()));
+        if let Value::Stream(stream) = &value {
+            self.streams.push((self.db, key.to_vec()));
+            self.streams_with_groups.extend((stream.groups().len() > 0).then(|| (self.db, key.to_vec())));
         }
         let inserted = keyspace.db_mut(self.db).insert(key, value, expire_at);
         self.finish_pair(inserted, key, keyspace)

@@ -53,6 +53,8 @@ pub struct Attachments {
     pub graphs: Graphs,
     /// What a site keeps beside its keys. Only Squall writes these fields.
     pub site: LongFields,
+    /// The encoded ids with which a site's readers may have missed late entries of streams. Only Squall writes this field.
+    pub stream_gaps: Bytes,
     pub author: Author,
     /// Only Squall writes this field.
     pub delayed_flush: Option<DelayedFlush>,
@@ -146,6 +148,9 @@ impl Aux {
         if let Some(DelayedFlush { db, at }) = self.attachments.delayed_flush {
             put_aux(out, b"squall-delayed-flush", format!("{db} {}", at.0).as_bytes());
         }
+        if !self.attachments.stream_gaps.is_empty() {
+            put_aux(out, b"squall-stream-gaps", &self.attachments.stream_gaps);
+        }
         put_aux(out, b"aof-base", if self.aof_base { b"1" } else { b"0" });
     }
 
@@ -182,6 +187,7 @@ impl Aux {
             b"squall-group" => self.attachments.group_records = text().lines().map(str::to_owned).collect(),
             b"squall-index" => self.attachments.indexes.extend(words_of(value)),
             b"squall-delayed-flush" => self.attachments.delayed_flush = DelayedFlush::of_field(&text()),
+            b"squall-stream-gaps" => self.attachments.stream_gaps = Bytes::copy_from_slice(value),
             GRAPH_FIELD => self.attachments.graphs.loaded.push(Bytes::copy_from_slice(value)),
             SITE_FIELD => self.attachments.site.loaded.push(Bytes::copy_from_slice(value)),
             b"squall-lineage" => self.dataset_id = Some(text()),

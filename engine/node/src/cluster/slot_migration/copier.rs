@@ -24,7 +24,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
 use squall_commands::readers::LargeKey;
-use squall_commands::sites::{SiteRange, record_name};
+use squall_commands::sites::{SiteRange, encode_gaps, record_name};
 use squall_commands::{Change, Engine};
 use squall_resp::encode_command;
 use squall_site::{Record, SlotRange};
@@ -186,11 +186,14 @@ impl Copier {
         self.send_queued(engine, usize::MAX, out);
         // The target needs the log and the versions to go on exchanging these slots' writes with other sites.
         for range in self.site_ranges(engine) {
-            let (name, content) = Record::Import(range.to_fields().iter().collect()).to_words();
-            encode_command(
-                out,
-                [b"SITES", &b"RECORD"[..], &record_name(name, range.slots), &content].into_iter(),
-            );
+            let import = Record::Import(range.to_fields().iter().collect());
+            let gaps = range.record_of_gaps(encode_gaps(&engine.data, range.slots));
+            for (name, content) in [import].iter().chain(&gaps).map(Record::to_words) {
+                encode_command(
+                    out,
+                    [b"SITES", &b"RECORD"[..], &record_name(name, range.slots), &content].into_iter(),
+                );
+            }
         }
     }
 

@@ -113,6 +113,7 @@ fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
         slot_migrations,
         group_records: _,
         site: _,
+        stream_gaps: _,
         indexes,
         graphs: _,
         delayed_flush,
@@ -147,6 +148,7 @@ mod tests {
     fn what_travels_beside_the_keys_is_in_the_base() {
         let attachments = Attachments {
             site: Default::default(),
+            stream_gaps: Default::default(),
             functions: vec!["#!lua name=a".into()],
             slot_migrations: vec!["job IMPORTING peer 1 2".to_owned()],
             group_records: Vec::new(),
