@@ -191,6 +191,8 @@ pub enum DiskOwner {
     NodesConf,
     /// `shared-settings-file`.
     SharedSettings,
+    /// The note whether a site's append-only file is current.
+    SiteNote,
     /// A snapshot on its way to the disk.
     Snapshot,
 }

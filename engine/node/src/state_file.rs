@@ -9,6 +9,9 @@ use squall_base::FileIdentity;
 use crate::atomic_file::{AtomicWrite, FileRead, FileWork};
 use crate::effect::{DiskDone, DiskOwner, DiskQueue, DiskTicket, Effects};
 
+/// Readers that do not know the heading take it for a comment.
+const HEADING_PREFIX: &str = "#file ";
+
 pub(crate) struct StateFile {
     owner: DiskOwner,
     path: String,
@@ -73,4 +76,19 @@ impl StateFile {
         self.work = None;
         Some(outcome)
     }
+}
+
+/// The first line of the file with this identity. A copy has another identity, and so can be told from the original.
+pub(crate) fn heading(identity: FileIdentity) -> String {
+    format!("{HEADING_PREFIX}{} {}\n", identity.inode, identity.created)
+}
+
+/// The identity that the heading of a text names. There is none in the files of releases up to 0.5.
+pub(crate) fn named_identity(text: &str) -> Option<FileIdentity> {
+    let (inode, created) = text.lines().next()?.strip_prefix(HEADING_PREFIX)?.split_once(' ')?;
+    Some(FileIdentity {
+        inode: inode.parse().ok()?,
+        created: created.parse().ok()?,
+        ..FileIdentity::default()
+    })
 }

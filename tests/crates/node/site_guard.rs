@@ -96,7 +96,42 @@ fn a_site_that_starts_from_a_snapshot_or_a_restore_takes_no_writes_alone() {
 }
 
 #[test]
-fn an_old_copy_of_the_log_takes_no_write_before_the_other_site_has_answered() {
+fn a_copied_log_takes_no_writes_alone_however_often_it_is_started() {
+    let copy: fn(&mut Mesh) =
+        |mesh| mesh.servers[B].disk.inodes.values_mut().for_each(|inode| *inode += 1_000);
+    let without_note: fn(&mut Mesh) =
+        |mesh| mesh.servers[B].disk.files.retain(|name, _| !name.ends_with(".site"));
+    for go_back in [copy, without_note] {
+        let mesh = &mut outdated(go_back);
+        for _ in 0..2 {
+            mesh.run(seconds(4));
+            assert_says(mesh, B, "SET n 7", DOUBT);
+            start(mesh, B, 2);
+        }
+        reconcile(mesh);
+        assert_eq!([say(mesh, B, "INCR n"), mesh.info(B, "site_reconciled_keys")], ["3", "0"]);
+        mesh.isolate(A);
+        start(mesh, B, 2);
+        mesh.run(seconds(4));
+        assert_eq!(say(mesh, B, "INCR n"), "4", "the log has become the site's own");
+    }
+}
+
+#[test]
+fn the_log_of_a_replica_takes_no_writes_alone() {
+    let mesh = &mut sites_with(2, &[]);
+    start_as(mesh, C, "nyc", &[A]);
+    say(mesh, C, &format!("REPLICAOF host {}", port(B)));
+    mesh.run(seconds(8));
+    [A, B].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, C, "REPLICAOF NO ONE");
+    start_as(mesh, C, "nyc", &[A]);
+    mesh.run(seconds(4));
+    assert_says(mesh, C, "INCR n", DOUBT);
+}
+
+#[test]
+fn a_snapshot_of_the_volume_takes_no_write_before_the_other_site_has_answered() {
     let mesh = &mut outdated(|_| {});
     assert_eq!(mesh.ask(B, &["SET", "n", "7"]), None);
     reconcile(mesh);

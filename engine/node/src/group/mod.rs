@@ -42,7 +42,7 @@ use self::position_file::PositionFile;
 use crate::atomic_file::FileRead;
 use crate::effect::{DiskOwner, DiskTicket, Effects, LinkId};
 use crate::participation::Participation;
-use crate::state_file::{FileOutcome, StateFile};
+use crate::state_file::{self, FileOutcome, StateFile};
 
 /// The file in which a member keeps its votes, in the server's directory.
 pub(crate) const FILE_NAME: &str = "group.conf";
@@ -103,7 +103,7 @@ impl GroupFile {
 
 impl GroupState {
     pub fn new(group: Group, mut file: StateFile) -> GroupState {
-        file.heading = Some(original::heading);
+        file.heading = Some(state_file::heading);
         GroupState {
             group,
             file,

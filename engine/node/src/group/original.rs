@@ -8,27 +8,7 @@
 //! Every write makes a new file, so a copy is also recognised if it has been written over the existing one. A snapshot of
 //! a whole file system keeps the identities, and is not recognised.
 
-use squall_base::FileIdentity;
-
-/// The protocol, and releases that do not know the line, take it for a comment.
-const PREFIX: &str = "#file ";
-
 pub(crate) const COPY_WARNING: &str = "group.conf is a copy, so this directory may be outdated: this member has no vote \
     until it has the primary's data. If most members were copied or moved, the group goes on when all of them answer. \
     If one is gone for good, found the group anew: correct group-members, delete group.conf at the member with the newest \
     data, and empty the others";
-
-/// The first line of the file with this identity.
-pub(super) fn heading(identity: FileIdentity) -> String {
-    format!("{PREFIX}{} {}\n", identity.inode, identity.created)
-}
-
-/// The identity that the text of a `group.conf` names. There is none in the files of releases up to 0.5.
-pub(crate) fn named_identity(text: &str) -> Option<FileIdentity> {
-    let (inode, created) = text.lines().next()?.strip_prefix(PREFIX)?.split_once(' ')?;
-    Some(FileIdentity {
-        inode: inode.parse().ok()?,
-        created: created.parse().ok()?,
-        ..FileIdentity::default()
-    })
-}

@@ -13,7 +13,7 @@ use super::subsystems::Subsystems;
 use super::turn::Phase;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, Effect};
 use crate::group::{self, GroupPart, GroupState, original, position_file};
-use crate::state_file::FileOutcome;
+use crate::state_file::{FileOutcome, named_identity};
 
 /// The error of a script that was in the way of a failover.
 const SCRIPT_STOPPED: &str =
@@ -26,11 +26,10 @@ impl Subsystems {
             GroupPart::Reading(reading) if reading.file.owns(done.ticket) => {
                 let content = match reading.file.advance(&mut self.effects, done) {
                     Some(FileOutcome::Read(text)) => {
-                        reading.identification =
-                            text.as_deref().and_then(original::named_identity).map(|named| {
-                                let op = DiskOp::Identify { path: group::FILE_NAME.to_owned() };
-                                (self.effects.disk(DiskOwner::GroupConf, DiskQueue::Meta, op), named)
-                            });
+                        reading.identification = text.as_deref().and_then(named_identity).map(|named| {
+                            let op = DiskOp::Identify { path: group::FILE_NAME.to_owned() };
+                            (self.effects.disk(DiskOwner::GroupConf, DiskQueue::Meta, op), named)
+                        });
                         text.map(|text| text.parse::<Stored>()).transpose()
                     }
                     Some(FileOutcome::Unreadable(reason)) => Err(reason),

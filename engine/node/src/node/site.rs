@@ -15,6 +15,7 @@ use squall_site::{Provenance, Record, SlotRange};
 use super::scheduler::CursorUser;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
+use crate::persistence::site_note_path;
 use crate::site::{FullSync, Reach, SitePrimary, ledger, reply_lines, status};
 
 impl Subsystems {
@@ -28,10 +29,16 @@ impl Subsystems {
         {
             site.provenance = Provenance::Copy;
         }
-        let is_primary = self.is_up
-            && engine.data.role == Role::Primary
-            && !engine.data.loading
-            && self.log_reload.is_none();
+        let has_dataset = self.is_up && !engine.data.loading && self.log_reload.is_none();
+        if let Some(site) = engine.site.as_ref().filter(|_| has_dataset && !engine.config.site_id.is_empty())
+        {
+            // Only a primary can end a doubt, so a member that follows its group would keep one for good.
+            let follows_group = engine.data.role == Role::Replica && self.group_state.is_configured();
+            let is_doubted = site.provenance == Provenance::Copy && !follows_group;
+            let path = || site_note_path(&engine.config);
+            self.provenance_note.keep(&mut self.effects, engine.data.now.mono, is_doubted, path);
+        }
+        let is_primary = has_dataset && engine.data.role == Role::Primary;
         let Some(site) = engine.site.as_ref().filter(|_| is_primary) else {
             if let Some(mut primary) = self.site.take() {
                 primary.end_writers(engine, &mut self.effects, |_, _| true);

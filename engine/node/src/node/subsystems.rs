@@ -36,7 +36,7 @@ use crate::proxy::Proxy;
 use crate::replication::{Replication, StreamInput};
 use crate::resharding::Part;
 use crate::shards;
-use crate::site::{LostValues, SitePrimary};
+use crate::site::{LostValues, ProvenanceNote, SitePrimary};
 use crate::tls::{Certificates, TlsReload};
 
 /// All state of a node outside its engine. The two are separate values, so that a command can borrow the
@@ -64,6 +64,7 @@ pub(crate) struct Subsystems {
     /// The exchange with other sites, which only a primary with `site-id` has.
     pub site: Option<Box<SitePrimary>>,
     pub lost_values: LostValues,
+    pub provenance_note: ProvenanceNote,
     pub migrate_jobs: MigrateJobs,
     /// Readers of the page for Prometheus.
     pub metrics: Metrics,
@@ -120,6 +121,7 @@ impl Subsystems {
             group_state: GroupPart::Absent,
             site: None,
             lost_values: LostValues::default(),
+            provenance_note: ProvenanceNote::default(),
             migrate_jobs: MigrateJobs::default(),
             metrics: Metrics::default(),
             shutdown: None,
@@ -232,6 +234,7 @@ impl Subsystems {
         match done.ticket.owner {
             DiskOwner::FullSync => self.replication.disk_done(engine, &mut self.effects, &done),
             DiskOwner::LostValues => self.lost_values.disk_done(engine, &mut self.effects, done),
+            DiskOwner::SiteNote => self.provenance_note.disk_done(engine, &mut self.effects, done),
             DiskOwner::NodesConf => self.nodes_conf_disk_done(engine, done),
             DiskOwner::GroupConf => self.group_conf_disk_done(engine, done),
             DiskOwner::SharedSettings => self.shared_file_disk_done(engine, done),
@@ -472,11 +475,17 @@ impl Subsystems {
                     self.persistence.replace_files(&engine.config, &found);
                     self.start_with_part(engine, *part);
                 }
-                None => self.persistence.load_newest(engine, &mut self.effects, *found),
+                None => {
+                    if let Some((text, identity)) = &found.site_note {
+                        self.provenance_note.found(text, *identity);
+                    }
+                    self.persistence.load_newest(engine, &mut self.effects, *found);
+                }
             },
             Outcome::Loaded(_) if self.log_reload.is_some() => self.log_reloaded(engine),
             Outcome::Loaded(loaded) => {
                 self.replication.restore(engine, &mut self.effects, loaded.as_deref());
+                self.provenance_note.judge(engine);
                 if let Some(loaded) = loaded.as_deref().filter(|_| group::is_enabled(&engine.config)) {
                     engine.group_records.clone_from(&loaded.aux.attachments.group_records);
                 }

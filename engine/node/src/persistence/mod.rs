@@ -71,8 +71,8 @@ pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};
 pub(crate) use securing::DiskGoal;
 use set_aside::SetAside;
-pub(crate) use survey::Findings;
 use survey::Survey;
+pub(crate) use survey::{Findings, site_note_path};
 use test_delays::DelayedLoad;
 
 /// A result of disk work on which the node has to act.

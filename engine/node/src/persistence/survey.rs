@@ -40,6 +40,8 @@ pub(crate) struct Findings {
     pub unlisted: Vec<LogFile>,
     /// The files that earlier processes have set aside.
     pub not_loaded: Vec<String>,
+    /// The content and the identity of the file at [`site_note_path`].
+    pub site_note: Option<(Bytes, FileIdentity)>,
 }
 
 /// What is looked at, in this order.
@@ -56,6 +58,12 @@ enum Subject {
     LastIncrement,
     LastSave,
     UnusedNote,
+    SiteNote,
+}
+
+/// Where a site notes whether its append-only file is current.
+pub(crate) fn site_note_path(config: &Config) -> String {
+    format!("{}/{}.site", config.appenddirname, config.appendfilename)
 }
 
 impl Survey {
@@ -213,6 +221,10 @@ impl Survey {
             }
             (Subject::UnusedNote, content) => {
                 found.log.as_mut()?.is_noted_as_unused = content.is_some();
+                (!config.site_id.is_empty()).then(|| (Subject::SiteNote, site_note_path(config)))
+            }
+            (Subject::SiteNote, content) => {
+                found.site_note = content;
                 None
             }
         }

@@ -25,7 +25,7 @@
 //!    keeps the values that lose in a file (`lost_values`).
 //!
 //! `requests` has the clients that wait in SITES WAIT and SITES CHECK, `checks` does the comparing, and
-//! `status` answers SITES and INFO.
+//! `status` answers SITES and INFO. `provenance` tells a server's own append-only file from a copy.
 //!
 //! In the comments, fra and nyc are sites. Numbered events show what would happen *without* the rule beside
 //! which they stand.
@@ -34,6 +34,7 @@ mod checks;
 mod full_sync;
 mod links;
 mod lost_values;
+mod provenance;
 mod ranges;
 mod requests;
 mod safety;
@@ -52,6 +53,7 @@ use squall_site::{Connection, Ledger, Provenance, SlotRange};
 pub(crate) use self::full_sync::FullSync;
 pub use self::lost_values::LOST_VALUES_FILE;
 pub(crate) use self::lost_values::LostValues;
+pub(crate) use self::provenance::{ProvenanceNote, note_loaded_file};
 use self::requests::Requests;
 pub(crate) use self::requests::reply_lines;
 pub(crate) use self::safety::Reach;
@@ -92,21 +94,6 @@ fn all_ranges(engine: &Engine) -> &[SiteRange] {
 
 pub(crate) fn ledger(engine: &Engine, slots: SlotRange) -> Option<&Ledger> {
     range(engine, slots)?.ledger()
-}
-
-/// Notes from what kind of file a starting server has its dataset.
-pub(crate) fn note_loaded_file(engine: &mut Engine, is_own_log: bool) {
-    let is_in_group = !engine.config.group_members.is_empty();
-    let Some(site) = &mut engine.site else { return };
-    // Data that no site has had before founds a dataset, which cannot be outdated.
-    let is_new = site.ranges.iter().all(|range| range.ledger().is_none());
-    site.provenance = match is_own_log {
-        _ if is_new => Provenance::Current,
-        // A group reports only what is committed, and elects only a member that has all of that.
-        true if is_in_group => Provenance::Current,
-        true => Provenance::OwnLog,
-        false => Provenance::Copy,
-    };
 }
 
 impl SitePrimary {

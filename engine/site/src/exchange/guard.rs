@@ -23,7 +23,7 @@ pub enum Provenance {
     Current,
     /// The primary has restarted from its own append-only file.
     OwnLog,
-    /// The dataset is that of a snapshot, a backup or a replica, and may have any age.
+    /// The dataset is that of a snapshot, a backup, a copied log or a replica, and may have any age.
     Copy,
 }
 
@@ -44,7 +44,7 @@ impl Risk {
                  writes with site-refuse-writes-at-risk no."
             }
             Risk::OldDataset => {
-                "MASTERDOWN This site has the data of a replica or a backup, and has not heard from another site \
+                "MASTERDOWN This site has the data of a replica, a backup or a copy, and has not heard from another site \
                  whether its dataset is current. Reconnect the other sites, give them up with SITES REMOVE, or \
                  accept lost writes with site-refuse-writes-at-risk no."
             }
