@@ -6,6 +6,7 @@ use squall_scenario_format::file::{Order, Scenario, SiteSpec};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Span};
 
+use super::site_swarm::configure;
 use super::swarm::{family_of, unspanned};
 
 /// The share of the families that lose a primary, among those that can do without one.
@@ -42,6 +43,14 @@ fn lose_primary_of_group(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     } else {
         Fault::Partition { left: vec![node.clone()], right: site.nodes[1..].to_vec() }
     };
+    // If the lost member and one that forgets unsynced writes were the only ones with a committed write, no election
+    // would be safe. So a group in which another member loses power syncs each write, as it does by default.
+    let members = site.nodes.clone();
+    let loses_power =
+        |fault: &Fault| matches!(fault, Fault::PowerLoss { node, .. } if members.contains(node));
+    if scenario.faults.iter().any(|step| loses_power(&step.get_ref().fault)) {
+        configure(scenario, &members, &[("appendfsync", "always")]);
+    }
     lose(scenario, node, Span::from_millis(1_500 + below(rng, 3_000)), fault);
 }
 
