@@ -346,7 +346,10 @@ fn equip(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             work,
         }));
         if let Some(policy) = policy {
-            configure(scenario, &site.nodes, &[("maxmemory", "500kb"), ("maxmemory-policy", policy)]);
+            // Without eviction, the limit has to hold the living keys of all workloads, which can exceed 500 kB. The
+            // keys that expire during the absence take 1.7 MB, so the site still has to reuse their room.
+            let limit = if story == Story::LongAbsence { "1mb" } else { "500kb" };
+            configure(scenario, &site.nodes, &[("maxmemory", limit), ("maxmemory-policy", policy)]);
         }
     }
 }
