@@ -70,9 +70,16 @@ impl Leftover {
             return Some(Leftover::Base);
         }
         let manifest = format!("{}.manifest", config.appendfilename);
+        let site_note = format!("{}.site", config.appendfilename);
         let decisions = squall_node::decisions_file(config);
-        let states =
-            [&manifest, &decisions, &config.cluster_config_file, &config.shared_settings_file, "group.conf"];
+        let states = [
+            &manifest,
+            &site_note,
+            &decisions,
+            &config.cluster_config_file,
+            &config.shared_settings_file,
+            "group.conf",
+        ];
         let state = states.into_iter().find(|state| is_numbered(name, &format!("{state}."), ".tmp"))?;
         path.with_file_name(state).exists().then_some(Leftover::State)
     }

@@ -18,9 +18,22 @@ fn start(directory: &Arc<TempDir>) -> Server {
 fn unfinished_files_are_removed_and_foreign_ones_stay() {
     let directory = Arc::new(tempfile::tempdir().expect("a directory"));
     let path = |name: &str| directory.path().join(name);
-    let removed = ["temp-7.rdb", "temp-repl-8.rdb", "appendonlydir/temp-9.base", "nodes.conf.3.tmp"];
-    let kept =
-        ["temp-mine.rdb", "nodes.conf", "group.conf.2.tmp", "users.acl", "users.acl.4.tmp", "notes.tmp"];
+    let removed = [
+        "temp-7.rdb",
+        "temp-repl-8.rdb",
+        "appendonlydir/temp-9.base",
+        "nodes.conf.3.tmp",
+        "appendonlydir/appendonly.aof.site.5.tmp",
+    ];
+    let kept = [
+        "temp-mine.rdb",
+        "nodes.conf",
+        "group.conf.2.tmp",
+        "users.acl",
+        "users.acl.4.tmp",
+        "notes.tmp",
+        "appendonlydir/appendonly.aof.site",
+    ];
     fs::create_dir(path("appendonlydir")).expect("a folder");
     for name in removed.iter().chain(&kept) {
         fs::write(path(name), "REDIS0011 and no end").expect("written");
