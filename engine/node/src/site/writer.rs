@@ -119,7 +119,7 @@ impl RangeWriter {
             may_have_settled: true,
         };
         engine.own_site().set_writer(slots, Some(writer));
-        engine.data.stream_readers.primary_since_ms = engine.data.now.unix_ms().0;
+        engine.data.stream_readers.shown_elsewhere_ms = engine.data.now.unix_ms().0;
         begun.exchange.set_provenance(engine.own_site().site.provenance);
         // The backlog stays until the first tick gives this range its share.
         begun.exchange.set_backlog(u64::MAX);
@@ -195,9 +195,12 @@ impl RangeWriter {
         }
     }
 
-    pub fn config_changed(&mut self, engine: &Engine) {
-        self.exchange.set_options(options(engine));
+    /// Follows the configuration at once, since the next request may count on a change that ends a refusal.
+    pub fn config_changed(&mut self, engine: &mut Engine) {
+        self.exchange.set_options(options(engine), ledger(engine, self.slots));
         self.bytes_max = engine.config.site_log_bytes_max;
+        self.measure_versions(engine);
+        self.inform(engine);
     }
 
     pub fn wants_sync_slice(&self) -> bool {
