@@ -1,6 +1,6 @@
-//! Clients of this sentinel: their sessions and subscriptions.
+//! Clients of this sentinel: their sessions and subscriptions, and what they were denied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use squall_base::glob_match;
@@ -11,11 +11,43 @@ use crate::core::Core;
 use crate::effect::ConnectionId;
 use crate::users::Users;
 
+/// The length of ACL LOG.
+const DENIALS_MAX: usize = 128;
+/// A denial that is repeated within this time only counts up the entry of the earlier one.
+const REPETITION_MS: u64 = 60_000;
+/// Anybody can try to log in, so the names in ACL LOG are cut to this length.
+const DENIED_NAME_BYTES_MAX: usize = 1024;
+
 pub(crate) struct Clients {
     pub sessions: BTreeMap<ConnectionId, Session>,
     pub users: Users,
     pub accepted: u64,
     pub commands: u64,
+    /// ACL LOG, with the latest entry first.
+    pub denials: VecDeque<Denial>,
+    next_denial_id: u64,
+}
+
+/// An entry of ACL LOG.
+pub(crate) struct Denial {
+    pub id: u64,
+    pub count: u64,
+    /// `auth`, `command` or `channel`.
+    pub reason: &'static str,
+    pub object: Vec<u8>,
+    pub user: Vec<u8>,
+    /// The latest client, as CLIENT INFO shows it.
+    pub client: String,
+    pub created_ms: u64,
+    pub updated_ms: u64,
+}
+
+impl Denial {
+    pub fn new(reason: &'static str, object: &[u8], user: &[u8], client: String, now_ms: u64) -> Denial {
+        let [object, user] =
+            [object, user].map(|name| name[..name.len().min(DENIED_NAME_BYTES_MAX)].to_vec());
+        Denial { id: 0, count: 1, reason, object, user, client, created_ms: now_ms, updated_ms: now_ms }
+    }
 }
 
 pub(crate) struct Session {
@@ -38,7 +70,31 @@ pub(crate) struct Session {
 
 impl Clients {
     pub fn new(users: Users) -> Clients {
-        Clients { sessions: BTreeMap::new(), users, accepted: 0, commands: 0 }
+        Clients {
+            sessions: BTreeMap::new(),
+            users,
+            accepted: 0,
+            commands: 0,
+            denials: VecDeque::new(),
+            next_denial_id: 0,
+        }
+    }
+
+    pub fn note_denial(&mut self, new: Denial) {
+        let is_repeated = |old: &Denial| {
+            (old.reason, &old.object, &old.user) == (new.reason, &new.object, &new.user)
+                && new.updated_ms.saturating_sub(old.updated_ms) < REPETITION_MS
+        };
+        let earlier = self.denials.iter().position(is_repeated).and_then(|at| self.denials.remove(at));
+        let denial = match earlier {
+            Some(old) => Denial { id: old.id, count: old.count + 1, created_ms: old.created_ms, ..new },
+            None => {
+                self.next_denial_id += 1;
+                Denial { id: self.next_denial_id - 1, ..new }
+            }
+        };
+        self.denials.push_front(denial);
+        self.denials.truncate(DENIALS_MAX);
     }
 
     pub fn open(&mut self, id: ConnectionId, peer: String, local: String, now: Mono) {

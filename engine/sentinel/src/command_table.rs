@@ -100,6 +100,8 @@ const SUBSCRIPTION: &[Category] = &[PubSub, Slow];
 pub(crate) const ROWS: &[Row] = &[
     public("acl", 1, ANY, &[Slow]),
     row("acl|load", 0, 0, ADMINISTRATION),
+    row("acl|log", 0, 1, ADMINISTRATION),
+    row("acl|setuser", 1, ANY, ADMINISTRATION),
     public("acl|whoami", 0, 0, &[Slow]),
     public("auth", 1, ANY, FAST_CONNECTION),
     public("client", 1, ANY, &[Slow]),

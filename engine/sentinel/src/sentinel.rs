@@ -30,7 +30,7 @@ pub struct Sentinel {
     pub(crate) replica_sets: ReplicaSets,
     pub(crate) peers: Peers,
     /// The configuration file as it was written last.
-    file: Bytes,
+    pub(crate) file: Bytes,
     /// The settings that other files hold.
     included: Vec<Vec<String>>,
     last_tick: Mono,

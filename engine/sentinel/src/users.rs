@@ -15,6 +15,8 @@ pub(crate) struct User {
     passwords: Vec<String>,
     /// The names of the commands and subcommands that the user may execute.
     commands: BTreeSet<&'static str>,
+    /// The rules that lead to `commands`, for the user's line in sentinel.conf.
+    command_rules: Vec<String>,
     /// The patterns of the channels that the user may subscribe and publish to.
     channels: Vec<Vec<u8>>,
 }
@@ -24,6 +26,7 @@ pub fn check_user_lines(lines: &[Vec<Vec<u8>>]) -> Result<(), String> {
     Users::new("", lines, false).map(drop)
 }
 
+#[derive(Clone)]
 pub(crate) struct Users(BTreeMap<Vec<u8>, User>);
 
 impl User {
@@ -33,6 +36,7 @@ impl User {
             needs_no_password: true,
             passwords: Vec::new(),
             commands: ROWS.iter().map(|row| row.name).collect(),
+            command_rules: vec!["+@all".to_owned()],
             channels: vec![b"*".to_vec()],
         }
     }
@@ -43,6 +47,7 @@ impl User {
             needs_no_password: false,
             passwords: Vec::new(),
             commands: BTreeSet::new(),
+            command_rules: Vec::new(),
             channels: Vec::from_iter(all_channels.then(|| b"*".to_vec())),
         }
     }
@@ -72,7 +77,9 @@ impl User {
             (_, "&") => self.channels.push(bytes[1..].to_vec()),
             (_, ">") => self.add_password(password_hash(&bytes[1..])),
             (_, "<") => self.remove_password(&password_hash(&bytes[1..])),
-            (_, "#") if rest.len() == 64 => self.add_password(rest.to_owned()),
+            (_, "#") if rest.len() == 64 && rest.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+                self.add_password(rest.to_owned())
+            }
             (_, "!") => self.remove_password(rest),
             // A misspelled `-sentinel|remove` would leave that subcommand allowed.
             (_, "+" | "-") if rest.starts_with("sentinel|") && Row::named(rest).is_none() => {
@@ -90,24 +97,37 @@ impl User {
 
     fn add_password(&mut self, hash: String) {
         self.needs_no_password = false;
+        self.remove_password(&hash);
         self.passwords.push(hash);
     }
 
-    /// Allows or forbids a category, a command with all its subcommands, or one subcommand. Commands and categories
-    /// that only servers have change nothing.
+    /// Commands and categories that only servers have change nothing.
     fn set_commands(&mut self, name: &str, is_allowed: bool) {
-        let is_named = |row: &&Row| match name.strip_prefix('@') {
-            Some("all") => true,
-            Some(category) => Category::named(category).is_some_and(|named| row.categories.contains(&named)),
-            None => row.name == name || row.command() == name,
-        };
-        for row in ROWS.iter().filter(is_named) {
+        self.command_rules.retain(|rule| name != "@all" && rule[1..] != *name);
+        self.command_rules.push(format!("{}{name}", if is_allowed { '+' } else { '-' }));
+        for row in rows_named(name) {
             if is_allowed {
                 self.commands.insert(row.name);
             } else {
                 self.commands.remove(row.name);
             }
         }
+    }
+
+    /// The `user` line that describes this user.
+    fn line(&self, name: &[u8]) -> String {
+        let mut words =
+            vec!["user".to_owned(), quoted(name), if self.is_enabled { "on" } else { "off" }.to_owned()];
+        words.extend(self.needs_no_password.then(|| "nopass".to_owned()));
+        words.extend(self.passwords.iter().map(|hash| format!("#{hash}")));
+        if self.channels.iter().any(|pattern| pattern == b"*") {
+            words.push("&*".to_owned());
+        } else {
+            words.push("resetchannels".to_owned());
+            words.extend(self.channels.iter().map(|pattern| quoted(&[b"&", &pattern[..]].concat())));
+        }
+        words.extend(self.command_rules.iter().cloned());
+        words.join(" ")
     }
 
     pub fn may_execute(&self, row: &Row) -> bool {
@@ -147,6 +167,29 @@ impl Users {
         Ok(Users(users))
     }
 
+    /// Applies the rules of ACL SETUSER, and returns the user's line for sentinel.conf. It refuses whatever would make the
+    /// next start refuse that line.
+    pub fn change(&mut self, name: &[u8], rules: &[Vec<u8>], all_channels: bool) -> Result<String, String> {
+        let is_word = |word: &[u8]| !word.is_empty() && !word.iter().any(|byte| *byte <= b' ');
+        if !is_word(name) {
+            return Err("the name of a user cannot be empty, or have spaces or control characters".to_owned());
+        }
+        let mut user = self.0.get(name).cloned().unwrap_or_else(|| User::without_permissions(all_channels));
+        for rule in rules {
+            let text = String::from_utf8_lossy(rule).to_ascii_lowercase();
+            if text.strip_prefix(['+', '-']).is_some_and(|name| rows_named(name).next().is_none()) {
+                return Err(format!("'{text}' names no command or category of a sentinel"));
+            }
+            if rule.starts_with(b"&") && !is_word(rule) {
+                return Err("a channel cannot have spaces or control characters".to_owned());
+            }
+            user.apply(rule, all_channels)?;
+        }
+        let line = user.line(name);
+        self.0.insert(name.to_owned(), user);
+        Ok(line)
+    }
+
     pub fn get(&self, name: &[u8]) -> Option<&User> {
         self.0.get(name)
     }
@@ -164,6 +207,21 @@ impl Users {
         let matches = user.passwords.iter().filter(|known| differs(known) == 0).count();
         user.needs_no_password || matches > 0
     }
+}
+
+/// The rows of a category, of a command with all its subcommands, or of one subcommand.
+fn rows_named(name: &str) -> impl Iterator<Item = &'static Row> {
+    ROWS.iter().filter(move |row| match name.strip_prefix('@') {
+        Some("all") => true,
+        Some(category) => Category::named(category).is_some_and(|named| row.categories.contains(&named)),
+        None => row.name == name || row.command() == name,
+    })
+}
+
+/// A word as sentinel.conf has it.
+fn quoted(word: &[u8]) -> String {
+    let escaped = word.escape_ascii().to_string();
+    if escaped.len() == word.len() && !word.contains(&b' ') { escaped } else { format!("\"{escaped}\"") }
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ impl Sentinel {
     /// Returns the row of a request that the client may send. A client that has not logged in does not even learn which
     /// commands exist.
     pub(super) fn admit(
-        &self,
+        &mut self,
         client: ConnectionId,
         row: Result<&'static Row, String>,
         words: &[Vec<u8>],
@@ -57,10 +57,13 @@ impl Sentinel {
             return row;
         }
         let session = &self.core.clients.sessions[&client];
-        let Some(name) = &session.user else { return Err("NOAUTH Authentication required.".to_owned()) };
+        let Some(name) = session.user.clone() else {
+            return Err("NOAUTH Authentication required.".to_owned());
+        };
         let row = row?;
-        let Some(user) = self.core.clients.users.get(name).filter(|user| user.may_execute(row)) else {
-            let name = String::from_utf8_lossy(name);
+        let Some(user) = self.core.clients.users.get(&name).filter(|user| user.may_execute(row)) else {
+            self.note_denial(client, "command", row.name.as_bytes(), &name);
+            let name = String::from_utf8_lossy(&name);
             return Err(format!("NOPERM User {name} has no permissions to run the '{}' command", row.name));
         };
         if !row.is_public && !self.may_administer(client) {
@@ -75,10 +78,10 @@ impl Sentinel {
             "publish" => words.get(1..2).unwrap_or_default(),
             _ => &[],
         };
-        match channels.iter().all(|channel| user.may_use_channel(channel, row.name == "psubscribe")) {
-            true => Ok(row),
-            false => Err("NOPERM No permissions to access a channel".to_owned()),
-        }
+        let denied = channels.iter().find(|channel| !user.may_use_channel(channel, row.name == "psubscribe"));
+        let Some(channel) = denied else { return Ok(row) };
+        self.note_denial(client, "channel", channel, &name);
+        Err("NOPERM No permissions to access a channel".to_owned())
     }
 
     /// `timeout`. Subscribers only listen, so their silence does not count.
@@ -122,7 +125,12 @@ impl Sentinel {
             }
             self.core.send(client, bytes_of(&output), false);
         }
-        let users = users?;
+        self.adopt_users(users?, None);
+        Ok(())
+    }
+
+    /// Disconnects the clients that the new users do not allow, except for one that still awaits its reply.
+    pub(super) fn adopt_users(&mut self, users: Users, spared: Option<ConnectionId>) {
         let former = &self.core.clients.users;
         // A client that came in without a password must not gain the rights that a new password is meant to protect.
         let is_unproven = |name: &Vec<u8>| {
@@ -133,9 +141,9 @@ impl Sentinel {
         let leaving = sessions.filter(|(_, session)| {
             !session.may_stay(&users) || session.user.as_ref().is_some_and(is_unproven)
         });
-        let leaving: Vec<ConnectionId> = leaving.map(|(id, _)| *id).collect();
+        let leaving: Vec<ConnectionId> =
+            leaving.map(|(id, _)| *id).filter(|id| Some(*id) != spared).collect();
         self.core.clients.users = users;
         leaving.into_iter().for_each(|id| self.disconnect(id));
-        Ok(())
     }
 }

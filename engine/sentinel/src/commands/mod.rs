@@ -1,9 +1,10 @@
 //! Commands of clients, and of other sentinels, which are clients as well.
 //!
 //! `access`: who may connect, and who may send what; `session`: HELLO, AUTH, CLIENT, subscriptions; `sentinel_command`:
-//! SENTINEL; `status`: what it shows of servers and sentinels; `info`: INFO.
+//! SENTINEL; `status`: what it shows of servers and sentinels; `info`: INFO; `acl`: ACL SETUSER and ACL LOG.
 
 mod access;
+mod acl;
 mod info;
 mod sentinel_command;
 mod session;
@@ -81,7 +82,7 @@ impl Sentinel {
         session.active_at = now;
         name.clone_into(&mut session.last_command);
         let protocol = session.protocol;
-        // Only a vote has to be on disk before the answer leaves.
+        // Only a vote and a changed user have to be on disk before the answer leaves.
         let is_vote = matches!(name, "sentinel|is-master-down-by-addr" | "sentinel|is-primary-down-by-addr");
         let mut output = Output::new();
         let allowed = self.admit(client, row, bytes);
@@ -92,7 +93,7 @@ impl Sentinel {
             Reply::new(&mut output, protocol).error(&message);
         }
         if !output.is_empty() {
-            self.core.send(client, bytes_of(&output), is_vote);
+            self.core.send(client, bytes_of(&output), is_vote || name == "acl|setuser");
         }
         if name == "quit" {
             self.disconnect(client);
@@ -124,6 +125,8 @@ impl Sentinel {
             "hello" => self.hello(call),
             "client" => self.client_command(subcommand, call),
             "acl" if subcommand == "load" => self.acl_load(call),
+            "acl" if subcommand == "log" => self.acl_log(call),
+            "acl" if subcommand == "setuser" => self.acl_setuser(call),
             "acl" if subcommand == "whoami" => {
                 let user = self.core.clients.sessions[&call.client].user.clone();
                 call.reply.bulk(user.as_deref().unwrap_or(b"default"));

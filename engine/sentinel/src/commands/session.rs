@@ -32,6 +32,7 @@ impl Sentinel {
 
     fn log_in(&mut self, client: ConnectionId, user: &[u8], password: &[u8]) -> Outcome {
         if !self.core.clients.users.credentials_match(user, password) {
+            self.note_denial(client, "auth", b"AUTH", user);
             return Err(WRONG_PASSWORD.to_owned());
         }
         self.session(client).user = Some(user.to_owned());
@@ -204,7 +205,7 @@ impl Sentinel {
     }
 }
 
-fn client_line(id: ConnectionId, session: &Session, now: squall_clock::Mono) -> String {
+pub(super) fn client_line(id: ConnectionId, session: &Session, now: squall_clock::Mono) -> String {
     let Session { peer, local, name, channels, patterns, last_command, .. } = session;
     let (age, idle) = (now.since(session.opened_at).as_secs(), now.since(session.active_at).as_secs());
     let flags = if session.subscriptions() > 0 { "P" } else { "N" };

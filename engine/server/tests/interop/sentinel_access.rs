@@ -183,3 +183,62 @@ fn a_sentinel_with_only_tls_sends_nothing_in_clear() {
     assert_eq!(first, [HANDSHAKE_RECORD]);
     assert!(!is_listening(sentinel.port));
 }
+
+#[test]
+fn a_changed_user_outlasts_a_restart_and_denials_are_logged() {
+    let first = Sentinel::start("requirepass old\nuser app on >former +@all\n", &[]);
+    let mut admin = first.client();
+    admin.done(&["AUTH", "old"]);
+    for refused in ["default nopass", "app resetpass -shutdwn", "app (+ping)", "app #xyz"] {
+        assert_eq!(error(&mut admin, &format!("ACL SETUSER {refused}")), "ERR", "{refused}");
+    }
+    let rules = "app <former >secret -@admin +sentinel -sentinel|remove resetchannels &it's";
+    for change in ["default resetpass >new", rules] {
+        assert_eq!(error(&mut admin, &format!("ACL SETUSER {change}")), "");
+    }
+    let text = first.text_of("sentinel.conf");
+    assert!(!text.contains("former") && !text.contains("secret"), "{text}");
+    let lines = text.splitn(5, '\n').last().expect("the lines after the harness's own");
+    for sentinel in [&first, &Sentinel::start(lines, &[])] {
+        let mut client = sentinel.client();
+        for (request, expected) in [
+            ("AUTH old", "WRONGPASS"),
+            ("AUTH old", "WRONGPASS"),
+            ("AUTH app former", "WRONGPASS"),
+            ("AUTH app secret", ""),
+            ("SENTINEL MASTERS", ""),
+            ("SENTINEL REMOVE m", "NOPERM"),
+            ("SUBSCRIBE +sdown", "NOPERM"),
+            ("AUTH new", ""),
+        ] {
+            assert_eq!(error(&mut client, request), expected, "{request}");
+        }
+        let Value::Array(entries) = client.done(&["ACL", "LOG"]) else { panic!("an array") };
+        let summary = |entry: &Value| match entry {
+            Value::Array(fields) => [1, 3, 7, 9].map(|at| fields[at].clone()),
+            other => panic!("{other:?}"),
+        };
+        let bulk = |text: &'static str| Value::Bulk(text.into());
+        let expected = [
+            (1, "channel", "+sdown", "app"),
+            (1, "command", "sentinel|remove", "app"),
+            (1, "auth", "AUTH", "app"),
+            (2, "auth", "AUTH", "default"),
+        ];
+        let expected =
+            expected.map(|(count, why, what, who)| [Value::Integer(count), bulk(why), bulk(what), bulk(who)]);
+        assert_eq!(Vec::from_iter(entries.iter().map(summary)), expected);
+        client.done(&["ACL", "LOG", "RESET"]);
+        assert_eq!(client.done(&["ACL", "LOG"]), Value::Array(Vec::new()));
+        client.done(&["AUTH", "app", "secret"]);
+        assert_eq!(error(&mut client, "SUBSCRIBE it's"), "");
+    }
+}
+
+#[test]
+fn users_of_an_aclfile_are_changed_only_there() {
+    let sentinel =
+        Sentinel::start("aclfile DIR/users.acl\n", &[("users.acl", "user app on >secret +@all\n")]);
+    assert_eq!(error(&mut sentinel.client(), "ACL SETUSER app resetpass"), "ERR");
+    sentinel.client().done(&["AUTH", "app", "secret"]);
+}
