@@ -1,6 +1,9 @@
 //! A replica of Redis that cannot be told a write does not count. The conformance suite checks for generated requests that no
 //! data goes missing in silence; these tests are about what the operator sees and does.
 
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+
 use squall_resp::Value;
 
 use crate::failover::follow;
@@ -74,6 +77,31 @@ fn a_replica_that_does_not_say_what_it_is_gets_no_doubtful_write() {
     client.done(&["DEL", "session"]);
     assert_eq!(acknowledgements(&primary, "0"), 1);
     assert_eq!(operator.text(&["GET", "writes"]), primary.client().text(&["GET", "writes"]));
+}
+
+/// The test plays a replica, and answers only when it has been taken for Redis 7.0.
+#[test]
+fn a_late_answer_of_a_replica_ends_its_exclusion() {
+    let primary = Server::squall(&[]);
+    primary.client().done(&WRITE_FOR_NEWER_SERVERS);
+    let port = free_port();
+    let listener = TcpListener::bind(("127.0.0.1", port)).expect("a free port");
+    let ask_for_sync = || {
+        let mut link = TcpStream::connect(("127.0.0.1", primary.port())).expect("a connection");
+        write!(link, "REPLCONF listening-port {port} capa eof capa psync2\r\n").expect("sent");
+        link.read_exact(&mut [0; 5]).expect("OK");
+        link.write_all(b"PSYNC ? -1\r\n").expect("sent");
+        (link, listener.accept().expect("the question").0)
+    };
+    let is_excluded = || primary.client().info("excluded_replica0").is_some();
+    let _aborted = ask_for_sync();
+    eventually("the transfer is aborted", is_excluded);
+    let (_link, mut question) = ask_for_sync();
+    eventually("the answer is overdue", || primary.log_text().matches("it has not answered").count() == 2);
+    let hello = ["server", "redis", "version", "8.0.0", "mode", "standalone", "role", "replica", "modules"];
+    let hello: String = hello.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    write!(question, "*0\r\n*10\r\n{hello}*0\r\n").expect("sent");
+    eventually("the replica has had its dataset", || !is_excluded());
 }
 
 /// Redis would end if it got this library in a full sync.

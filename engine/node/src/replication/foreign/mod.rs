@@ -15,7 +15,8 @@
 //! # A replica that does not answer
 //!
 //! It is taken for the oldest release that has its handshake, without modules, unless `compatible-with` names it. A doubt
-//! about what it has applied would have to outlast restarts and failovers, so it is never sent anything doubtful.
+//! about what it has applied would have to outlast restarts and failovers, so it is never sent anything doubtful. The
+//! question stays open, and a late answer counts from then on. Otherwise a slow replica could be excluded for good.
 
 mod question;
 mod screen;
@@ -59,12 +60,15 @@ struct ForeignReplica {
     /// The address that it has announced, which stays the same when it reconnects.
     address: Address,
     stage: Stage,
+    /// The question what it is, until that is answered or has failed.
+    question: Option<Box<Question>>,
     /// Whether it has been without the stream on this connection, so that it starts from a dataset.
     needs_dataset: bool,
 }
 
 enum Stage {
-    Asked(Box<Question>),
+    /// Its sync waits for the answer to the question.
+    Asked,
     /// It is known, and gets no dataset while its exclusion holds.
     Held(Identity),
     /// It may get a dataset, and does not read the stream yet.
@@ -185,11 +189,10 @@ impl Replication {
         self.forget_foreign_replica(engine, effects, key);
         let address = introduction.address.clone();
         let lacks_key = self.foreign.exclusion_of(&address).is_some();
-        let question = Question::ask(engine, effects, session, introduction);
+        let question = Some(Box::new(Question::ask(engine, effects, session, introduction)));
         self.primary.set_format(key, None);
         self.primary.set_screened(key, true);
-        let replica =
-            ForeignReplica { address, stage: Stage::Asked(Box::new(question)), needs_dataset: false };
+        let replica = ForeignReplica { address, stage: Stage::Asked, question, needs_dataset: false };
         self.foreign.replicas.insert(key, replica);
         match request {
             // The stream would stop at the same write again.
@@ -206,7 +209,7 @@ impl Replication {
 
     pub(super) fn forget_foreign_replica(&mut self, engine: &Engine, effects: &mut Effects, key: ReplicaKey) {
         let Some(replica) = self.foreign.replicas.remove(&key) else { return };
-        if let Stage::Asked(question) = replica.stage {
+        if let Some(question) = replica.question {
             question.close(effects);
         }
         if let Some(exclusion) = self.foreign.exclusions.get_mut(&replica.address) {
@@ -239,7 +242,7 @@ impl Replication {
             let sent = self.primary.sent_up_to(key);
             replica.needs_dataset |= sent.is_none();
             match &replica.stage {
-                Stage::Asked(question) => match question.deadline() {
+                Stage::Asked => match replica.question.as_ref().and_then(|question| question.deadline()) {
                     Some(deadline) if deadline > now => return Some(deadline),
                     _ => self.identify(engine, effects, key, Err("it has not answered".to_owned())),
                 },

@@ -79,12 +79,9 @@ impl Replication {
     }
 
     fn question_link(&mut self, id: LinkId) -> Option<(ReplicaKey, &mut PeerLink, &mut Value)> {
-        self.foreign.replicas.iter_mut().find_map(|(key, replica)| match &mut replica.stage {
-            Stage::Asked(question) => {
-                let Question { link, databases, .. } = &mut **question;
-                Some((*key, link.as_mut().filter(|link| link.id == id)?, databases))
-            }
-            _ => None,
+        self.foreign.replicas.iter_mut().find_map(|(key, replica)| {
+            let Question { link, databases, .. } = replica.question.as_deref_mut()?;
+            Some((*key, link.as_mut().filter(|link| link.id == id)?, databases))
         })
     }
 
@@ -102,7 +99,7 @@ impl Replication {
         reason: &io::Error,
     ) {
         let Some((key, ..)) = self.question_link(id) else { return };
-        self.identify(engine, effects, key, Err(reason.to_string()));
+        self.end_question(engine, effects, key, Err(reason.to_string()));
         self.serve(engine, effects);
     }
 
@@ -124,11 +121,27 @@ impl Replication {
             }
         };
         input.clear();
-        self.identify(engine, effects, key, answer);
+        self.end_question(engine, effects, key, answer);
         self.serve(engine, effects);
     }
 
-    /// Ends the question, with the reply to HELLO or the reason why there is none.
+    fn end_question(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        key: ReplicaKey,
+        answer: Result<Value, String>,
+    ) {
+        if let Some(question) = &self.foreign.replicas[&key].question {
+            question.close(effects);
+        }
+        self.identify(engine, effects, key, answer);
+        if let Some(replica) = self.foreign.replicas.get_mut(&key) {
+            replica.question = None;
+        }
+    }
+
+    /// Decides what the replica is taken for, from the reply to HELLO or the reason why there is none.
     pub(super) fn identify(
         &mut self,
         engine: &Engine,
@@ -137,13 +150,17 @@ impl Replication {
         answer: Result<Value, String>,
     ) {
         let Some(replica) = self.foreign.replicas.get_mut(&key) else { return };
-        let Stage::Asked(question) = &replica.stage else { return };
-        question.close(effects);
+        let Some(question) = &replica.question else { return };
+        let is_late = !matches!(replica.stage, Stage::Asked);
         let Introduction { address, version, has_rdb_channel, .. } = &question.introduction;
         let announced = version.as_deref().and_then(Reader::valkey);
         let mut identity = match (answer.and_then(|reply| reader_in(engine, &reply)), announced) {
+            (Err(_), _) if is_late => return,
             // The first builds of Squall could not rewind. No other server names a version and claims to be Redis 8.
             (Ok(reader), Some(_)) if reader.claims_redis_8() => {
+                if is_late {
+                    return;
+                }
                 self.foreign.replicas.remove(&key);
                 return self.admit_squall(key);
             }
@@ -165,7 +182,12 @@ impl Replication {
             identity.reader = identity.reader.without_unknown_databases();
         }
         effects.notice(format!("replica {address} gets the forms and commands of {}", identity.reader));
-        replica.stage = Stage::Held(identity);
+        match &mut replica.stage {
+            Stage::Asked => replica.stage = Stage::Held(identity),
+            Stage::Held(assumed) | Stage::Admitted(assumed) | Stage::Streaming(assumed, _) => {
+                *assumed = identity
+            }
+        }
     }
 }
 
