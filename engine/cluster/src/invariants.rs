@@ -287,7 +287,7 @@ fn check_state(cluster: &Cluster, before: &Snapshot, justified_at: &mut u64) -> 
     let patience = |replica: &Member| match policy {
         _ if replica.no_failover || replica.has_vanished() => Nanos::ZERO,
         _ if replica.is_healthy() && replica.is_loading => cluster.options.manual_failover_timeout,
-        Some(policy) if !replica.is_healthy() => policy.replace_after,
+        Some(_) if !replica.is_healthy() => Nanos(u64::MAX),
         _ => Nanos::ZERO,
     };
     let knows_offset = cluster.replication.offset_at_start.is_some() && cluster.group.is_none();

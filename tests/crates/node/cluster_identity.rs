@@ -127,6 +127,25 @@ fn a_primary_that_has_lost_its_log_waits_for_a_replica_that_is_late() {
 }
 
 #[test]
+fn only_an_operator_ends_the_wait_for_the_last_copy() {
+    for forgets in [false, true] {
+        let (mut mesh, primary, replica) = shard_with_late_replica(|name| name == "nodes.conf");
+        for at in (0..6).filter(|at| *at != replica) {
+            assert_eq!(ask(&mut mesh, at, "CONFIG SET cluster-replace-after 2s"), "OK");
+        }
+        mesh.run(seconds(15));
+        assert_eq!(ask(&mut mesh, primary, "GET a"), "CLUSTERDOWN The cluster is down");
+        let order = match forgets {
+            true => format!("CLUSTER FORGET {}", ask(&mut mesh, replica, "CLUSTER MYID")),
+            false => "CONFIG SET cluster-discard-lost-slots yes".to_owned(),
+        };
+        assert_eq!(ask(&mut mesh, primary, &order), "OK");
+        mesh.run(seconds(5));
+        assert_eq!(ask(&mut mesh, primary, "SET a 2"), "OK", "{order}");
+    }
+}
+
+#[test]
 fn a_primary_without_a_snapshot_yet_waits_for_a_replica_that_is_late() {
     let (mut mesh, primary, _) = shard_with_late_replica(|name| name == "nodes.conf");
     mesh.servers[primary].disk.files.retain(|name, _| name == "nodes.conf");

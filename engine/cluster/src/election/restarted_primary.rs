@@ -8,7 +8,7 @@
 //!
 //! That wait is short, since a cache has to come back even without its replicas. But a primary with
 //! persistence that finds no data at all knows that only a replica can have the keys. In a managed cluster it
-//! waits for `cluster-replace-after`.
+//! waits until that replica returns or an operator gives the keys up.
 
 use squall_clock::{Mono, Nanos};
 
@@ -26,21 +26,18 @@ impl Cluster {
     /// Whether this primary has restarted and may still learn that a replica has more writes. Meanwhile no
     /// replica that is ahead may receive this primary's dataset.
     pub fn may_lack_writes(&self) -> bool {
-        let usual =
+        let timeout =
             Nanos(self.options.manual_failover_timeout.0.saturating_mul(WAIT_MANUAL_FAILOVER_TIMEOUTS));
-        let timeout = self.wait_for_last_copy().map_or(usual, |wait| wait.max(usual));
         let is_over = |since: Mono| self.now.mono.since(since) > timeout;
-        self.is_restarted_primary && !self.availability.majority_since().is_some_and(is_over)
+        self.is_restarted_primary
+            && (self.needs_last_copy() || !self.availability.majority_since().is_some_and(is_over))
     }
 
-    /// How long a primary that has lost its files waits for a replica that is away, if it has to.
-    fn wait_for_last_copy(&self) -> Option<Nanos> {
-        let policy = self.options.management.as_ref()?;
-        if self.replication.has_lost_files && !policy.discards_lost_slots {
-            Some(policy.replace_after)
-        } else {
-            None
-        }
+    /// Whether this primary has lost its files, so that no time ends its wait. Clients could not tell its empty slots from
+    /// ones whose keys were deleted.
+    fn needs_last_copy(&self) -> bool {
+        let policy = self.options.management.as_ref();
+        self.replication.has_lost_files && policy.is_some_and(|policy| !policy.discards_lost_slots)
     }
 
     /// The replica with the highest offset, if it is ahead of this restarted primary.
@@ -72,7 +69,7 @@ impl Cluster {
     /// Whether this primary has lost its files, and waits for an unreachable replica that may have the last copy.
     pub fn awaits_last_copy(&self) -> bool {
         let may_return = |node: &Member| !node.is_healthy() && !node.has_vanished();
-        self.wait_for_last_copy().is_some() && self.awaits_replica_that(may_return)
+        self.needs_last_copy() && self.awaits_replica_that(may_return)
     }
 
     fn awaits_replica_that(&self, is_awaited: impl Fn(&Member) -> bool) -> bool {

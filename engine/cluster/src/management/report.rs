@@ -133,7 +133,8 @@ impl Management {
             is_draining: cluster.membership.is_draining_now(),
             is_steady: cluster.now.mono.since(cluster.started).0 / STEADY_NODE_TIMEOUTS >= timeout.0,
             has_copy: me.is_primary() || cluster.replication.has_synced,
-            is_linked: me.is_primary() || cluster.replication.link_up,
+            // A primary without its data must not count as a copy that makes the absent replica dispensable.
+            is_linked: me.is_primary() && !cluster.awaits_last_copy() || cluster.replication.link_up,
             has_open_slots: me.is_primary() && cluster.has_open_slots(),
             delays_moves: is_migrating
                 || failed.is_some()
@@ -155,6 +156,8 @@ impl Management {
         }
         let activities = [
             (cluster.manual_failover.is_some() || cluster.failover_pause.is_some(), "changes its primary"),
+            // A new replica would copy the empty dataset, and the manager would then forget the one with the keys.
+            (cluster.awaits_last_copy(), "has lost its data, and waits for a replica that is away"),
             (self.orders.is_releasing(cluster), "lets a replica go"),
             (self.facts.as_ref().is_some_and(|facts| facts.is_deleting), "deletes keys that have moved"),
         ];
