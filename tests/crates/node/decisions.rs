@@ -179,6 +179,7 @@ fn a_start_that_waits_for_the_record_leaves_the_data_files_alone() {
     for persistence in [LOG, &[]] {
         let disk = after(persistence, MemoryDisk::default(), &["SET k v", "SAVE"]);
         let mut world = World::holding(&[DiskQueue::Meta], persistence, disk.clone(), START);
+        assert!(world.perform_one(DiskQueue::Meta), "the shared settings are looked for first");
         world.advance(seconds(1));
         world.held.clear();
         world.advance(seconds(1));
@@ -186,6 +187,7 @@ fn a_start_that_waits_for_the_record_leaves_the_data_files_alone() {
         assert_eq!(world.call(client, &["GET", "k"]), bulk("v"));
 
         let mut world = World::holding(&[DiskQueue::Meta], persistence, disk.clone(), START);
+        assert!(world.perform_one(DiskQueue::Meta), "the shared settings are looked for first");
         world.node.terminate(world.now);
         world.advance(Nanos::from_millis(10));
         assert_eq!(world.exit, Some(0));

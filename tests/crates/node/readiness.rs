@@ -26,6 +26,7 @@ fn a_server_with_a_password_tells_anybody_that_it_is_loading() {
 fn a_start_ends_when_nodes_conf_is_read() {
     let mut world =
         World::holding(&[DiskQueue::Meta], &["--cluster-enabled", "yes"], Default::default(), START);
+    assert!(world.perform_one(DiskQueue::Meta), "the shared settings are looked for first");
     let told = |world: &World| world.logs.iter().filter(|line| line.contains("Ready to accept")).count();
     let client = world.connect();
     // Scripts that create a cluster wait for PONG, and then send CLUSTER commands.

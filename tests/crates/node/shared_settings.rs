@@ -375,3 +375,13 @@ fn a_password_that_was_set_at_the_proxy_stays_until_requirepass_contradicts_it()
     mesh.restart(A, &["--requirepass", "third"]);
     assert!(mesh.has_logged(A, "SHARED FORGET USER default") && mesh.has_logged(A, "exit 1"));
 }
+
+#[test]
+fn a_revoked_password_stays_revoked_at_a_node_without_a_proxy_port() {
+    let mesh = &mut cluster();
+    assert!(share(mesh, A, "ACL SETUSER app on resetpass >new +@all").contains("OK"));
+    mesh.isolate(B);
+    mesh.restart(B, &["--proxy-port", "0", "--user", "app", "on", ">old", "+@all"]);
+    assert!(ask(mesh, B, "AUTH app old").starts_with("WRONGPASS"));
+    assert_eq!(ask(mesh, B, "AUTH app new"), "OK");
+}

@@ -46,9 +46,9 @@ impl Named {
         }
     }
 
-    /// Any server may load a snapshot or a log that it finds, and be told to write one.
+    /// Any server may load a snapshot, a log or shared settings that it finds, and be told to write them.
     pub fn is_locked(self, config: &Config) -> bool {
-        matches!(self, Named::Snapshot | Named::Log) || self.is_used(config)
+        self != Named::NodesConf || self.is_used(config)
     }
 
     /// Its entry in `dir`.

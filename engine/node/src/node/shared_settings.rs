@@ -1,6 +1,6 @@
-//! The node's part in shared settings: their file, and the servers that get them. At a server with
-//! `proxy-port`, the file is read before the node listens, so that no client comes in before its rights are
-//! known.
+//! The node's part in shared settings: their file, and the servers that get them. The file is read before the node
+//! listens, so that no client comes in before its rights are known. That holds without `proxy-port` too, because any
+//! server takes settings from the others.
 
 use std::io::ErrorKind;
 
@@ -16,11 +16,7 @@ use crate::effect::{DiskDone, DiskOwner, DiskQueue};
 pub(crate) enum SharedFile {
     #[default]
     Unread,
-    Reading {
-        file: FileRead,
-        /// Whether the node's start waits for this read.
-        is_awaited: bool,
-    },
+    Reading(FileRead),
     Idle,
     /// The file is being replaced with the settings of this generation.
     Writing(AtomicWrite, u64),
@@ -30,15 +26,15 @@ pub(crate) enum SharedFile {
 
 impl SharedFile {
     pub fn holds_the_start_up(&self) -> bool {
-        matches!(self, SharedFile::Reading { is_awaited: true, .. })
+        matches!(self, SharedFile::Reading(_))
     }
 }
 
 impl Subsystems {
-    pub(super) fn read_shared_settings(&mut self, engine: &Engine, is_awaited: bool) {
+    pub(super) fn read_shared_settings(&mut self, engine: &Engine) {
         let path = &engine.config.shared_settings_file;
         let file = FileRead::begin(&mut self.effects, DiskOwner::SharedSettings, DiskQueue::Meta, path);
-        self.shared_file = SharedFile::Reading { file, is_awaited };
+        self.shared_file = SharedFile::Reading(file);
     }
 
     /// Applies, compares and saves the shared settings, once in each periodic round. The comparison is how a
@@ -57,53 +53,40 @@ impl Subsystems {
 
     /// Begins to replace the file, if it is outdated.
     pub(super) fn save_shared_settings(&mut self, engine: &Engine) {
-        match self.shared_file {
-            SharedFile::Unread if engine.shared.is_active(&engine.config) && self.is_up => {
-                self.read_shared_settings(engine, false)
-            }
-            SharedFile::Idle => {
-                let Some((generation, bytes)) = engine.shared.unsaved() else { return };
-                let path = engine.config.shared_settings_file.clone();
-                let write =
-                    AtomicWrite::begin(&mut self.effects, DiskOwner::SharedSettings, path, bytes.into());
-                self.shared_file = SharedFile::Writing(write, generation);
-            }
-            _ => {}
+        if matches!(self.shared_file, SharedFile::Idle)
+            && let Some((generation, bytes)) = engine.shared.unsaved()
+        {
+            let path = engine.config.shared_settings_file.clone();
+            let write = AtomicWrite::begin(&mut self.effects, DiskOwner::SharedSettings, path, bytes.into());
+            self.shared_file = SharedFile::Writing(write, generation);
         }
     }
 
     pub(super) fn shared_file_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         let path = engine.config.shared_settings_file.clone();
         match &mut self.shared_file {
-            SharedFile::Reading { file, is_awaited } if file.owns(done.ticket) => {
-                let is_awaited = *is_awaited;
+            SharedFile::Reading(file) if file.owns(done.ticket) => {
                 let fault = match file.advance(&mut self.effects, done) {
                     None => return,
                     Some(Ok(bytes)) => (!engine.shared.load(&bytes)).then(|| "it is damaged".to_owned()),
                     Some(Err(error)) => (error.kind != ErrorKind::NotFound).then_some(error.message),
                 };
-                match fault.map(|why| format!("Can't use the shared settings in {path}: {why}")) {
-                    Some(fault) if is_awaited => {
-                        return self
-                            .effects
-                            .fatal(fault + ". Without the file, the other servers send them again");
-                    }
-                    Some(fault) => self.effects.warning(fault),
-                    None => {}
+                if let Some(why) = fault {
+                    return self.effects.fatal(format!(
+                        "Can't use the shared settings in {path}: {why}. Without the file, the other servers send them again"
+                    ));
                 }
                 engine.apply_shared_settings(self);
-                if is_awaited && engine.shared.contradicts_requirepass(&engine.acl, &engine.config) {
+                if engine.shared.contradicts_requirepass(&engine.acl, &engine.config) {
                     return self.effects.fatal(format!(
                         "The password of 'requirepass' would not be in force, because the shared user 'default' in \
-                         {path} has another one. Start with that one, or without 'requirepass'. Then change it at \
-                         proxy-port with ACL SETUSER default resetpass >PASSWORD, or let each server's configuration \
+                         {path} has another one. Start with that one, or without 'requirepass'. Then change it \
+                         with ACL SETUSER default resetpass >PASSWORD, or let each server's configuration \
                          decide with SHARED FORGET USER default"
                     ));
                 }
                 self.shared_file = SharedFile::Idle;
-                if is_awaited {
-                    self.users_loaded(engine);
-                }
+                self.users_loaded(engine);
             }
             SharedFile::Writing(write, generation) if write.owns(done.ticket) => {
                 self.shared_file = match write.advance(&mut self.effects, done) {

@@ -175,8 +175,8 @@ impl Subsystems {
     /// Continues the start once the users are known. The shared settings and the certificates are loaded
     /// before the node listens, because they too decide who may connect.
     pub fn users_loaded(&mut self, engine: &mut Engine) {
-        if engine.shared.is_active(&engine.config) && matches!(self.shared_file, SharedFile::Unread) {
-            return self.read_shared_settings(engine, true);
+        if matches!(self.shared_file, SharedFile::Unread) {
+            return self.read_shared_settings(engine);
         }
         if engine.config.uses_tls() {
             self.certificates.load(&mut self.effects, &engine.config, TlsReload::Start);
