@@ -10,6 +10,8 @@ pub struct FileIdentity {
     /// A value that changes when the content is written. It is only compared for equality.
     pub modified: u64,
     pub len: u64,
+    /// The id of the user that the file belongs to.
+    pub owner: u32,
 }
 
 impl FileIdentity {

@@ -107,6 +107,7 @@ pub use node::busy::{Audience, SignOfLife};
 pub use node::invariants::Observed;
 pub use node::previews::Preview;
 pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
+pub use persistence::NOT_LOADED_PREFIX;
 pub use persistence::check;
 pub use probes::{Probe, Probes};
 pub use replication::decisions_file;

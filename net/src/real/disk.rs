@@ -177,6 +177,7 @@ impl Disk for RealDisk {
                 created: nanoseconds(file.created()),
                 modified: nanoseconds(file.modified()),
                 len: file.len(),
+                owner: file.uid(),
             })
         })
     }

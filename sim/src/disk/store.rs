@@ -269,6 +269,7 @@ impl DiskState {
                     created: 0,
                     modified: inode.changes,
                     len: inode.len(),
+                    owner: 0,
                 })
             }
         }

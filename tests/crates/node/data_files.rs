@@ -304,15 +304,42 @@ fn a_log_that_is_emptied_under_its_server_is_written_again() {
 }
 
 #[test]
-fn the_files_of_a_log_without_a_manifest_are_kept() {
-    let mut world = World::new(LOG);
-    run(&mut world, &["SET k v"]);
-    world.disk.files.remove(MANIFEST);
-    let mut next = restart(&world, LOG);
-    run(&mut next, &["SET k later", "BGREWRITEAOF"]);
-    for (name, content) in &world.disk.files {
-        assert_eq!(next.disk.files.get(name), Some(content), "{name}");
+fn a_log_without_its_manifest_is_loaded() {
+    for settings in [LOG, SNAPSHOTS] {
+        let mut world = World::new(LOG);
+        run(&mut world, &["SET k a", "SAVE", "APPEND k b", "BGREWRITEAOF", "APPEND k c"]);
+        world.disk.files.remove(MANIFEST);
+        let mut next = restart(&world, settings);
+        assert_eq!(value(&mut next), bulk("abc"));
+        assert_eq!(value(&mut restart(&next, settings)), bulk("abc"));
     }
+}
+
+#[test]
+fn a_log_whose_parts_only_the_missing_manifest_could_order_stops_the_start() {
+    let mut world = World::new(&["--appendonly", "yes", "--aof-history-max-size", "1mb"]);
+    run(&mut world, &["APPEND k a", "BGREWRITEAOF", "APPEND k b"]);
+    world.disk.files.remove(MANIFEST);
+    let refused = restart(&world, LOG);
+    assert_eq!(refused.exit, Some(1));
+    assert!(refused.logs.iter().any(|line| line.contains("seq NUMBER type b")), "{:?}", refused.logs);
+    assert_eq!(refused.disk.files, world.disk.files);
+    let lines = "file appendonly.aof.2.base.rdb seq 2 type b\nfile appendonly.aof.2.incr.aof seq 2 type i\n";
+    world.disk.files.insert(MANIFEST.to_owned(), lines.into());
+    assert_eq!(value(&mut restart(&world, LOG)), bulk("ab"));
+}
+
+#[test]
+fn a_save_keeps_the_snapshot_of_another_user_that_was_loaded() {
+    let snapshot = snapshot_of_redis(1_650_000_000, "redis");
+    let mut disk = MemoryDisk::default();
+    disk.files.insert("dump.rdb".to_owned(), snapshot.clone());
+    disk.of_another_user = Some(snapshot.clone());
+    let mut world = World::on(SNAPSHOTS, disk, START);
+    assert_eq!(value(&mut world), bulk("redis"));
+    run(&mut world, &["SET k own", "SAVE", "SAVE"]);
+    let [name] = set_aside(&world)[..] else { panic!("{:?}", world.disk.files.keys()) };
+    assert_eq!(world.disk.files[name], snapshot);
 }
 
 #[test]

@@ -66,6 +66,7 @@ use load::Load;
 pub(crate) use load::NOTE_PERIOD;
 pub(crate) use marks::Mark;
 use order::LastSave;
+pub use own_files::NOT_LOADED_PREFIX;
 use own_files::OwnFiles;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};

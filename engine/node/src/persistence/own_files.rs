@@ -9,7 +9,8 @@ use squall_commands::config::Config;
 use super::order::{BasePlace, FoundSnapshot, LogEnd, SnapshotPlace};
 use super::survey::Findings;
 
-pub(super) const NOT_LOADED_PREFIX: &str = "not-loaded-";
+/// The names of files that are set aside begin with this.
+pub const NOT_LOADED_PREFIX: &str = "not-loaded-";
 
 pub(super) struct OwnFiles {
     series: u64,

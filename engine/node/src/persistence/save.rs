@@ -1,7 +1,8 @@
 //! Saves one snapshot. The snapshot is written to a temporary file in slices and synced. Then the file is
 //! renamed over the target, and the directory is synced. A failed save therefore never damages the old file.
 //!
-//! A save to `dbfilename` first sets aside a file that this server has neither loaded nor written.
+//! A save to `dbfilename` first sets aside a file that this server has neither loaded nor written, or that belongs
+//! to another user. That user's server may still be running, since a start cannot inspect its process.
 
 use std::io::ErrorKind;
 
@@ -195,7 +196,7 @@ impl Save {
                 self.request(effects, DiskOp::Identify { path: self.target.clone() }, 0);
             }
             (&Stage::IdentifyingOld(new), Ok(DiskResult::Identity(old))) => {
-                let is_own = own_files.has_snapshot(&self.target, *old);
+                let is_own = own_files.has_snapshot(&self.target, *old) && old.owner == new.owner;
                 own_files.add_snapshot(&self.target, new, Some(*old));
                 if !is_own {
                     let to = not_loaded_name(engine.data.now, "rdb");
@@ -210,8 +211,8 @@ impl Save {
             (Stage::SettingAside(path), Ok(_)) => {
                 let name = &self.target;
                 effects.warning(format!(
-                    "This server has neither loaded nor written '{name}', so that file is kept as '{path}'. To load \
-                     a snapshot, put it in place while the server is stopped"
+                    "This server has neither loaded nor written '{name}', or it is another user's. So it is kept as \
+                     '{path}'. To load a snapshot, put it in place while the server is stopped"
                 ));
                 own_files.not_loaded = Some(path.clone());
             }

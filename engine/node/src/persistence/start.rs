@@ -4,7 +4,7 @@ use squall_commands::Engine;
 use squall_commands::config::Config;
 
 use super::Persistence;
-use super::aof::{LogLoad, Manifest};
+use super::aof::LogLoad;
 use super::load::Load;
 use super::order::{self, Newest};
 use super::survey::{Findings, Survey};
@@ -33,14 +33,6 @@ impl Persistence {
         for name in &found.not_loaded {
             effects
                 .warning(format!("'{name}' has been set aside without being loaded. Load it, or remove it"));
-        }
-        if let Some(file) = found.unlisted.first() {
-            effects.warning(format!(
-                "'{}' has files of an append-only file, such as '{}', but no manifest. They are kept, and not loaded. \
-                 To load them, stop this server and put their manifest back",
-                engine.config.appenddirname, file.name
-            ));
-            self.log.keep_files(Manifest { history: found.unlisted.clone(), ..Manifest::default() });
         }
         if !engine.config.preload_file.is_empty() {
             self.replace_files(&engine.config, &found);

@@ -1,4 +1,5 @@
-//! Looks at the data files when a server starts, before anything is loaded or written. It reads only their first bytes.
+//! Looks at the data files when a server starts, before anything is loaded. It reads only their first bytes, and writes
+//! nothing but a manifest that is missing.
 
 use std::io::ErrorKind;
 
@@ -10,6 +11,7 @@ use super::aof::manifest::LogFile;
 use super::aof::{FileNames, Manifest};
 use super::order::{FoundLog, Front, LastSave, LogEnd};
 use super::own_files::NOT_LOADED_PREFIX;
+use crate::atomic_file::AtomicWrite;
 use crate::effect::{
     DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId, OpenFor,
 };
@@ -25,6 +27,8 @@ pub(super) struct Survey {
     open: Option<(FileId, FileIdentity)>,
     /// The entries of the directory.
     names: Vec<String>,
+    /// The write of a manifest that was missing.
+    new_manifest: Option<AtomicWrite>,
     pub found: Findings,
 }
 
@@ -36,8 +40,6 @@ pub(crate) struct Findings {
     pub(super) log: Option<FoundLog>,
     /// Why a log that exists cannot be read.
     pub log_fault: Option<String>,
-    /// The files of a log that has no manifest.
-    pub unlisted: Vec<LogFile>,
     /// The files that earlier processes have set aside.
     pub not_loaded: Vec<String>,
 }
@@ -68,12 +70,13 @@ impl Survey {
             ticket,
             open: None,
             names: Vec::new(),
+            new_manifest: None,
             found: Findings::default(),
         }
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
-        self.ticket == ticket
+        self.new_manifest.as_ref().map_or(self.ticket == ticket, |write| write.owns(ticket))
     }
 
     /// Handles a finished disk operation. Returns the result once the survey has ended.
@@ -83,10 +86,34 @@ impl Survey {
         effects: &mut Effects,
         done: DiskDone,
     ) -> Option<Result<(), String>> {
+        if let Some(write) = &mut self.new_manifest {
+            let path = FileNames::of(config).manifest();
+            if let Err(error) = write.advance(effects, done)? {
+                return Some(Err(format!("Can't write {path}: {}", error.message)));
+            }
+            self.new_manifest = None;
+            self.look_at(effects, Subject::Manifest, path);
+            return None;
+        }
         let content = match (done.result, self.open) {
             (Ok(DiskResult::Names(names)), _) if self.subject == Subject::LogFolder => {
-                self.found.unlisted = unlisted_files(&names, &config.appendfilename);
-                None
+                match manifest_for(&names, config) {
+                    Ok(Some(manifest)) => {
+                        let path = FileNames::of(config).manifest();
+                        effects.warning(format!(
+                            "{path} is missing, and is written again for the files beside it"
+                        ));
+                        self.new_manifest = Some(AtomicWrite::begin(
+                            effects,
+                            DiskOwner::DatasetLoad,
+                            path,
+                            manifest.render(),
+                        ));
+                        return None;
+                    }
+                    Err(reason) => return Some(Err(reason)),
+                    Ok(None) => None,
+                }
             }
             (Ok(DiskResult::Names(names)), _) => {
                 self.found.not_loaded.clone_from(&names);
@@ -125,6 +152,11 @@ impl Survey {
         };
         self.open = None;
         let Some((subject, path)) = self.take(config, content) else { return Some(Ok(())) };
+        self.look_at(effects, subject, path);
+        None
+    }
+
+    fn look_at(&mut self, effects: &mut Effects, subject: Subject, path: String) {
         let op = match subject {
             Subject::LogFolder => DiskOp::List { path: path.clone() },
             _ => DiskOp::Identify { path: path.clone() },
@@ -132,7 +164,6 @@ impl Survey {
         self.ticket = request(effects, op);
         self.subject = subject;
         self.path = path;
-        None
     }
 
     /// Notes what the current file holds, if it exists. Returns the next file to look at.
@@ -219,14 +250,34 @@ impl Survey {
     }
 }
 
-/// The numbered files of the log `stem` among these names. Without a base they are the remains of a log that never began.
-fn unlisted_files(names: &[String], stem: &str) -> Vec<LogFile> {
-    let numbered = |name: &String| {
-        let (sequence, _) = name.strip_prefix(stem)?.strip_prefix('.')?.split_once('.')?;
-        Some(LogFile::new(name.clone(), sequence.parse().ok()?))
+/// The manifest of a log that has none, from the names in its folder. It was removed, or the log's first process has ended
+/// just before writing it. Without a base, the files are the remains of a log that never began.
+///
+/// More than one base or increment are an error. The numbers of bases and of increments are independent, so they do not
+/// tell which increments follow a base, and one that the base already includes would repeat its writes.
+fn manifest_for(names: &[String], config: &Config) -> Result<Option<Manifest>, String> {
+    let files_of = |extensions: &[&str]| {
+        let numbered = |name: &String| {
+            let (sequence, extension) =
+                name.strip_prefix(&config.appendfilename)?.strip_prefix('.')?.split_once('.')?;
+            let sequence = sequence.parse().ok()?;
+            extensions.contains(&extension).then(|| LogFile::new(name.clone(), sequence))
+        };
+        Vec::from_iter(names.iter().filter_map(numbered))
     };
-    let files: Vec<LogFile> = names.iter().filter_map(numbered).collect();
-    if files.iter().any(|file| file.name.contains(".base.")) { files } else { Vec::new() }
+    let mut bases = files_of(&["base.rdb", "base.aof"]);
+    let increments = files_of(&["incr.aof"]);
+    let Some(base) = bases.pop() else { return Ok(None) };
+    if bases.is_empty() && increments.len() <= 1 {
+        return Ok(Some(Manifest { base: Some(base), increments, history: Vec::new() }));
+    }
+    Err(format!(
+        "{} is missing, and only it tells which of the files beside it have the data. Put it back, or write it with the \
+         line 'file NAME seq NUMBER type b' for the newest base, and such a line with 'type i' for each increment that \
+         was begun with or after that base. To start without these files, move '{}' away",
+        FileNames::of(config).manifest(),
+        config.appenddirname
+    ))
 }
 
 fn request(effects: &mut Effects, op: DiskOp) -> DiskTicket {

@@ -36,6 +36,8 @@ pub struct MemoryDisk {
     pub is_read_only: bool,
     /// This file is a mount point, so nothing can be renamed over it.
     pub mounted: Option<String>,
+    /// The file with this content belongs to another user.
+    pub of_another_user: Option<Vec<u8>>,
 }
 
 pub struct World {
@@ -430,6 +432,7 @@ impl MemoryDisk {
                     created: 0,
                     modified: BuildHasherDefault::<DefaultHasher>::default().hash_one(content),
                     len: content.len() as u64,
+                    owner: u32::from(self.of_another_user.as_ref() == Some(content)),
                 }));
             }
             DiskOp::List { path } => {

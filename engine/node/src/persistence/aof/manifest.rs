@@ -11,7 +11,7 @@
 //!
 //! The dataset is the base, followed by the increments in the order of their numbers. The manifest is only
 //! ever replaced atomically, so it always describes a consistent set of files. A file that it does not name
-//! is never loaded.
+//! is never loaded, and `survey` says what happens if it is missing.
 
 use std::fmt;
 

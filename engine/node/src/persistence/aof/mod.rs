@@ -670,11 +670,6 @@ impl AppendLog {
         self.take_manifest(manifest);
     }
 
-    /// Leaves the files of a log that has lost its manifest alone, by using higher numbers.
-    pub fn keep_files(&mut self, files: Manifest) {
-        self.names.note(&files);
-    }
-
     /// How far the files have been written. A rewrite is changing which files there are, so it has the default.
     pub(super) fn end(&self) -> LogEnd {
         let writer = self.writer.as_ref().filter(|_| self.published && self.rewrite.is_none());
