@@ -5,14 +5,15 @@
 //! - It does not start, if it keeps data there and the user has chosen the place, with `dir` or the file's own parameter.
 //! - Otherwise it puts its *label*, which is its port, into the name, and prefers that name from then on.
 //!
-//! A server that finds the files of a stopped one takes them over, since it may be the same server on a new port. But a
-//! server that keeps no data would only lock their owner out:
+//! The files of a stopped server are not locked, but must not simply be taken over:
 //!
 //! 1. A keeps its data in dump.rdb, and stops.
-//! 2. The cache B starts, finds dump.rdb unlocked, and takes it over.
+//! 2. B starts on another port, finds dump.rdb unlocked, and takes it over.
 //! 3. A returns, and has to begin empty under another name.
 //!
-//! So a server also *reserves* its names, with a record in the lock files. That binds the caches which have chosen no place.
+//! So a server also *reserves* its names, with a record in the lock files. That binds the servers which have chosen no
+//! place. One that cannot need the file puts its label into the name. Any other does not start, since it may just as
+//! well be A on a new port, which must not begin empty either.
 //!
 //! `files` lists the files and their names. `record` is the content of a lock file, which also tells a backup where the
 //! server listens and keeps its users.
@@ -26,9 +27,9 @@ use std::path::Path;
 use squall_clock::Nanos;
 use squall_net::real::platform;
 use squall_net::{FileLock, LockFile, OpenMode};
-use squall_node::Config;
 use squall_node::check::GROUP_CONF;
 use squall_node::resharding::Layout;
+use squall_node::{Config, NOT_LOADED_PREFIX};
 
 use crate::error::{About, Result};
 use crate::host::{DynDisk, DynHost};
@@ -54,7 +55,7 @@ pub struct Ownership {
     pub notices: Vec<String>,
 }
 
-/// Finds servers that take no locks, such as Redis. Each answer is a process id.
+/// Finds servers that take no locks, such as Redis and Squall 0.5. Each answer is a process id.
 pub trait OtherPrograms {
     /// Who writes this file of `dir`. A path that ends with a dot stands for all that begin with it.
     fn writer_of(&self, path: &str) -> Option<u32>;
@@ -84,7 +85,7 @@ impl OtherPrograms for ProcessesIn<'_> {
     }
 
     fn server_in_directory(&self) -> Option<u32> {
-        platform::redis_working_in(self.0)
+        platform::server_without_locks_in(self.0)
     }
 }
 
@@ -124,6 +125,7 @@ pub async fn claim_files(
         let follows_snapshot = config.dbfilename != first_snapshot;
         claim.named_file(file, config, follows_snapshot, has_shards).await?;
     }
+    claim.check_name_of_log(config).await?;
     // The group would discard what a member has written alone. A server with other file names is not that member.
     let is_member = !config.group_members.is_empty() || config.cluster_groups;
     if !is_member
@@ -184,7 +186,7 @@ pub(crate) async fn with_names_in_use(disk: &dyn DynDisk, mut config: Config) ->
     config
 }
 
-/// The process of Redis or Valkey that may save a snapshot under this name. It has the file open only during a save, and
+/// The process without locks that may save a snapshot under this name. It has the file open only during a save, and
 /// its configuration is unknown, so it is taken to have the default name.
 pub(crate) fn other_program_with_snapshot(others: &dyn OtherPrograms, snapshot: &str) -> Option<u32> {
     (snapshot == "dump.rdb").then(|| others.server_in_directory()).flatten()
@@ -242,7 +244,7 @@ impl Claim<'_> {
         let mut cause = None;
         if !takes_label {
             match self.take(file, config, may_give_way).await {
-                Ok(()) => return Ok(()),
+                Ok(()) => return self.check_reservation(file, config).await,
                 // With another name, a server that is started again too early would be empty from then on.
                 Err(taken) if !may_give_way || (is_used && taken.is_by_predecessor) => {
                     return Err(refusal(file, config, &taken));
@@ -311,11 +313,14 @@ impl Claim<'_> {
         let lock_file = file.lock_file(config);
         let owner = self.owner_in(&lock_file).await;
         let is_own = owner.as_ref().is_some_and(|owner| owner.label == label_of(config));
-        let has_chosen_place = config.names("dir") || file.is_named_by_user(config);
-        if let Some(owner) = owner.as_ref().filter(|owner| owner.reserves_name && !is_own)
-            && may_give_way
-            && !has_chosen_place
-            && !keeps_data(config)
+        // A server with a snapshot of its own is not the owner on a new port.
+        let of_snapshot = self.owner_in(&Named::Snapshot.lock_file(config)).await;
+        let has_own_snapshot =
+            config.names("dbfilename") || of_snapshot.is_some_and(|owner| owner.label == label_of(config));
+        let is_needless = !keeps_data(config) || (!file.is_used(config) && has_own_snapshot);
+        if may_give_way
+            && is_needless
+            && let Some(owner) = self.reserver_of(file, config).await
         {
             return Err(by_other(format!("belongs to the server at {}", owner.label)));
         }
@@ -331,6 +336,55 @@ impl Claim<'_> {
         let afterwards =
             if is_reserved(config, owner.as_ref()) { LockFile::Stays } else { LockFile::IsRemoved };
         self.lock(&lock_file, afterwards).await.map_err(|reason| Taken { reason, is_by_predecessor: is_own })
+    }
+
+    /// The other server that has reserved this name, unless the user has chosen the place.
+    async fn reserver_of(&self, file: Named, config: &Config) -> Option<Owner> {
+        let has_chosen_place = config.names("dir") || file.is_named_by_user(config);
+        let owner = self.owner_in(&file.lock_file(config)).await;
+        owner.filter(|owner| owner.reserves_name && owner.label != label_of(config) && !has_chosen_place)
+    }
+
+    /// Refuses a file that a stopped server has left under a name which this one has just locked.
+    async fn check_reservation(&self, file: Named, config: &Config) -> std::result::Result<(), String> {
+        let name = file.name(config);
+        match self.reserver_of(file, config).await {
+            Some(owner) if file.is_locked(config) && self.has(name) => Err(format!(
+                "{name} belongs to the server at {}, which is stopped. If this is that server on a new port, start it \
+                 once with '--dir .'. Otherwise give it a 'dir' of its own",
+                owner.label
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses to begin a log beside one that this server may have written under another `appendfilename`. The node looks
+    /// only for the configured name, and would start without that data.
+    async fn check_name_of_log(&self, config: &Config) -> std::result::Result<(), String> {
+        let entries = self.host.disk().list(&config.appenddirname).await.unwrap_or_default();
+        let stems = entries.iter().filter_map(|name| name.strip_suffix(".manifest"));
+        let stems: Vec<&str> = stems.filter(|stem| !stem.starts_with(NOT_LOADED_PREFIX)).collect();
+        if !keeps_data(config) || stems.contains(&config.appendfilename.as_str()) {
+            return Ok(());
+        }
+        for stem in stems {
+            let former = Config { appendfilename: stem.to_owned(), ..config.clone() };
+            let lock_file = Named::Log.lock_file(&former);
+            let may_be_own = match self.owner_in(&lock_file).await {
+                Some(owner) => owner.label == label_of(config),
+                None => config.appendonly,
+            };
+            let is_in_use = self.host.disk().is_locked(&lock_file).await.unwrap_or(false)
+                || Named::Log.paths(&former).iter().any(|path| self.others.writer_of(path).is_some());
+            if may_be_own && !is_in_use {
+                return Err(format!(
+                    "'{}' has an append-only file named '{stem}', but none named '{}'. To load it, set 'appendfilename \
+                     {stem}'. To start without it, move its files away, or give this server another 'appenddirname'",
+                    config.appenddirname, config.appendfilename
+                ));
+            }
+        }
+        Ok(())
     }
 
     async fn wait_for_predecessor(&self, file: Named, config: &Config) {

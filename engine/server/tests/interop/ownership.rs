@@ -87,12 +87,37 @@ fn servers_without_a_dir_find_their_own_data_in_any_order() {
 }
 
 #[test]
-fn a_server_keeps_its_data_on_a_new_port_and_a_cache_does_not_take_it() {
-    let folder = tempfile::tempdir().expect("a directory");
-    InFolder::start(folder.path(), free_port(), &LOG).store("first");
-    let cache = InFolder::start(folder.path(), free_port(), &["--save", ""]);
-    assert_eq!(cache.value(), None);
-    assert_eq!(InFolder::start(folder.path(), free_port(), &LOG).value().as_deref(), Some("first"));
+fn the_files_of_a_stopped_server_are_taken_over_only_on_request() {
+    for options in [&LOG[..], &SNAPSHOTS] {
+        let (folder, old_port, new_port) =
+            (tempfile::tempdir().expect("a directory"), free_port(), free_port());
+        InFolder::start(folder.path(), old_port, options).store("first");
+        let cache = InFolder::start(folder.path(), free_port(), &["--save", ""]);
+        assert_eq!(cache.value(), None);
+        assert!(
+            !InFolder::spawn(folder.path(), new_port, options).process.wait().expect("it ends").success()
+        );
+        assert_eq!(InFolder::start(folder.path(), old_port, options).value().as_deref(), Some("first"));
+        let moved = InFolder::start(folder.path(), new_port, &[options, &["--dir", "."]].concat());
+        assert_eq!(moved.value().as_deref(), Some("first"));
+        eventually("it has reserved its names", || {
+            let record = fs::read_to_string(folder.path().join("shared-settings.dat.lock"));
+            record.is_ok_and(|record| record.starts_with(&format!("server {new_port}\n")))
+        });
+        drop(moved);
+        assert_eq!(InFolder::start(folder.path(), new_port, options).value().as_deref(), Some("first"));
+    }
+}
+
+#[test]
+fn a_server_does_not_begin_a_log_beside_its_own_under_another_name() {
+    let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
+    let renamed = ["--appendfilename", "other.aof", "--dbfilename", "other.rdb", "--appendonly", "yes"];
+    InFolder::start(folder.path(), port, &LOG).store("first");
+    assert!(!InFolder::spawn(folder.path(), port, &renamed).process.wait().expect("it ends").success());
+    // A server on another port can share the folder.
+    InFolder::start(folder.path(), free_port(), &renamed).store("second");
+    assert_eq!(InFolder::start(folder.path(), port, &LOG).value().as_deref(), Some("first"));
 }
 
 #[test]

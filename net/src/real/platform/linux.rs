@@ -84,22 +84,26 @@ pub fn process_writing(file: &Path) -> Option<u32> {
     others.find(|(_, process)| descriptors(process).any(writes)).map(|(id, _)| id)
 }
 
-/// The id of a server of Redis or Valkey that works in this directory. Such a server changes to its `dir`.
-pub fn redis_working_in(directory: &Path) -> Option<u32> {
+/// The id of a server of Redis, Valkey or Squall 0.5 that works in this directory. Such a server changes to its `dir`.
+pub fn server_without_locks_in(directory: &Path) -> Option<u32> {
     let directory = fs::canonicalize(directory).ok()?;
     let is_server = |process: &Path| -> Option<bool> {
         // The name of the process alone does not tell, since Squall can be installed as `redis-server`.
         let program = fs::read_link(process.join("exe")).ok()?;
         let program_name = program.file_name()?.to_string_lossy();
         let name = fs::read_to_string(process.join("comm")).ok()?;
-        let is_of = |product: &&str| {
-            program_name.starts_with(product) && name.starts_with(&format!("{product}-server"))
+        let is_of = |product: &&str| program_name.starts_with(product) && name.contains("-server");
+        let arguments = fs::read(process.join("cmdline")).ok()?;
+        let arguments = String::from_utf8_lossy(&arguments);
+        let has_no_keys =
+            ["[sentinel]", "\0--sentinel\0", "\0--backup\0"].iter().any(|it| arguments.contains(it));
+        let is_lock = |link: fs::DirEntry| {
+            fs::read_link(link.path()).is_ok_and(|path| path.extension() == Some("lock".as_ref()))
         };
-        let is_sentinel =
-            String::from_utf8_lossy(&fs::read(process.join("cmdline")).ok()?).contains("[sentinel]");
         Some(
-            ["redis", "valkey"].iter().any(is_of)
-                && !is_sentinel
+            ["redis", "valkey", "squall-server"].iter().any(is_of)
+                && !has_no_keys
+                && !descriptors(process).any(is_lock)
                 && program != std::env::current_exe().ok()?,
         )
     };

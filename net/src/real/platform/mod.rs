@@ -32,7 +32,7 @@ mod tests {
         assert_eq!([portable::resident_bytes, resident_bytes][0](), None);
         assert_eq!([portable::command_line_of_init, command_line_of_init][0](), None);
         assert_eq!([portable::process_writing, process_writing][0](".".as_ref()), None);
-        assert_eq!([portable::redis_working_in, redis_working_in][0](".".as_ref()), None);
+        assert_eq!([portable::server_without_locks_in, server_without_locks_in][0](".".as_ref()), None);
         assert!(![portable::clock_is_tsc, clock_is_tsc][0]());
         let _ = [portable::drop_cached_pages, drop_cached_pages];
     }

@@ -57,7 +57,7 @@ pub fn process_writing(_file: &Path) -> Option<u32> {
     None
 }
 
-pub fn redis_working_in(_directory: &Path) -> Option<u32> {
+pub fn server_without_locks_in(_directory: &Path) -> Option<u32> {
     None
 }
 
