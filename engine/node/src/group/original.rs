@@ -5,8 +5,9 @@
 //! 2. A fails, and B is started from the copy, whose files all agree with each other.
 //! 3. B elects C. When A returns, it discards the write.
 //!
-//! Every write makes a new file, so a copy is also recognised if it has been written over the existing one. A snapshot of
-//! a whole file system keeps the identities, and is not recognised.
+//! Every write makes a new file, and a member notes what is committed once a second. So a copy that has been written over
+//! the existing files is also recognised, unless it lacks only the last second before a crash. A snapshot of a whole file
+//! system keeps the identities, and is not recognised.
 
 use squall_base::FileIdentity;
 
