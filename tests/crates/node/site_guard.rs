@@ -4,7 +4,7 @@ use squall_clock::Nanos;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 use crate::site_limits::{late_reply, reconcile};
-use crate::sites::{assert_at_rest, assert_says, heal, say, sites_with, start, start_as};
+use crate::sites::{assert_at_rest, assert_says, flat, heal, say, sites_with, start, start_as};
 
 const SMALL_LIMIT: [&str; 2] = ["--site-log-max-size", "1mb"];
 const DOUBT: &str = "has not heard from another site whether its dataset is current";
@@ -96,7 +96,42 @@ fn a_site_that_starts_from_a_snapshot_or_a_restore_takes_no_writes_alone() {
 }
 
 #[test]
-fn an_old_copy_of_the_log_takes_no_write_before_the_other_site_has_answered() {
+fn a_copied_log_takes_no_writes_alone_however_often_it_is_started() {
+    let copy: fn(&mut Mesh) =
+        |mesh| mesh.servers[B].disk.inodes.values_mut().for_each(|inode| *inode += 1_000);
+    let without_note: fn(&mut Mesh) =
+        |mesh| mesh.servers[B].disk.files.retain(|name, _| !name.ends_with(".site"));
+    for go_back in [copy, without_note] {
+        let mesh = &mut outdated(go_back);
+        for _ in 0..2 {
+            mesh.run(seconds(4));
+            assert_says(mesh, B, "SET n 7", DOUBT);
+            start(mesh, B, 2);
+        }
+        reconcile(mesh);
+        assert_eq!([say(mesh, B, "INCR n"), mesh.info(B, "site_reconciled_keys")], ["3", "0"]);
+        mesh.isolate(A);
+        start(mesh, B, 2);
+        mesh.run(seconds(4));
+        assert_eq!(say(mesh, B, "INCR n"), "4", "the log has become the site's own");
+    }
+}
+
+#[test]
+fn the_log_of_a_replica_takes_no_writes_alone() {
+    let mesh = &mut sites_with(2, &[]);
+    start_as(mesh, C, "nyc", &[A]);
+    say(mesh, C, &format!("REPLICAOF host {}", port(B)));
+    mesh.run(seconds(8));
+    [A, B].into_iter().for_each(|at| mesh.isolate(at));
+    say(mesh, C, "REPLICAOF NO ONE");
+    start_as(mesh, C, "nyc", &[A]);
+    mesh.run(seconds(4));
+    assert_says(mesh, C, "INCR n", DOUBT);
+}
+
+#[test]
+fn a_snapshot_of_the_volume_takes_no_write_before_the_other_site_has_answered() {
     let mesh = &mut outdated(|_| {});
     assert_eq!(mesh.ask(B, &["SET", "n", "7"]), None);
     reconcile(mesh);
@@ -114,9 +149,8 @@ fn a_promoted_replica_needs_another_site_or_an_operator() {
     say(mesh, C, "REPLICAOF NO ONE");
     mesh.run(seconds(4));
     assert_says(mesh, C, "INCR n", DOUBT);
-    say(mesh, C, "SITES REMOVE fra");
-    mesh.run(Nanos::from_millis(200));
-    assert_eq!(say(mesh, C, "INCR n"), "1");
+    assert_eq!(mesh.ask(C, &["SITES", "REMOVE", "fra"]).as_ref().map(flat).as_deref(), Some("OK"));
+    assert_eq!(mesh.ask(C, &["INCR", "n"]).as_ref().map(flat).as_deref(), Some("1"));
 }
 
 #[test]
