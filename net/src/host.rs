@@ -302,6 +302,10 @@ pub trait DiskFile: Clone + 'static {
 
     /// Makes the file's bytes durable.
     fn sync(&self) -> impl Future<Output = io::Result<()>> + 'static;
+
+    /// Whether the disk has the synced bytes from `offset` on, as they are read now. After a failed sync it may not, even
+    /// if later syncs succeed. From then on, reads may show what the disk has.
+    fn matches_disk(&self, offset: u64) -> impl Future<Output = io::Result<bool>> + 'static;
 }
 
 fn workers_unsupported() -> io::Error {

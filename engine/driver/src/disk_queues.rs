@@ -162,6 +162,11 @@ async fn perform<H: Host>(
         DiskOp::Append { file, data } => disk_queues.file(file)?.append(data).await?,
         DiskOp::Truncate { file, len } => disk_queues.file(file)?.truncate(len).await?,
         DiskOp::Sync { file } => disk_queues.file(file)?.sync().await?,
+        DiskOp::Verify { file, offset } => {
+            if !disk_queues.file(file)?.matches_disk(offset).await? {
+                return Err(io::Error::other("the disk lacks a part of it"));
+            }
+        }
         DiskOp::Close { file } => {
             disk_queues.files.borrow_mut().remove(&file);
         }

@@ -239,6 +239,11 @@ pub enum DiskOp {
     Sync {
         file: FileId,
     },
+    /// Fails unless the disk has the synced bytes from `offset` on, as they are read now.
+    Verify {
+        file: FileId,
+        offset: u64,
+    },
     Close {
         file: FileId,
     },

@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use rustix::fd::OwnedFd;
+use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{Mode, OFlags, fstat, open};
 use rustix::io::Errno;
 
@@ -29,6 +29,9 @@ use crate::{Disk, DiskFile, FileIdentity, FileLock, LockFile, OpenMode};
 
 /// Bytes of page cache that are freed in one step, which takes some hundredths of a millisecond.
 const CACHE_DROP_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(512 * 1024).expect("more than nothing");
+
+/// The kernel drops only whole units of its cache, and none is larger than this.
+const COMPARED_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(2 << 20).expect("more than nothing");
 
 /// Of a file that only its owner can read.
 const PRIVATE_MODE: u32 = 0o600;
@@ -245,6 +248,24 @@ impl DiskFile for RealFile {
         let file = self.file.clone();
         blocking(move || file.sync_data())
     }
+
+    fn matches_disk(&self, offset: u64) -> impl Future<Output = io::Result<bool>> + 'static {
+        let file = self.file.clone();
+        blocking(move || {
+            let (len, chunk) = (file.metadata()?.len(), COMPARED_CHUNK_BYTES.get());
+            for start in (offset - offset % chunk..len).step_by(chunk as usize) {
+                let mut cached = vec![0; chunk.min(len - start) as usize];
+                let mut stored = cached.clone();
+                file.read_exact_at(&mut cached, start)?;
+                drop_cached_pages(file.as_fd(), start, COMPARED_CHUNK_BYTES);
+                file.read_exact_at(&mut stored, start)?;
+                if cached != stored {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        })
+    }
 }
 
 /// Whether the name is one that a file has only until it is complete.
@@ -275,7 +296,7 @@ fn drop_page_cache(held: Option<OwnedFd>) {
     tokio::task::spawn_blocking(move || {
         let len = fstat(&file).map_or(0, |stat| stat.st_size as u64);
         for offset in (0..len).step_by(CACHE_DROP_CHUNK_BYTES.get() as usize) {
-            drop_cached_pages(&file, offset, CACHE_DROP_CHUNK_BYTES);
+            drop_cached_pages(file.as_fd(), offset, CACHE_DROP_CHUNK_BYTES);
             std::thread::yield_now();
         }
     });

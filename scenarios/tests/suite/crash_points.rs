@@ -121,6 +121,40 @@ fn an_enabled_log_has_a_base_file_or_does_not_exist() {
 }
 
 /// Runs the plot once without interruption, then once for each disk operation and each kind of interruption.
+/// A disk that is read-only for a while fails a sync, and refuses the note of that. The next process can sync again.
+#[test]
+fn a_failed_sync_without_a_note_leaves_no_hole_before_later_writes() {
+    let played = run(7, WorldOptions::default(), |world| async move {
+        let found = Rc::new(RefCell::new(Found::default()));
+        let (server, client) = (world.add_machine("server"), world.add_machine("client"));
+        let wait = |ms| world.sleep_until(world.now() + Nanos::from_millis(ms));
+        start_server(&world, server, EVERYSEC.config, &found);
+        world.start(client, count_up(EVERYSEC, Rc::clone(&found)));
+        wait(500).await;
+        world.set_disk_fault(server, DiskFault { read_only: true, ..Default::default() });
+        wait(2_000).await;
+        world.crash(client);
+        world.crash(server);
+        world.set_disk_fault(server, DiskFault::default());
+        start_server(&world, server, EVERYSEC.config, &found);
+        wait(1_000).await;
+        let count = found.borrow().acknowledged.len() + 1;
+        let write_more: Program = Rc::new(move |host: SimHost| {
+            Box::pin(async move { assert!(increment(&mut client_of(&host), count).await) }) as Process
+        });
+        world.start(client, write_more);
+        wait(3_000).await;
+        world.lose_power(server);
+        start_server(&world, server, EVERYSEC.config, &found);
+        world.start(client, look(Rc::clone(&found)));
+        wait(1_000).await;
+        (count as u64, found.take())
+    });
+    let (count, found) = played.unwrap_or_else(|failure| panic!("{}", failure.message)).outcome;
+    assert!(count > 1);
+    assert_eq!(found.counts, [Some(count); 3], "{found:#?}");
+}
+
 fn sweep(plot: Plot) {
     let undisturbed = play(plot, None);
     assert_eq!(undisturbed.acknowledged.len(), COUNTS, "{:#?}", undisturbed.log);

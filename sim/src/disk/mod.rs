@@ -270,6 +270,11 @@ impl DiskFile for SimFile {
             Ok(())
         })
     }
+
+    fn matches_disk(&self, offset: u64) -> impl Future<Output = io::Result<bool>> + 'static {
+        let inode = Rc::clone(&self.inode);
+        async move { Ok(!inode.borrow_mut().reveal_lost_ranges(offset)) }
+    }
 }
 
 /// The latency of an operation on a healthy disk.

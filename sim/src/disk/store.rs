@@ -444,6 +444,16 @@ impl Inode {
         }
     }
 
+    /// Lets reads show the zeros that failed syncs have left behind `offset`. Returns whether there are any.
+    pub(crate) fn reveal_lost_ranges(&mut self, offset: u64) -> bool {
+        let mut has_any = false;
+        for lost in self.lost_ranges.iter().filter(|lost| lost.end as u64 > offset) {
+            self.data[lost.clone()].fill(0);
+            has_any = true;
+        }
+        has_any
+    }
+
     /// Applies a power loss. Afterwards `durable_len` is the first byte that it affected.
     fn lose_power(&mut self, torn: TornTail, rng: &mut ChaCha8Rng) {
         let mut lost = std::mem::take(&mut self.lost_ranges);

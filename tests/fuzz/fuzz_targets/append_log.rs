@@ -102,6 +102,7 @@ impl Disk {
             DiskOp::List { .. } => return Ok(DiskResult::Names(self.files.keys().cloned().collect())),
             DiskOp::Close { .. }
             | DiskOp::Sync { .. }
+            | DiskOp::Verify { .. }
             | DiskOp::CreateDir { .. }
             | DiskOp::SyncDir { .. } => {}
         }

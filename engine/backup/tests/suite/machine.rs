@@ -294,4 +294,8 @@ impl DiskFile for MemoryFile {
     fn sync(&self) -> impl Future<Output = io::Result<()>> + 'static {
         ready(Ok(()))
     }
+
+    fn matches_disk(&self, _offset: u64) -> impl Future<Output = io::Result<bool>> + 'static {
+        ready(Ok(true))
+    }
 }

@@ -4,7 +4,7 @@
 use std::fs;
 use std::io::{self, PipeWriter, Write};
 use std::num::NonZeroU64;
-use std::os::fd::OwnedFd;
+use std::os::fd::BorrowedFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::SocketAddr;
@@ -151,8 +151,8 @@ pub fn unwritable(directory: &Path) -> Option<io::Error> {
     }
 }
 
-/// Advice only: if the kernel ignores it, the pages are freed when the file is closed.
-pub fn drop_cached_pages(file: &OwnedFd, offset: u64, len: NonZeroU64) {
+/// Advice only, which the kernel may ignore.
+pub fn drop_cached_pages(file: BorrowedFd<'_>, offset: u64, len: NonZeroU64) {
     let _ = fadvise(file, offset, Some(len), Advice::DontNeed);
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, PipeWriter, Write};
 use std::num::NonZeroU64;
-use std::os::fd::OwnedFd;
+use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::OnceLock;
@@ -81,7 +81,7 @@ pub fn unwritable(directory: &Path) -> Option<io::Error> {
     access(directory.join("."), Access::WRITE_OK | Access::EXEC_OK).err().map(io::Error::from)
 }
 
-pub fn drop_cached_pages(_file: &OwnedFd, _offset: u64, _len: NonZeroU64) {}
+pub fn drop_cached_pages(_file: BorrowedFd<'_>, _offset: u64, _len: NonZeroU64) {}
 
 /// The pipe keeps its size.
 pub fn fill_pipe(mut pipe: PipeWriter, bytes: &[u8]) -> io::Result<()> {

@@ -26,7 +26,7 @@ pub struct MemoryDisk {
     open: BTreeMap<FileId, String>,
     /// Takes the appends to open files that have been removed.
     unnamed: Vec<u8>,
-    /// Names of the operations so far, except for `Identify`.
+    /// Names of the operations so far, except for `Identify` and `Verify`.
     pub log: Vec<String>,
     /// The operation with this number (counted from zero) fails.
     pub fail_at: Option<usize>,
@@ -360,8 +360,8 @@ impl World {
 
 impl MemoryDisk {
     pub fn perform(&mut self, op: DiskOp) -> Result<DiskResult, DiskError> {
-        // A log's names are checked each second, which would shift the numbers of all other operations.
-        if matches!(op, DiskOp::Identify { .. }) {
+        // These only check the files, a log's names each second. They would shift the numbers of all other operations.
+        if matches!(op, DiskOp::Identify { .. } | DiskOp::Verify { .. }) {
             return self.carry_out(op);
         }
         let number = self.log.len();
@@ -439,7 +439,10 @@ impl MemoryDisk {
                 let name = |file: &String| file.strip_prefix(&format!("{path}/")).unwrap_or(file).to_owned();
                 return Ok(DiskResult::Names(self.files.keys().map(name).collect()));
             }
-            DiskOp::Sync { .. } | DiskOp::CreateDir { .. } | DiskOp::SyncDir { .. } => {}
+            DiskOp::Sync { .. }
+            | DiskOp::Verify { .. }
+            | DiskOp::CreateDir { .. }
+            | DiskOp::SyncDir { .. } => {}
         }
         Ok(DiskResult::Done)
     }

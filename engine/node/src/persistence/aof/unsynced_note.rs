@@ -9,6 +9,9 @@
 //!
 //! The server therefore leaves a **note**: an empty file beside the manifest, which is removed when a new
 //! base is published. The note need not be durable, because a power failure also clears the page cache.
+//!
+//! A disk that fails a sync may refuse the note as well. So a start that finds no note compares the end of the log
+//! with the disk. That is only the second choice, because it drops the pages that have the missing writes.
 
 use squall_replication::Position;
 

@@ -152,6 +152,8 @@ enum Then {
     OpenLast,
     /// Write a manifest that names the newly created increment.
     NameIncrement(FileId),
+    /// Look for the hole of a failed sync that no note tells of.
+    Verify(FileId),
     /// Hand the open increment to the writer, which ends the load.
     Resume(FileId),
 }
@@ -578,7 +580,7 @@ impl LogLoad {
     fn take_steps(&mut self, effects: &mut Effects, steps: impl Into<VecDeque<DiskOp>>, then: Then) {
         let mut rest = steps.into();
         let first = rest.pop_front().expect("a row of steps has a first");
-        let syncs = matches!(first, DiskOp::Sync { .. });
+        let syncs = matches!(first, DiskOp::Sync { .. } | DiskOp::Verify { .. });
         self.stage = Stage::Steps {
             ticket: effects.disk(DiskOwner::LogLoad, DiskQueue::Load, first),
             syncs,
@@ -632,7 +634,11 @@ impl LogLoad {
                 let replacement = self.names.replace_manifest(DiskOwner::LogLoad, &self.manifest, effects);
                 self.stage = Stage::Naming(replacement, Then::Resume(file));
             }
-            Then::Resume(file) => return Some(self.resume(engine, log, effects, file)),
+            Then::Verify(file) if !log.unsynced_note.may_be_there => {
+                let offset = self.replay.synced_bytes().unwrap_or(0);
+                self.take_steps(effects, [DiskOp::Verify { file, offset }], Then::Resume(file));
+            }
+            Then::Verify(file) | Then::Resume(file) => return Some(self.resume(engine, log, effects, file)),
         }
         None
     }

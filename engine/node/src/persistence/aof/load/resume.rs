@@ -13,7 +13,7 @@ impl LogLoad {
                 // The previous process may have left data in the page cache. The writer counts the whole file
                 // as durable, so the file is synced first.
                 [DiskOp::Open { file, path, mode: OpenFor::Appending }, DiskOp::Sync { file }],
-                Then::Resume(file),
+                Then::Verify(file),
             );
             return;
         }
