@@ -146,6 +146,7 @@ impl World {
                 self.forward(machine);
                 plan_after(self, self.settings.copy_duration, MigrationStep::Copied { link });
             }
+            MigrationOrder::SetKeysAside { .. } => {}
             MigrationOrder::DeleteKeys { job, slots } => plan(self, MigrationStep::Cleared { job, slots }),
             MigrationOrder::Record { job, record } => {
                 let side = &mut self.machines[machine].migration;

@@ -162,6 +162,38 @@ fn loaded_keys_of_other_nodes_are_set_aside_once_before_they_are_deleted() {
     assert_eq!(value_in(&mesh, A, file), Value::Bulk("saved".into()));
 }
 
+/// All nodes restart after each step of a move in turn, and the source has not saved its last write.
+#[test]
+fn a_target_that_restarts_sets_its_copy_aside_if_the_source_keeps_the_slot() {
+    let mut failed_moves = 0;
+    for steps in 1..30 {
+        let (mut mesh, [_, b]) = cluster(SNAPSHOTS);
+        mesh.call(A, &["SET", "b", "later"]);
+        mesh.send(A, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", &b]);
+        (0..steps).for_each(|_| _ = mesh.step(usize::MAX));
+        let was_copied = value_in(&mesh, B, "dump.rdb") == Value::Bulk("later".into());
+        let disks = [A, B, C].map(|at| (at, mesh.servers[at].disk.clone()));
+        [A, B, C].into_iter().for_each(|at| mesh.isolate(at));
+        for (at, disk) in disks {
+            mesh.servers[at].disk = disk;
+            mesh.restart(at, &[]);
+        }
+        mesh.run(seconds(5));
+        if mesh.text(B, &["GET", "b"]) == "later" {
+            break;
+        }
+        assert_eq!([A, B].map(|at| mesh.text(at, &["DBSIZE"])), ["1", "0"], "after {steps} steps");
+        let kept = Vec::from_iter(files(&mesh, B, "foreign-keys-").iter().map(|it| value_in(&mesh, B, it)));
+        assert_eq!(
+            kept,
+            Vec::from_iter(was_copied.then(|| Value::Bulk("later".into()))),
+            "after {steps} steps"
+        );
+        failed_moves += usize::from(was_copied);
+    }
+    assert!(failed_moves > 0);
+}
+
 #[test]
 fn moved_keys_survive_a_restart_that_forgets_config_set_appendonly() {
     let (mut mesh, [_, b]) = cluster(SNAPSHOTS);

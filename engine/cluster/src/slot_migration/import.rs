@@ -144,7 +144,20 @@ impl Cluster {
         };
         self.insert_import(name, slots.clone(), peer, state);
         if kind == RecordKind::Importing {
+            self.set_inherited_copy_aside(slots.clone());
             self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots });
+        }
+    }
+
+    /// Keeps a copy that this node has found after a restart or a promotion, before it is deleted. It may be the last one:
+    ///
+    /// 1. B secures the keys that it gets from A, with writes that A has not saved yet.
+    /// 2. Both lose power. A returns without those writes, and keeps the slots.
+    ///
+    /// A group acknowledges no write that a restart could take.
+    fn set_inherited_copy_aside(&mut self, slots: SlotSet) {
+        if self.group.is_none() {
+            self.push_migration_order(MigrationOrder::SetKeysAside { slots });
         }
     }
 
@@ -449,6 +462,7 @@ impl Cluster {
         import.status.message = reason.to_owned();
         import.status.retries += 1;
         let had_keys = import.has_keys();
+        let is_inherited = matches!(import.state, State::Asking { .. });
         let slots = import.slots.clone();
         let link = import.link.take();
         import.enter(State::DeletingKeys { then }, now);
@@ -456,6 +470,9 @@ impl Cluster {
             self.close_migration_link(link);
         }
         self.notice(format!("Slot migration {name}: {reason}"));
+        if is_inherited {
+            self.set_inherited_copy_aside(slots.clone());
+        }
         if had_keys {
             self.push_migration_order(MigrationOrder::DeleteKeys { job: name, slots })
         } else {

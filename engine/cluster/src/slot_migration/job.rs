@@ -28,6 +28,8 @@ pub enum MigrationOrder {
     /// Send all keys of the slots, then each write to them; call `migration_copied` when few writes are
     /// waiting.
     CopyKeys { link: MigrationLink, slots: SlotSet },
+    /// The keys of these slots are about to be deleted, and may have writes that their owner has lost in a restart.
+    SetKeysAside { slots: SlotSet },
     /// Delete the keys of these slots, then call `migration_keys_deleted`.
     DeleteKeys { job: JobId, slots: SlotSet },
     /// Write the record into the replication stream; `None` deletes it. Call `migration_recorded` when the

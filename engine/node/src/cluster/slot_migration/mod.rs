@@ -114,7 +114,9 @@ impl SlotMigrator {
             MigrationOrder::DeleteKeys { job, slots } => {
                 self.clearing.push_back((job, slots.iter().collect()))
             }
-            MigrationOrder::Record { .. } => unreachable!("the node writes records, which need replication"),
+            MigrationOrder::Record { .. } | MigrationOrder::SetKeysAside { .. } => {
+                unreachable!("the node carries out what needs replication or persistence")
+            }
         }
     }
 

@@ -28,6 +28,13 @@ impl Subsystems {
     pub(super) fn handle_migration_order(&mut self, engine: &mut Engine, order: MigrationOrder) {
         if let MigrationOrder::Record { job, record } = order {
             self.record_migration(engine, job, record.as_ref());
+        } else if let MigrationOrder::SetKeysAside { slots } = order {
+            if self.persistence.keeps_files(engine)
+                && slots.iter().any(|slot| engine.data.keys_in_slot(slot) > 0)
+                && let Some(state) = self.cluster_state.running_mut()
+            {
+                state.set_aside_before_purge(engine);
+            }
         } else {
             self.with_migrator(engine, |migrator, cx| migrator.carry_out(cx, order));
         }
