@@ -360,7 +360,7 @@ impl Cluster {
     /// The link that this node has opened to a member, or else a new one. `None` without an address.
     fn open_link(&mut self, id: NodeId) -> Option<BusLink> {
         let node = self.members.get(id)?;
-        if node.outbound_link.is_some() || node.dialled_host().is_empty() {
+        if node.outbound_link.is_some() || node.dialled_host().is_empty() || self.leads_to_replacement(node) {
             return node.outbound_link;
         }
         let address = Address::new(node.dialled_host(), node.ports.bus);
@@ -368,6 +368,17 @@ impl Cluster {
         self.links.set_node(link, id);
         self.members.known_mut(id).outbound_link = Some(link);
         Some(link)
+    }
+
+    /// Whether this member has only a hostname left, at which the member that has replaced it is connected. That one would
+    /// take a second link for the successor of its first, and drop or repeat the messages that are published meanwhile.
+    fn leads_to_replacement(&self, node: &Member) -> bool {
+        let replacement =
+            node.replaced_by.filter(|_| node.host.is_empty()).and_then(|id| self.members.get(id));
+        replacement.is_some_and(|other| {
+            other.outbound_is_open
+                && (&other.announced.hostname, other.ports.bus) == (&node.announced.hostname, node.ports.bus)
+        })
     }
 
     pub(crate) fn dial_address(&mut self, Address { host, port }: &Address) -> BusLink {

@@ -261,3 +261,21 @@ fn a_drained_node_leaves_its_indexes_behind() {
         assert!(!ask(&mut mesh, at, "FT._LIST").contains("old"));
     }
 }
+
+/// Each further link would make B drop or repeat the messages that A publishes meanwhile.
+#[test]
+fn a_hostname_is_not_dialled_for_a_node_whose_replacement_is_connected_there() {
+    let mut mesh = Mesh::of(2, &["--cluster-enabled", "yes", "--cluster-announce-hostname", "host"]);
+    let meet = format!("CLUSTER MEET 10.0.0.1 {}", port(B));
+    ask(&mut mesh, A, &meet);
+    mesh.run(seconds(3));
+    mesh.servers[B].disk = Default::default();
+    mesh.restart(B, &[]);
+    mesh.run(seconds(3));
+    ask(&mut mesh, A, &meet);
+    mesh.run(seconds(3));
+    assert_eq!(ask(&mut mesh, A, "CLUSTER NODES").matches(",host").count(), 3);
+    let opened = mesh.opened;
+    mesh.run(seconds(3));
+    assert_eq!(mesh.opened, opened);
+}

@@ -20,7 +20,7 @@ pub struct Mesh {
     pub servers: Vec<Server>,
     /// Connections, numbered in the order in which they opened. The server that dials counts as their replica.
     pub wires: BTreeMap<usize, Wire>,
-    opened: usize,
+    pub opened: usize,
     /// The servers before this one do not reach the others.
     border: Option<usize>,
     /// Common to the servers that restart as sites, so that their keys are compared.
