@@ -66,7 +66,10 @@ struct Replay {
     /// The shards with slots, once all slots have had an owner.
     serving: BTreeSet<ShardId>,
     moved_slots: u64,
-    /// The number of slots that had to move: an equal share for each shard that came or went.
+    /// The owners when the cluster first settled.
+    settled_owners: Vec<Option<ShardId>>,
+    /// The number of slots that had to move: an equal share for each shard that came or went, and all that a shard which
+    /// went had beyond that from the beginning.
     least_slots: u64,
     /// The part of `moved_slots` that a shard gave away and then got back, because a drain was cancelled.
     cancelled_slots: u64,
@@ -240,6 +243,7 @@ impl Replay {
                 replay.cancelled_slots = 0;
                 replay.balancing_slots = 0;
                 replay.recent_moves.clear();
+                replay.settled_owners.clone_from(&replay.owners);
             }
             machines.insert(&part.node, (part, copy));
         }
@@ -326,8 +330,13 @@ impl Replay {
             // A shard that takes another's place needs one share of the slots, not two.
             let changed =
                 serving.difference(&self.serving).count().max(self.serving.difference(&serving).count());
-            self.least_slots +=
-                u64::from(SLOT_COUNT) * changed as u64 / serving.len().max(self.serving.len()) as u64;
+            let shards = serving.len().max(self.serving.len()) as u64;
+            self.least_slots += u64::from(SLOT_COUNT) * changed as u64 / shards;
+            // Shards are balanced by their data, so one with light slots has more than an equal share to give away.
+            for gone in self.serving.difference(&serving) {
+                let had = self.settled_owners.iter().filter(|owner| **owner == Some(*gone)).count() as u64;
+                self.least_slots += had.saturating_sub(u64::from(SLOT_COUNT) / shards);
+            }
         }
         // `least_slots` has the moves of a shard that comes or goes.
         let stays = |shard: &ShardId| serving.contains(shard) && self.serving.contains(shard);
