@@ -96,12 +96,15 @@ fn a_late_answer_of_a_replica_ends_its_exclusion() {
     let is_excluded = || primary.client().info("excluded_replica0").is_some();
     let _aborted = ask_for_sync();
     eventually("the transfer is aborted", is_excluded);
-    let (_link, mut question) = ask_for_sync();
+    let (link, mut question) = ask_for_sync();
     eventually("the answer is overdue", || primary.log_text().matches("it has not answered").count() == 2);
     let hello = ["server", "redis", "version", "8.0.0", "mode", "standalone", "role", "replica", "modules"];
     let hello: String = hello.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
     write!(question, "*0\r\n*10\r\n{hello}*0\r\n").expect("sent");
-    eventually("the replica has had its dataset", || !is_excluded());
+    eventually("the replica has had its dataset", || {
+        (&link).write_all(b"REPLCONF ACK 0\r\n").expect("sent");
+        !is_excluded()
+    });
 }
 
 /// Redis would end if it got this library in a full sync.
