@@ -269,6 +269,7 @@ impl DiskState {
                     created: 0,
                     modified: inode.changes,
                     len: inode.len(),
+                    owner: 0,
                 })
             }
         }
@@ -441,6 +442,16 @@ impl Inode {
         if self.durable_len < self.data.len() {
             self.lost_ranges.push(self.durable_len..self.data.len());
         }
+    }
+
+    /// Lets reads show the zeros that failed syncs have left behind `offset`. Returns whether there are any.
+    pub(crate) fn reveal_lost_ranges(&mut self, offset: u64) -> bool {
+        let mut has_any = false;
+        for lost in self.lost_ranges.iter().filter(|lost| lost.end as u64 > offset) {
+            self.data[lost.clone()].fill(0);
+            has_any = true;
+        }
+        has_any
     }
 
     /// Applies a power loss. Afterwards `durable_len` is the first byte that it affected.

@@ -103,6 +103,7 @@ impl Disk {
             DiskOp::FreeSpace { .. } => return Ok(DiskResult::Len(u64::MAX)),
             DiskOp::Close { .. }
             | DiskOp::Sync { .. }
+            | DiskOp::Verify { .. }
             | DiskOp::CreateDir { .. }
             | DiskOp::SyncDir { .. } => {}
         }

@@ -26,7 +26,7 @@ pub struct MemoryDisk {
     open: BTreeMap<FileId, String>,
     /// Takes the appends to open files that have been removed.
     unnamed: Vec<u8>,
-    /// Names of the operations so far, except for `Identify`.
+    /// Names of the operations so far, except for `Identify` and `Verify`.
     pub log: Vec<String>,
     /// The operation with this number (counted from zero) fails.
     pub fail_at: Option<usize>,
@@ -36,6 +36,8 @@ pub struct MemoryDisk {
     pub is_read_only: bool,
     /// This file is a mount point, so nothing can be renamed over it.
     pub mounted: Option<String>,
+    /// The file with this content belongs to another user.
+    pub of_another_user: Option<Vec<u8>>,
 }
 
 pub struct World {
@@ -358,8 +360,8 @@ impl World {
 
 impl MemoryDisk {
     pub fn perform(&mut self, op: DiskOp) -> Result<DiskResult, DiskError> {
-        // A log's names are checked each second, which would shift the numbers of all other operations.
-        if matches!(op, DiskOp::Identify { .. }) {
+        // These only check the files, a log's names each second. They would shift the numbers of all other operations.
+        if matches!(op, DiskOp::Identify { .. } | DiskOp::Verify { .. }) {
             return self.carry_out(op);
         }
         let number = self.log.len();
@@ -430,6 +432,7 @@ impl MemoryDisk {
                     created: 0,
                     modified: BuildHasherDefault::<DefaultHasher>::default().hash_one(content),
                     len: content.len() as u64,
+                    owner: u32::from(self.of_another_user.as_ref() == Some(content)),
                 }));
             }
             DiskOp::FreeSpace { .. } => return Ok(DiskResult::Len(u64::MAX)),
@@ -437,7 +440,10 @@ impl MemoryDisk {
                 let name = |file: &String| file.strip_prefix(&format!("{path}/")).unwrap_or(file).to_owned();
                 return Ok(DiskResult::Names(self.files.keys().map(name).collect()));
             }
-            DiskOp::Sync { .. } | DiskOp::CreateDir { .. } | DiskOp::SyncDir { .. } => {}
+            DiskOp::Sync { .. }
+            | DiskOp::Verify { .. }
+            | DiskOp::CreateDir { .. }
+            | DiskOp::SyncDir { .. } => {}
         }
         Ok(DiskResult::Done)
     }
