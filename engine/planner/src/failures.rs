@@ -10,6 +10,24 @@ fn is_silent(node: &Node) -> bool {
 }
 
 impl Layout<'_> {
+    /// Names each shard whose primary is silent and has not been replaced, with the way out. A group elects by itself.
+    pub fn name_shards_that_are_down(&mut self) {
+        for (number, shard) in self.view.shards.iter().enumerate() {
+            let primary = self.primary(number);
+            if shard.slots.is_empty() || shard.is_group || primary.presence != Presence::Silent {
+                continue;
+            }
+            let way_out = match self.members(number).any(|(_, node)| node.is_present()) {
+                true => {
+                    "or a replica takes over. If none does, CLUSTER FAILOVER FORCE at the replica whose INFO asks for \
+                     it makes it, and gives up the writes that it lacks"
+                }
+                false => "since no replica answers",
+            };
+            self.wait(format!("the shard of {} is down until that node returns, {way_out}", primary.name));
+        }
+    }
+
     /// Whether a third of the nodes, or a whole zone of several, is silent.
     pub fn stands_still_in_outage(&mut self) -> bool {
         let (nodes, zones) = (&self.view.nodes, self.view.domains(1));

@@ -34,6 +34,7 @@ use layout::Layout;
 /// The steps that can be taken now, and the reasons against others.
 pub fn plan(view: &View) -> Plan {
     let mut layout = Layout::new(view);
+    layout.name_shards_that_are_down();
     if layout.awaits_founders() || layout.stands_still_in_outage() {
         return layout.plan;
     }

@@ -62,6 +62,21 @@ fn a_silent_node_keeps_its_place() {
 }
 
 #[test]
+fn a_shard_whose_silent_primary_has_no_successor_is_named_with_the_way_out() {
+    let mut model = Model::formed(2, "aabbcc");
+    let shard = model.view.shards[0].clone();
+    let is_down = format!("the shard of {} is down", model.view.nodes[shard.primary].name);
+    model.view.nodes[shard.primary].presence = Presence::Silent;
+    let waits = plan(&model.view).waits;
+    assert!(waits[0].starts_with(&is_down) && waits[0].contains("CLUSTER FAILOVER FORCE"), "{waits:?}");
+    shard.members.iter().for_each(|node| model.view.nodes[*node].presence = Presence::Silent);
+    let waits = plan(&model.view).waits;
+    assert!(waits[0].starts_with(&is_down) && !says(&waits, "FORCE"), "{waits:?}");
+    model.view.nodes[shard.primary].presence = Presence::Present;
+    assert!(!says(&plan(&model.view).waits, "is down"));
+}
+
+#[test]
 fn a_failed_node_is_forgotten_only_when_its_shard_has_a_replica_again() {
     let mut model = Model::formed(2, "aabbcc");
     model.lose(0, Presence::Overdue);
