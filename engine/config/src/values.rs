@@ -147,7 +147,7 @@ impl Kind<Option<(String, u16)>> for PrimaryAddress {
             [no, one] if no.eq_ignore_ascii_case(b"no") && one.eq_ignore_ascii_case(b"one") => Ok(None),
             [host, port] => {
                 let port = squall_store::parse_i64(port).and_then(|port| u16::try_from(port).ok());
-                let port = port.filter(|&port| port != 0).ok_or("Invalid master port")?;
+                let port = port.ok_or("Invalid master port")?;
                 let host = String::from_utf8(host.to_vec()).map_err(|_| "argument must be UTF-8")?;
                 Ok(Some((host, port)))
             }

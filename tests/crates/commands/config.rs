@@ -291,6 +291,12 @@ fn includes_are_read_in_place_and_the_command_line_last() {
 }
 
 #[test]
+fn a_primary_at_port_zero_is_accepted_as_in_redis() {
+    let config = CONFIG_READER.text("redis.conf", b"replicaof 127.0.0.1 0").expect("a configuration");
+    assert_eq!(config.replicaof, Some(("127.0.0.1".to_string(), 0)));
+}
+
+#[test]
 fn arguments_of_built_in_modules_set_parameters() {
     let text = b"ts-retention-policy 40\n\
         loadmodule /opt/lib/redisearch.so MAXSEARCHRESULTS -1 NOGC default_dialect 2 ENABLE_UNSTABLE_FEATURES true NEW 1\n\
