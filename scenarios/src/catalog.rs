@@ -11,7 +11,6 @@ use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
-use crate::generate::compared::compared;
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_swarm, loss_age,
@@ -322,14 +321,14 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         is_clustered: false,
         draw: |seed| {
             file_handling::of_server(seed)
-                .unwrap_or_else(|| past::instead_of(seed, compared(loss_age::bounded(swarm::draw(seed)))))
+                .unwrap_or_else(|| past::instead_of(seed, loss_age::bounded(swarm::draw(seed))))
         },
     },
     GeneratedScenario {
         name: "cluster-swarm",
         title: "Each seed generates a cluster, its configuration, clients, faults, failovers and slot migrations",
         is_clustered: true,
-        draw: |seed| compared(loss_age::bounded(cluster_swarm::draw(seed))),
+        draw: |seed| loss_age::bounded(cluster_swarm::draw(seed)),
     },
     GeneratedScenario {
         name: GROUP_SWARM,
@@ -365,7 +364,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "sentinel-swarm",
         title: "Each seed generates a primary with replicas and sentinels, clients, faults and failovers",
         is_clustered: false,
-        draw: |seed| past::instead_of(seed, compared(loss_age::bounded(sentinel_swarm::draw(seed)))),
+        draw: |seed| past::instead_of(seed, loss_age::bounded(sentinel_swarm::draw(seed))),
     },
     GeneratedScenario {
         name: "procedure-swarm",
@@ -594,8 +593,12 @@ impl Source {
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.operator.retain(|step| !step.get_ref().order.needs_simulated_disk());
                     // The seed is about these servers, and one of them may be the one that Squall is compared with.
-                    found.scenario.never_worse_than = None;
+                    found.scenario.recovery.like = None;
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
+                }
+                if source.file().is_none() && additions.never_worse_than.is_some() {
+                    // The comparison must not excuse nodes that the swarm expects to recover by themselves.
+                    found.scenario.recovery.unconditional = found.scenario.recovery.like.is_none();
                 }
                 let unknown = Rehearsal::default();
                 let rehearsal = self.rehearse(None).unwrap_or(&unknown);

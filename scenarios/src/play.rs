@@ -15,7 +15,7 @@ use crate::report::{NothingTested, Report, jepsen};
 /// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
 pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<Report, RunFailure> {
     let scenario = &*scenario.scaled_down();
-    let RunOptions { seed, html_report, history, detail, replay_check, .. } = options;
+    let RunOptions { seed, is_in_range, html_report, history, detail, replay_check, .. } = options;
     let keep = |next| {
         KeptTrace::new(next).map_err(|error| RunFailure { message: format!("a temporary file: {error}") })
     };
@@ -24,7 +24,7 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     options.trace = options.trace.or(kept.clone().map(|kept| Box::new(kept) as TraceSink));
     let cancel = options.cancel.clone();
     let mut run = simulate(scenario, options, None)?;
-    run.outcome.comparison = compare(scenario, seed, &run.outcome, cancel.as_ref())?;
+    run.outcome.comparison = compare(scenario, seed, is_in_range, &run.outcome, cancel.as_ref())?;
     let mut report = Report::new(name, scenario, seed, &run, detail);
     let findings = &report.measures.findings;
     // Only a full report explains harm, so other runs pay for the comparison only if their verdict depends on it.

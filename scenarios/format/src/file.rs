@@ -68,9 +68,9 @@ pub struct Scenario {
     /// redis.conf for every node: `repl-timeout = 10`. A list repeats the directive, and `{node}` is the node's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub server: BTreeMap<String, Setting>,
-    /// A real server, such as `"redis-server"`, that the run must not end worse than. It plays the scenario too, if the
-    /// nodes do not recover or lose more than the last seconds of writes. If the nodes report a refusal that protects data,
-    /// the run sends the command that they name.
+    /// A real server, such as `"redis-server"`, that the run must not end worse than. The nodes have to recover wherever it
+    /// does, and a range of seeds also compares the totals of lost writes and of outages. If the nodes report a refusal that
+    /// protects data, the run sends the command that they name.
     pub never_worse_than: Option<String>,
     /// Puts the configuration of each node into a file on its disk, which each start reads. Default: every start has the
     /// scenario's configuration, as with options on the command line.
@@ -374,6 +374,9 @@ pub struct RecoveryPhase {
     /// values, all these nodes must have the same one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub parameters: BTreeMap<String, Setting>,
+    /// A real server, such as `"redis-server"`: the nodes have to recover only where it does. If they report a refusal that
+    /// protects data, the run sends the command that they name. Unlike `never_worse_than`, this compares no losses.
+    pub like: Option<String>,
     /// With `never_worse_than`: the nodes have to recover even where that server does not, and get no command that ends
     /// a refusal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -386,6 +389,7 @@ impl Default for RecoveryPhase {
             within: sixty_seconds(),
             without: Vec::new(),
             parameters: BTreeMap::new(),
+            like: None,
             unconditional: false,
         }
     }
@@ -477,9 +481,9 @@ impl Scenario {
             || self.operator.iter().any(|step| step.get_ref().order.is_procedure_step())
     }
 
-    /// Tells whether `never_worse_than` decides if the nodes have to recover, and whether refusals get their remedy.
+    /// Tells whether another server decides if the nodes have to recover, and whether refusals get their remedy.
     pub fn has_conditional_recovery(&self) -> bool {
-        self.never_worse_than.is_some() && !self.recovery.unconditional
+        (self.never_worse_than.is_some() || self.recovery.like.is_some()) && !self.recovery.unconditional
     }
 
     /// Tells whether the cluster runs itself.

@@ -32,6 +32,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("how", "\"repair\""),
     ("keep", "\"2\""),
     ("left", "[\"a\"]"),
+    ("like", "\"redis-server\""),
     ("link", "{ latency = \"40ms\" }"),
     ("machines", "[\"a\", \"c*\"]"),
     ("measure", "\"lost-writes\""),

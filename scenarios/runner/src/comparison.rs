@@ -1,19 +1,78 @@
-//! What `never_worse_than` has found in a run, and in many seeds: the outcome of the comparison, and the remedies of
-//! refusals. Also where runs that imitate another server have differed from it. The reports print the counts, so that a seed which could not be compared never passes in silence.
+//! What the comparison with a real server has found in a run, and in many seeds: its outcome, the totals of both sides, and
+//! the remedies of refusals. Also where runs that imitate another server have differed from it. The reports print the counts,
+//! so that a seed which could not be compared never passes in silence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 
 use serde_json::{Value, json};
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
+use squall_scenario_format::amount::Seconds;
 use squall_sim::OpId;
+use squall_sim::junit::{Case, Status};
+
+/// A total fails above this share of the other server's, in percent. Two servers that are equally good still win and lose
+/// different races, so their totals differ.
+const TOTAL_PERCENT_MAX: u128 = 125;
+
+/// What the faults of one run, or of many, have cost the writers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Cost {
+    /// With those that the remedy of a refusal has given up.
+    pub lost_writes: u64,
+    /// The time in which no lasting write was acknowledged.
+    pub outage: Nanos,
+}
+
+/// The costs of the same seeds on both sides.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Costs {
+    pub own: Cost,
+    pub rival: Cost,
+    pub rival_name: String,
+}
+
+impl Costs {
+    fn add(&mut self, other: &Costs) {
+        for (total, cost) in [(&mut self.own, other.own), (&mut self.rival, other.rival)] {
+            total.lost_writes += cost.lost_writes;
+            total.outage = total.outage + cost.outage;
+        }
+        self.rival_name.clone_from(&other.rival_name);
+    }
+
+    /// Each figure of both sides in words, and whether it is too high.
+    fn figures(&self) -> [(String, bool); 2] {
+        let Costs { own, rival, rival_name } = self;
+        let figure = |what: &str, own: u64, theirs: u64, show: fn(u64) -> String| {
+            let ratio = match theirs {
+                0 => String::new(),
+                _ => format!(", a ratio of {:.2}", own as f64 / theirs as f64),
+            };
+            let text = format!("{what}: {} against {} with {rival_name}{ratio}", show(own), show(theirs));
+            (text, u128::from(own) * 100 > u128::from(theirs) * TOTAL_PERCENT_MAX)
+        };
+        let seconds = |nanos| Seconds(Nanos(nanos)).to_string();
+        [
+            figure("lost writes", own.lost_writes, rival.lost_writes, |count| count.to_string()),
+            figure("time without a lasting write", own.outage.0, rival.outage.0, seconds),
+        ]
+    }
+
+    fn to_json(&self) -> Value {
+        let side = |cost: Cost| json!({ "lost_writes": cost.lost_writes, "outage_seconds": cost.outage.0 as f64 / 1e9 });
+        json!({ "own": side(self.own), "rival": side(self.rival) })
+    }
+}
 
 /// How a run compares with that of another server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Comparison {
-    /// The run has recovered, and lost at most the last seconds of writes.
+    /// The run meets its rule whatever the other server does.
     NotNeeded,
+    /// Both recover, and their costs count for the totals of a range of seeds.
+    Counted(Costs),
     /// The other server does no better. The text says how both end.
     NoWorse(String),
     /// The other server does better. The proof is the longest stretch of lost writes.
@@ -27,6 +86,7 @@ impl Comparison {
     pub fn outcome(&self) -> &'static str {
         match self {
             Comparison::NotNeeded => "not-needed",
+            Comparison::Counted(_) => "counted",
             Comparison::NoWorse(_) => "no-worse",
             Comparison::Worse { .. } => "worse",
             Comparison::Impossible(_) => "not-compared",
@@ -35,13 +95,18 @@ impl Comparison {
 
     fn text(&self) -> &str {
         match self {
-            Comparison::NotNeeded => "the nodes have recovered, and lost at most the last seconds of writes",
+            Comparison::NotNeeded => "the nodes have recovered, and the other server did not have to play",
+            Comparison::Counted(_) => "both servers recover, and their costs count for the totals",
             Comparison::NoWorse(text) | Comparison::Worse { text, .. } | Comparison::Impossible(text) => text,
         }
     }
 
     pub fn to_json(&self) -> Value {
-        json!({ "outcome": self.outcome(), "text": self.text() })
+        let mut comparison = json!({ "outcome": self.outcome(), "text": self.text() });
+        if let Comparison::Counted(costs) = self {
+            comparison["costs"] = costs.to_json();
+        }
+        comparison
     }
 }
 
@@ -104,6 +169,8 @@ pub struct Difference {
 pub struct ComparisonTotals {
     /// By the name of the outcome.
     outcomes: BTreeMap<&'static str, Seeds>,
+    /// The sums of the counted seeds, if there are any.
+    costs: Option<Costs>,
     /// By the kind of the conflict, each with the number of writes that were given up.
     remedies: BTreeMap<String, (Seeds, usize)>,
     /// By the name of the kind.
@@ -139,6 +206,9 @@ impl ComparisonTotals {
         if let Some(comparison) = comparison {
             self.outcomes.entry(comparison.outcome()).or_default().add(seed, comparison.text());
         }
+        if let Some(Comparison::Counted(costs)) = comparison {
+            self.costs.get_or_insert_default().add(costs);
+        }
         for remedy in remedies {
             let (seeds, given_up) = self.remedies.entry(remedy.kind.clone()).or_default();
             seeds.add(seed, &remedy.command);
@@ -150,6 +220,22 @@ impl ComparisonTotals {
         for difference in differences {
             self.differences.entry(difference.name).or_default().add(seed, &difference.text);
         }
+    }
+
+    /// Why the seeds fail together, even if each of them has passed.
+    pub fn failure(&self) -> Option<String> {
+        let figures = self.costs.iter().flat_map(Costs::figures);
+        let too_high = Vec::from_iter(figures.filter_map(|(text, is_too_high)| is_too_high.then_some(text)));
+        let margin = TOTAL_PERCENT_MAX - 100;
+        (!too_high.is_empty())
+            .then(|| format!("the totals are over {margin} % worse in {}", too_high.join("; ")))
+    }
+
+    /// The case for [`ComparisonTotals::failure`], without which a JUnit file would have only passed ones.
+    pub fn failed_case(&self, scenario: &str) -> Option<Case> {
+        let mut case = Case::new(scenario, "totals", Status::Failed);
+        case.message = self.failure()?;
+        Some(case)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -171,6 +257,10 @@ impl ComparisonTotals {
         });
         let mut totals =
             json!({ "outcomes": outcomes.collect::<Value>(), "remedies": remedies.collect::<Value>() });
+        if let Some(costs) = &self.costs {
+            totals["costs"] = costs.to_json();
+            totals["failure"] = json!(self.failure());
+        }
         for (name, seeds) in &self.differences {
             totals["differences"][name] =
                 json!({ "seeds": seeds.count, "first_seed": seeds.first_seed(), "text": seeds.first_text() });
@@ -180,7 +270,7 @@ impl ComparisonTotals {
 }
 
 impl fmt::Display for ComparisonTotals {
-    /// Writes one line for each outcome, each kind of conflict, and each kind of difference.
+    /// Writes one line for each outcome, each total, each kind of conflict, and each kind of difference.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (row, (outcome, seeds)) in self.outcomes.iter().enumerate() {
             let label = if row == 0 { "compared" } else { "" };
@@ -191,6 +281,13 @@ impl fmt::Display for ComparisonTotals {
                 seeds.first_seed(),
                 seeds.first_text()
             )?;
+        }
+        for (row, (text, _)) in self.costs.iter().flat_map(Costs::figures).enumerate() {
+            let label = if row == 0 { "totals" } else { "" };
+            writeln!(f, "  {label:10} {text}")?;
+        }
+        if let Some(failure) = self.failure() {
+            writeln!(f, "  {:10} {failure}", "failed")?;
         }
         for (row, (kind, (seeds, given_up))) in self.remedies.iter().enumerate() {
             let label = if row == 0 { "remedies" } else { "" };

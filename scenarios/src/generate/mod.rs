@@ -7,14 +7,13 @@
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
 //! and impatient clients, and `features` the features that need clients or orders of their own. `disks` makes disks
 //! hang or fill up and shortens logs, and [`rolling_changes`] changes parameters in rolling restarts. `past` gives
-//! servers a history before their faults, and `compared` has Redis judge how a seed ends. `file_handling` has an
-//! operator copy and remove files, and `persistence` leaves the choice of files to the servers in some seeds.
+//! servers a history before their faults. `file_handling` has an operator copy and remove files, and `persistence`
+//! leaves the choice of files to the servers in some seeds.
 
 pub mod backup_swarm;
 mod busy;
 pub mod cluster_group_swarm;
 pub mod cluster_swarm;
-pub(crate) mod compared;
 mod correlated;
 mod disks;
 mod features;

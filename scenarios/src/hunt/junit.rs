@@ -27,6 +27,7 @@ impl HuntSummary {
         for (number, part) in (1..).zip(self.not_tested(source)) {
             cases.push(case(&format!("not tested {number}"), Status::Skipped, &part));
         }
+        cases.extend(self.comparisons.failed_case(source.name()));
         // A shard whose part of the range is empty has nothing to be inconclusive about.
         let reason = self.why_inconclusive().filter(|_| self.seeds > 0);
         cases.extend(reason.map(|reason| case("inconclusive", Status::Error, &reason)));

@@ -21,6 +21,7 @@ use squall_runner::measures::harm::Harm;
 use squall_runner::measures::judged_share::JudgedShare;
 use squall_runner::run::detail::Detail;
 use squall_runner::run::replay::{ReplayCheck, Replayed};
+use squall_runner::run::seeds::Seeds;
 use squall_runner::run::simulation::RunOptions;
 use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 
@@ -103,7 +104,7 @@ pub fn hunt(
         jobs,
         std::iter::from_fn(next_seed),
         &signals.stop,
-        |seed| try_seed(source, seed, seed == range.seeds.first, &signals.cancel),
+        |seed| try_seed(source, seed, range.seeds, &signals.cancel),
         |result| {
             let Some(result) = result else { return };
             // A real server may lack a directive that one seed of a swarm draws, so that seed is skipped and counted.
@@ -125,14 +126,21 @@ pub fn hunt(
 
 /// Plays one seed; `None` if it was cancelled.
 #[allow(clippy::disallowed_methods, reason = "how long a run takes is measured outside of its world")]
-fn try_seed(source: &Source, seed: u64, is_first: bool, cancel: &StopSignal) -> Option<SeedResult> {
+fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Option<SeedResult> {
     let begun = Instant::now();
     // A second run doubles the cost. The first seed shows whether the programs replay at all, and a failure is only
     // useful if it does.
-    let replay_check = if is_first { ReplayCheck::Always } else { ReplayCheck::OnFailure };
+    let replay_check = if seed == seeds.first { ReplayCheck::Always } else { ReplayCheck::OnFailure };
     let detail = Detail::Anomalies;
-    let options =
-        RunOptions { seed, detail, replay_check, cancel: Some(cancel.clone()), ..RunOptions::default() };
+    let is_in_range = !seeds.is_one();
+    let options = RunOptions {
+        seed,
+        is_in_range,
+        detail,
+        replay_check,
+        cancel: Some(cancel.clone()),
+        ..RunOptions::default()
+    };
     let found = source.scenario_for(seed);
     let outcome = play(&found.name, &found.scenario, options);
     let seconds = begun.elapsed().as_secs_f64();

@@ -178,7 +178,7 @@ impl HuntSummary {
             return Some(self.inconclusive.text.clone());
         }
         // A failure stands whatever else could not be judged.
-        if self.failed() > 0 {
+        if self.failed() > 0 || self.comparisons.failure().is_some() {
             return None;
         }
         let seeds = Tally { judged: self.seeds - self.inconclusive.count, unjudged: self.inconclusive.count };

@@ -132,11 +132,11 @@ pub fn write_json(path: &Path, value: &serde_json::Value) -> io::Result<()> {
     std::fs::write(path, format!("{value:#}\n"))
 }
 
-/// Writes a JUnit file: a suite for each scenario, a case for each seed.
-pub fn write_junit(path: &Path, runs: &[FinishedRun]) -> io::Result<()> {
-    std::fs::write(path, junit(runs))
+/// Writes a JUnit file: a suite for each scenario, a case for each seed, and those about all seeds together.
+pub fn write_junit(path: &Path, runs: &[FinishedRun], totals: &[Case]) -> io::Result<()> {
+    std::fs::write(path, junit(runs, totals))
 }
 
-pub fn junit(runs: &[FinishedRun]) -> String {
-    render(&runs.iter().map(FinishedRun::junit_case).collect::<Vec<_>>())
+pub fn junit(runs: &[FinishedRun], totals: &[Case]) -> String {
+    render(&runs.iter().map(FinishedRun::junit_case).chain(totals.iter().cloned()).collect::<Vec<_>>())
 }

@@ -19,7 +19,7 @@ fn junit_contains_failures_and_the_command_to_repeat_them() {
         run(2, &["lag is <3 s", "and \u{1}more"], false),
         run(3, &["boom\u{ffff}"], true),
     ];
-    insta::assert_snapshot!(junit(&runs), @r#"
+    insta::assert_snapshot!(junit(&runs, &[]), @r#"
     <?xml version="1.0" encoding="UTF-8"?>
     <testsuites name="squall" tests="3" skipped="0" failures="1" errors="1">
         <testsuite name="one &amp; two" tests="3" skipped="0" errors="1" failures="1" time="0.750">

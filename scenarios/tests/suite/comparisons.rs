@@ -1,9 +1,10 @@
-//! `never_worse_than`: what fails by the comparison with Redis and what passes, and the remedies of refusals. Also the
-//! orders that let one file play on both servers.
+//! What fails by the comparison with Redis and what passes, in one seed and in the totals of many, and the remedies of
+//! refusals. Also the orders that let one file play on both servers.
 
 use std::process::Command;
 
-use squall_runner::comparison::Comparison;
+use squall_clock::Nanos;
+use squall_runner::comparison::{Comparison, ComparisonTotals, Cost, Costs};
 use squall_scenarios::{Amount, NothingTested, Report, RunOptions, Scenario, SquallRules, play};
 
 const WITH_REDIS: &str = "never_worse_than = 'redis-server-8.10'";
@@ -26,9 +27,9 @@ fn require_redis() {
 }
 
 /// A client appends five times a second at the primary `a`, whose replica is `b`. The orders begin after eight seconds.
-fn played(settings: &str, orders: &[&str]) -> Report {
+fn pair_with(settings: &str, orders: &[&str]) -> String {
     let orders: Vec<String> = orders.iter().map(|order| format!("{{ at = '8s', do = {order} }}")).collect();
-    let text = format!(
+    format!(
         "{settings}
         node = [{{ name = 'a' }}, {{ name = 'b', replica_of = 'a' }}]
         server = {{ save = '', appendonly = true, repl-diskless-sync-delay = 0 }}
@@ -37,13 +38,27 @@ fn played(settings: &str, orders: &[&str]) -> Report {
         recovery.within = '6s'
         operator = [{}]",
         orders.join(", ")
-    );
-    play_text(&text)
+    )
+}
+
+fn played(settings: &str, orders: &[&str]) -> Report {
+    play_text(&pair_with(settings, orders))
+}
+
+fn played_in_a_range(orders: &[&str]) -> Report {
+    play_with(
+        &pair_with(WITH_REDIS, orders),
+        RunOptions { seed: 1, is_in_range: true, ..RunOptions::default() },
+    )
 }
 
 fn play_text(text: &str) -> Report {
+    play_with(text, RunOptions { seed: 1, ..RunOptions::default() })
+}
+
+fn play_with(text: &str, options: RunOptions) -> Report {
     let scenario = Scenario::read("test.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
-    play("test", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).expect("nothing panics")
+    play("test", &scenario, options).expect("nothing panics")
 }
 
 fn outcome(report: &Report) -> Option<&'static str> {
@@ -68,6 +83,82 @@ fn a_loss_fails_only_if_redis_does_not_have_it() {
     let shared = played(WITH_REDIS, &[FLUSH]);
     assert!(shared.passed(), "{shared}");
     assert_eq!(shared.to_json(None)["comparison"]["outcome"], "no-worse");
+}
+
+#[test]
+#[ignore = "needs ptrace and Redis 8.10"]
+fn a_recovery_like_that_of_redis_compares_no_losses() {
+    require_redis();
+    for (order, expected) in
+        [(FLUSH_ONLY_SQUALL, "not-needed"), (SECOND_PRIMARY, "no-worse"), (STOP_WRITES_OF_SQUALL, "worse")]
+    {
+        let report = played("recovery.like = 'redis-server-8.10'", &[order]);
+        assert_eq!((outcome(&report), report.passed()), (Some(expected), expected != "worse"), "{report}");
+    }
+}
+
+#[test]
+#[ignore = "needs ptrace and Redis 8.10"]
+fn a_seed_of_a_range_has_to_recover_and_only_counts_its_costs() {
+    require_redis();
+    let costs = |orders: &[&str]| {
+        let report = played_in_a_range(orders);
+        assert!(report.passed(), "{report}");
+        let Some(Comparison::Counted(costs)) = report.comparison else { panic!("{report}") };
+        costs
+    };
+    // Writes that are acknowledged and then lost do not end an outage.
+    let Costs { own, rival, .. } = costs(&[FLUSH_ONLY_SQUALL]);
+    assert!(
+        (39..=41).contains(&own.lost_writes) && (7_700..8_300).contains(&own.outage.as_millis()),
+        "{own:?}"
+    );
+    assert_eq!(rival, Cost::default());
+    let Costs { own, rival, .. } =
+        costs(&["'stop', node = 'a'", "'wait', for = '2s'", "'start', node = 'a'"]);
+    for cost in [own, rival] {
+        assert!(cost.lost_writes == 0 && (1_700..4_500).contains(&cost.outage.as_millis()), "{cost:?}");
+    }
+    assert_eq!(outcome(&played_in_a_range(&[STOP_WRITES_OF_SQUALL])), Some("worse"));
+}
+
+#[test]
+fn a_total_fails_when_it_is_more_than_a_quarter_above_that_of_the_rival() {
+    let cost = |lost_writes, seconds| Cost { lost_writes, outage: Nanos::from_secs(seconds) };
+    let totals = |second_seed: Cost| {
+        let mut totals = ComparisonTotals::default();
+        for (seed, own, rival) in [(1, cost(0, 0), cost(100, 8)), (2, second_seed, cost(0, 0))] {
+            let costs = Costs { own, rival, rival_name: "redis".to_owned() };
+            totals.add(seed, Some(&Comparison::Counted(costs)), &[]);
+        }
+        totals
+    };
+    let at_the_limit = totals(cost(125, 10));
+    assert_eq!(at_the_limit.failure(), None);
+    assert!(at_the_limit.to_string().contains("lost writes: 125 against 100 with redis, a ratio of 1.25"));
+    assert!(totals(cost(126, 10)).failure().is_some_and(|text| text.contains("lost writes")));
+    assert!(totals(cost(125, 11)).failure().is_some_and(|text| text.contains("time without")));
+}
+
+#[test]
+#[ignore = "needs ptrace and Redis 8.10"]
+#[allow(clippy::disallowed_methods, reason = "the command line belongs to a real process")]
+fn runs_and_hunts_fail_by_their_totals() {
+    require_redis();
+    let folder = tempfile::tempdir().expect("a folder");
+    let (file, junit) = (folder.path().join("flush.toml"), folder.path().join("results.xml"));
+    for (command, order, status) in
+        [("run", FLUSH, 0), ("run", FLUSH_ONLY_SQUALL, 1), ("hunt", FLUSH_ONLY_SQUALL, 1)]
+    {
+        std::fs::write(&file, pair_with(WITH_REDIS, &[order])).expect("the file is written");
+        let mut squall = Command::new(env!("CARGO_BIN_EXE_squall"));
+        squall.current_dir(&folder).arg(command).arg(&file).args(["--seeds", "1..2", "--junit"]).arg(&junit);
+        let output = squall.output().expect("squall runs");
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("totals     lost writes: "), "{output:?}");
+        let cases = std::fs::read(&junit).expect("the results are there");
+        assert_eq!(String::from_utf8_lossy(&cases).matches("<failure").count(), status as usize);
+    }
 }
 
 #[test]
@@ -154,17 +245,17 @@ fn a_remedy_does_not_cover_an_earlier_loss() {
 
 #[test]
 #[allow(clippy::disallowed_methods, reason = "the command line belongs to a real process")]
-fn the_command_line_refuses_a_missing_rival_and_counts_the_comparisons_of_all_seeds() {
+fn the_command_line_refuses_a_missing_rival_and_counts_the_comparisons() {
     let run = |rival: &str| {
-        let arguments = ["run", "upgrade-keeps-the-roles", "--seeds", "1..2", "--never-worse-than", rival];
+        let arguments = ["run", "upgrade-keeps-the-roles", "--seeds", "1..1", "--never-worse-than", rival];
         Command::new(env!("CARGO_BIN_EXE_squall")).args(arguments).output().expect("squall runs")
     };
     let missing = run("no-such-server");
     assert_eq!(missing.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&missing.stderr).contains("no such program"), "{missing:?}");
-    // No seed needs the rival, so any program can stand for it.
+    // This seed does not need the rival, so any program can stand for it.
     let counted = run("true");
-    assert!(String::from_utf8_lossy(&counted.stdout).contains("compared   2 not-needed"), "{counted:?}");
+    assert!(String::from_utf8_lossy(&counted.stdout).contains("compared   1 not-needed"), "{counted:?}");
 }
 
 /// Plays the orders on Squall and on Redis, each with its configuration in a file.

@@ -16,6 +16,7 @@ mod liveness;
 pub(crate) mod longest_loss;
 pub(crate) mod losses;
 mod managed_checks;
+pub(crate) mod run_cost;
 pub mod statistics;
 pub mod subject;
 mod unsent;

@@ -1,9 +1,8 @@
-//! The rule of `never_worse_than`. The *rival* is the real server that it names. It plays the same scenario, and:
+//! The rules of `never_worse_than` and of `like` in `[recovery]`. The *rival* is the real server that they name. It plays the
+//! same scenario, and wherever its nodes recover, or at least take writes in the end, so must those of the run.
 //!
-//! - wherever the rival's nodes recover, or at least take writes in the end, so must those of the run;
-//! - wherever the rival loses at most the last seconds of writes, so must the run.
-//!
-//! A run that has recovered and lost no more than that meets the rule whatever the rival does, so the rival does not play.
+//! `never_worse_than` also compares losses. Which writes a fault takes depends on races that two servers never run alike, so
+//! a range of seeds is judged by its totals. A single seed can only show a gross difference.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +13,9 @@ use squall_scenario_format::file::{Order, Scenario, Setting};
 use squall_sim::RunFailure;
 use toml::Spanned;
 
-use crate::comparison::Comparison;
+use crate::comparison::{Comparison, Costs};
 use crate::measures::longest_loss::{LostStretch, longest_loss};
+use crate::measures::run_cost::cost_of;
 use crate::nodes::binary::ServerProgram;
 use crate::run::run_record::RunRecord;
 use crate::run::simulation::{RunOptions, simulate};
@@ -32,6 +32,15 @@ const RIVAL_SEEDS: u64 = 3;
 
 /// Squall's settings that make another kind of set-up. Its other settings only tune one that the rival has too.
 const SETUP_SETTINGS: [&str; 5] = ["group-members", "cluster-seeds", "site-id", "shards", "memcached-port"];
+
+/// What is compared besides the recovery.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Losses {
+    Ignored,
+    /// Wherever the rival loses at most the last seconds of writes, so must the run.
+    InThisSeed,
+    InTotal,
+}
 
 /// How well the nodes serve at the end of a run, from the worst to the best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,10 +76,20 @@ impl Ending {
         self.loss.as_ref().map(|loss| loss.length)
     }
 
-    fn is_worse_than(&self, rival: &Ending) -> bool {
-        let losses = self.lost_time().zip(rival.lost_time());
+    /// Whether the run meets its rule whatever the rival does.
+    fn needs_no_rival(&self, losses: Losses) -> bool {
+        self.service == Service::Recovered
+            && match losses {
+                Losses::Ignored => true,
+                Losses::InThisSeed => self.lost_time().is_none_or(|time| time <= LAST_SECONDS),
+                Losses::InTotal => false,
+            }
+    }
+
+    fn is_worse_than(&self, rival: &Ending, losses: Losses) -> bool {
+        let lost_times = self.lost_time().zip(rival.lost_time()).filter(|_| losses == Losses::InThisSeed);
         self.service < rival.service
-            || losses.is_some_and(|(own, theirs)| theirs <= LAST_SECONDS && own > theirs + LAST_SECONDS)
+            || lost_times.is_some_and(|(own, theirs)| theirs <= LAST_SECONDS && own > theirs + LAST_SECONDS)
     }
 
     fn in_words(&self) -> String {
@@ -88,21 +107,27 @@ impl Ending {
     }
 }
 
-/// Judges the record of a run by the rule. Returns `None` if the scenario names no rival, or if the run has failed in a way
+/// Judges the record of a run by its rule. Returns `None` if the scenario names no rival, or if the run has failed in a way
 /// that no rival can change.
 pub fn compare(
     scenario: &Scenario,
     seed: u64,
+    is_in_range: bool,
     record: &RunRecord,
     cancel: Option<&StopSignal>,
 ) -> Result<Option<Comparison>, RunFailure> {
-    let Some(binary) = &scenario.never_worse_than else { return Ok(None) };
+    let (binary, losses) = match (&scenario.never_worse_than, &scenario.recovery.like) {
+        (Some(binary), _) if is_in_range => (binary, Losses::InTotal),
+        (Some(binary), _) => (binary, Losses::InThisSeed),
+        (None, Some(binary)) => (binary, Losses::Ignored),
+        (None, None) => return Ok(None),
+    };
     let had_to_recover = record.recovered.is_none() && !scenario.has_conditional_recovery();
     if had_to_recover || record.never_began() || record.guests.halt.is_some() {
         return Ok(None);
     }
     let own = Ending::of(scenario, record);
-    if own.service == Service::Recovered && own.lost_time().is_none_or(|time| time <= LAST_SECONDS) {
+    if own.needs_no_rival(losses) {
         return Ok(Some(Comparison::NotNeeded));
     }
     let Ok(rival) = ServerProgram::find(binary) else {
@@ -123,9 +148,18 @@ pub fn compare(
         if let Some(reason) = why_incomparable(&played, record) {
             return impossible(reason);
         }
+        if losses == Losses::InTotal
+            && let Some((own, theirs)) = cost_of(scenario, record).zip(cost_of(&theirs, &played))
+        {
+            return Ok(Some(Comparison::Counted(Costs {
+                own,
+                rival: theirs,
+                rival_name: rival.name.clone(),
+            })));
+        }
         let ending = Ending::of(&theirs, &played);
         let text = format!("this run {}, while {} {}", own.in_words(), rival.name, ending.in_words());
-        if !own.is_worse_than(&ending) {
+        if !own.is_worse_than(&ending, losses) {
             let luck = if attempt > 0 { " with some seeds" } else { "" };
             return Ok(Some(Comparison::NoWorse(text + luck)));
         }
@@ -168,6 +202,7 @@ fn for_rival(
         change_cost: None,
         ..scenario.clone()
     };
+    theirs.recovery.like = None;
     let mut configs = vec![&mut theirs.server];
     for node in theirs.nodes.iter_mut().map(Spanned::get_mut) {
         node.binary = None;
@@ -187,6 +222,14 @@ fn for_rival(
         // With `save ""` and no log, Squall writes no data file at all. This makes that mean the same for Redis, which
         // would leave the snapshot of its last full sync behind. It has no effect on a server with persistence.
         theirs.server.entry("rdb-del-sync-files".to_owned()).or_insert(Setting::Flag(true));
+        // Only Squall has READY. The probes of other servers send PING, which fails while they load their data.
+        for step in theirs.operator.iter_mut().map(Spanned::get_mut) {
+            if let Order::Send { words, .. } = &mut step.order
+                && *words == ["READY"]
+            {
+                *words = vec!["PING".to_owned()];
+            }
+        }
     }
     theirs.sentinels.iter_mut().for_each(|group| group.get_mut().binary = None);
     Ok(theirs)

@@ -29,6 +29,8 @@ use crate::tls::server_config;
 #[derive(Default)]
 pub struct RunOptions {
     pub seed: u64,
+    /// The seed is one of a range, whose losses `never_worse_than` compares only in total.
+    pub is_in_range: bool,
     pub trace: Option<TraceSink>,
     /// Whether to collect the data of the HTML report.
     pub html_report: bool,

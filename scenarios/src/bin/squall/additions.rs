@@ -24,8 +24,8 @@ pub struct GuestArguments {
     #[arg(long, value_name = "BINARY")]
     server: Vec<String>,
     /// Fail if the run ends worse than it does with this binary, such as redis-server: if only that server recovers, or
-    /// if only it loses no more than the last seconds of writes. A refusal that the nodes report gets the command that
-    /// they name.
+    /// if only it loses no more than the last seconds of writes. A range of seeds compares the totals of lost writes and of
+    /// outages instead of each loss. A refusal that the nodes report gets the command that they name.
     #[arg(long, value_name = "BINARY", value_parser = installed_server)]
     never_worse_than: Option<String>,
     /// Add faults and failovers that the seed draws for the set-up. A hunt does so if the file has no faults.

@@ -205,7 +205,8 @@ fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result
     if let Some(path) = &arguments.junit {
         let runs: Vec<FinishedRun> =
             columns.iter().flat_map(|column| &column.reports).map(finished).collect();
-        write_junit(path, &runs).map_err(|error| (EXIT_INVALID, format!("{}: {error}", path.display())))?;
+        write_junit(path, &runs, &[])
+            .map_err(|error| (EXIT_INVALID, format!("{}: {error}", path.display())))?;
     }
     if !arguments.compare {
         return Ok(status_of(&columns));

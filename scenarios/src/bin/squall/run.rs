@@ -24,6 +24,7 @@ use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
 use squall_scenarios::{
     Detail, ReplayCheck, Replayed, Report, RunOptions, Scenario, SeedFigures, WallTime, play,
 };
+use squall_sim::junit::Case;
 use squall_sim::{RunFailure, TraceSink};
 
 use crate::additions::{GuestArguments, exit_status, refusal};
@@ -89,6 +90,13 @@ struct SeedRun {
     wall: WallTime,
 }
 
+/// The results of all scenarios and seeds.
+struct Results {
+    ended: Vec<FinishedRun>,
+    /// One case for each scenario whose totals are worse than those of the server that it is compared with.
+    failed_totals: Vec<Case>,
+}
+
 pub fn run(arguments: RunArguments) -> ExitCode {
     let status = |run: &FinishedRun| match run.halt {
         Some(kind) => exit_status(kind),
@@ -96,12 +104,12 @@ pub fn run(arguments: RunArguments) -> ExitCode {
         None if run.passed() || run.tested_nothing => 0,
         None => EXIT_FAILED,
     };
-    let ended = match play_all(&arguments) {
-        Ok(ended) => ended,
+    let Results { ended, failed_totals } = match play_all(&arguments) {
+        Ok(results) => results,
         Err(error) => return exit_with_error(EXIT_INVALID, &error),
     };
     // A failure of one run says more than another run that has tested nothing.
-    let worst = ended.iter().map(status).max().unwrap_or(0);
+    let worst = ended.iter().map(status).chain(failed_totals.iter().map(|_| EXIT_FAILED)).max().unwrap_or(0);
     if worst == 0 && ended.iter().any(|run| run.tested_nothing) {
         return ExitCode::from(EXIT_INCONCLUSIVE);
     }
@@ -118,7 +126,7 @@ impl RunArguments {
     }
 }
 
-fn play_all(arguments: &RunArguments) -> Result<Vec<FinishedRun>, String> {
+fn play_all(arguments: &RunArguments) -> Result<Results, String> {
     let names: Vec<&str> = match arguments.all {
         true => BUILTIN_SCENARIOS.iter().map(|entry| entry.name).collect(),
         false => arguments.scenarios.iter().map(String::as_str).collect(),
@@ -147,13 +155,16 @@ fn play_all(arguments: &RunArguments) -> Result<Vec<FinishedRun>, String> {
     {
         prepare_output(path)?;
     }
-    let ended = match is_one_run {
-        true => run_one(&series[0].sources[0], series[0].seeds.first, arguments)?,
+    let results = match is_one_run {
+        true => {
+            let ended = run_one(&series[0].sources[0], series[0].seeds.first, arguments)?;
+            Results { ended, failed_totals: Vec::new() }
+        }
         false => run_many(&series, arguments)?,
     };
     let sources: Vec<Source> = series.into_iter().flat_map(|series| series.sources).collect();
-    write_results(&sources, arguments, &ended).map_err(|error| error.to_string())?;
-    Ok(ended)
+    write_results(&sources, arguments, &results).map_err(|error| error.to_string())?;
+    Ok(results)
 }
 
 /// Fails if `--history` would have no operations, and warns of the clients that it leaves out.
@@ -280,7 +291,7 @@ impl ScenarioRuns {
 
 /// All runs share one queue, so that no core waits for the last seed of one scenario. Results are reported in the order
 /// of the queue, however many runs go on at the same time.
-fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedRun>, String> {
+fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Results, String> {
     let sources: Vec<(&Series, &Source)> =
         series.iter().flat_map(|series| series.sources.iter().map(move |source| (series, source))).collect();
     let seeds_of = |scenario: usize| sources[scenario].0.seeds.in_shard(arguments.shard.unwrap_or_default());
@@ -292,8 +303,14 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
     let work = |(number, (scenario, seed)): (usize, (usize, u64))| {
         let (series, source) = sources[scenario];
         let replay_check = arguments.replay_check(Some(seed) == seeds_of(scenario).next());
-        let options =
-            RunOptions { seed, detail: series.detail(arguments), replay_check, ..RunOptions::default() };
+        let is_in_range = !series.seeds.is_one();
+        let options = RunOptions {
+            seed,
+            is_in_range,
+            detail: series.detail(arguments),
+            replay_check,
+            ..RunOptions::default()
+        };
         let played =
             (seed <= halted_at[scenario].load(Ordering::Relaxed)).then(|| run_timed(source, options));
         if played
@@ -345,7 +362,14 @@ fn run_many(series: &[Series], arguments: &RunArguments) -> Result<Vec<FinishedR
         let own = rest.split_off(..series.sources.len()).expect("each scenario has its runs");
         compare_variants(series, own, arguments)?;
     }
-    Ok(by_scenario.into_iter().flat_map(|runs| runs.ended).collect())
+    let totals = sources.iter().zip(&by_scenario);
+    let failed_totals: Vec<Case> =
+        totals.filter_map(|((_, source), runs)| runs.comparisons.failed_case(source.name())).collect();
+    if arguments.json {
+        // The lines of JSON are about single seeds, so none of them explains the exit status.
+        failed_totals.iter().for_each(|case| eprintln!("squall: {}", case.message));
+    }
+    Ok(Results { ended: by_scenario.into_iter().flat_map(|runs| runs.ended).collect(), failed_totals })
 }
 
 /// Prints the table of a file's variants with the first failure of each, and writes its page.
@@ -362,7 +386,8 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
     let table = VariantTable { file, seeds: series.seeds, rows: rows.collect() };
     let failed: Vec<&FinishedRun> =
         runs.iter().filter_map(|runs| runs.ended.iter().find(|run| !run.passed())).collect();
-    if !(arguments.json || arguments.quiet && failed.is_empty()) {
+    let has_passed = failed.is_empty() && runs.iter().all(|runs| runs.comparisons.failure().is_none());
+    if !(arguments.json || arguments.quiet && has_passed) {
         print_text(&table.to_string());
         print_ignored_settings(&series.sources);
         for (variant, runs) in series.sources.iter().zip(runs) {
@@ -411,7 +436,7 @@ fn summarise(source: &Source, runs: &ScenarioRuns, arguments: &RunArguments) {
     let name = source.name();
     let ended = &runs.ended;
     let passed = ended.iter().filter(|run| run.passed()).count();
-    if arguments.json || arguments.quiet && passed == ended.len() {
+    if arguments.json || arguments.quiet && passed == ended.len() && runs.comparisons.failure().is_none() {
         return;
     }
     let seconds: f64 = ended.iter().map(|run| run.seconds).sum();
@@ -452,9 +477,10 @@ fn print_report(report: &Report, wall: WallTime, arguments: &RunArguments) {
     }
 }
 
-fn write_results(sources: &[Source], arguments: &RunArguments, ended: &[FinishedRun]) -> std::io::Result<()> {
+fn write_results(sources: &[Source], arguments: &RunArguments, results: &Results) -> std::io::Result<()> {
+    let Results { ended, failed_totals } = results;
     if let Some(path) = &arguments.junit {
-        write_junit(path, ended)?;
+        write_junit(path, ended, failed_totals)?;
     }
     if let Some(directory) = &arguments.artefacts {
         for run in ended.iter().filter(|run| !run.passed() && run.halt.is_none()) {

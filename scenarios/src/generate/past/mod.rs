@@ -4,8 +4,8 @@
 //! its data came from, and on what it was told and has recorded since. So these seeds first tell a harmless history
 //! (`episodes`), let it settle, and only then bring the trouble (`troubles`). Both write into a `story`.
 //!
-//! Most such stories have no outcome that is right by definition, so Redis judges them. Where Squall promises more than
-//! Redis does, the story says so, and the seed expects that too.
+//! After some troubles no server can recover, so the nodes have to recover wherever those of Redis do. The story also says
+//! which writes Squall promises to keep, and the seed expects that.
 
 mod episodes;
 mod story;
@@ -17,13 +17,14 @@ use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::{chance, seeded_rng};
 use squall_sim::{Span, Workload, WorkloadKind};
 
-use super::compared::REDIS;
 use super::group_swarm::node;
 use super::lasting::set;
 use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, pick, scenario_of_course, unspanned};
 use story::{DOWN_AFTER_MS, Installation, Origin, Persistence, Promise, Story};
 
+/// The name under which `.ci/peers` installs the release that Squall is held against.
+const REDIS: &str = "redis-server-8.10";
 const SHARE: f64 = 0.25;
 /// The share of the other seeds with sentinels whose story ends with a server that never returns.
 const SHARE_OF_LOST_PRIMARIES: f64 = 0.08;
@@ -57,14 +58,13 @@ pub(crate) fn instead_of(seed: u64, usual: Scenario) -> Scenario {
         scenario_of_course(seed, clients(family, &installation), Vec::new(), steps, lasting, within);
     scenario.about = format!("The servers' story: {}.", story.titles.join(", "));
     install(&installation, &mut scenario);
-    scenario.never_worse_than = Some(REDIS.to_owned());
-    scenario.recovery.unconditional = !story.may_end_in_refusal;
+    scenario.recovery.like = story.may_end_in_refusal.then(|| REDIS.to_owned());
     scenario.fault_phase.permanent = lost.is_some();
     scenario.recovery.without.extend(lost.map(str::to_owned));
     let promised = match story.promise {
         Promise::EveryWrite => Some(expect_zero("lost-writes")),
         Promise::OldWrites => Some(oldest_lost_write(EVERY_SECOND_MS)),
-        Promise::AsRedis => None,
+        Promise::NoWrite => None,
     };
     scenario.expectations =
         promised.into_iter().chain([expect_zero("unfinished-orders")]).map(unspanned).collect();

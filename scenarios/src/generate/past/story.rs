@@ -54,9 +54,9 @@ impl Installation {
 /// Which writes have to survive, from the weakest promise to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Promise {
-    /// Those that Redis keeps.
-    AsRedis,
-    /// Also each write that was followed by some quiet seconds, wherever in the story.
+    /// Any write may be missing from the final data.
+    NoWrite,
+    /// Each write that was followed by some quiet seconds, wherever in the story.
     OldWrites,
     EveryWrite,
 }

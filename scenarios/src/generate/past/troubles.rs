@@ -58,7 +58,7 @@ pub(super) fn add(story: &mut Story<'_>) {
         let pause_ms = *pick(&mut story.rng, &[1, SYNC_MS, QUIET_MS]);
         story.wait(pause_ms);
         // The roles are open by now, and the first trouble may have taken the copy that would survive the second.
-        story.promise_at_most(Promise::AsRedis);
+        story.promise_at_most(Promise::NoWrite);
         add_one_of(story, &[CRASH, CRASHED_REPLICA, LOST_FILES, RESTART_OF_ALL]);
     }
     // Until they have noticed the trouble, the nodes only seem to agree.
@@ -68,7 +68,7 @@ pub(super) fn add(story: &mut Story<'_>) {
 /// The primary's machine is gone, and the sentinels have to make do with what is left. Returns its name.
 pub(super) fn lose_primary_for_good(story: &mut Story<'_>) -> &'static str {
     story.wait(QUIET_MS);
-    story.promise_at_most(Promise::AsRedis);
+    story.promise_at_most(Promise::NoWrite);
     story.may_end_in_refusal = true;
     if chance(&mut story.rng, 0.4) {
         add_one_of(story, &[RESTART_OF_ALL, CRASHED_REPLICA]);
@@ -93,7 +93,7 @@ fn add_one_of(story: &mut Story<'_>, troubles: &[Trouble]) {
 /// have to promote one of them, but a replica that no sentinel watches follows its primary back in time.
 fn crash_primary(story: &mut Story<'_>) {
     if story.persistence_of_primary() != Persistence::Log && !story.installation.has_sentinels {
-        story.promise_at_most(Promise::AsRedis);
+        story.promise_at_most(Promise::NoWrite);
     }
     crash_briefly(story, story.primary, None);
 }
@@ -117,14 +117,14 @@ fn lose_files(story: &mut Story<'_>) {
     // A primary that has no data at all never empties its replicas. One with an older file may take them back in time.
     let may_go_back = node == story.primary && files != Data && !story.installation.has_sentinels;
     if may_forget_role || may_go_back {
-        story.promise_at_most(Promise::AsRedis);
+        story.promise_at_most(Promise::NoWrite);
     }
     crash_briefly(story, node, Some(files));
 }
 
 fn lose_directory_of_primary(story: &mut Story<'_>) {
     if story.has_changed_roles {
-        story.promise_at_most(Promise::AsRedis);
+        story.promise_at_most(Promise::NoWrite);
     }
     story.stop(story.primary);
     story.start_empty(story.primary);
@@ -156,12 +156,12 @@ fn restart_everything(story: &mut Story<'_>) {
     };
     let has_copy = keeps_writes(story.primary) || installation.has_sentinels && keeps_writes(story.standby);
     if !has_copy || !regenerated.is_empty() && (story.has_changed_roles || !keeps_writes(story.primary)) {
-        story.promise_at_most(Promise::AsRedis);
+        story.promise_at_most(Promise::NoWrite);
     }
     let spread_ms = if chance(&mut story.rng, 0.25) { LONG_SPREAD_MS } else { SHORT_SPREAD_MS };
     // A primary that has been replaced meanwhile takes writes until the sentinels have corrected it.
     if spread_ms == LONG_SPREAD_MS && installation.has_sentinels {
-        story.promise_at_most(Promise::AsRedis);
+        story.promise_at_most(Promise::NoWrite);
     }
     if is_clean {
         shuffled(story, &machines).iter().for_each(|machine| story.stop(machine));
@@ -192,7 +192,7 @@ fn shuffled(story: &mut Story<'_>, machines: &[&'static str]) -> Vec<&'static st
 
 /// A new replica is promoted as soon as it is in sync, and crashes before it has saved anything by itself.
 fn promote_new_replica(story: &mut Story<'_>) {
-    story.promise_at_most(Promise::AsRedis);
+    story.promise_at_most(Promise::NoWrite);
     let successor = story.standby;
     story.stop(successor);
     story.configure_role(successor);

@@ -120,7 +120,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
         return exit_with_error(EXIT_INVALID, &error);
     }
     // Harm alone fails no hunt. In a strict scenario it is among the failures.
-    if summary.failed() > 0 {
+    if summary.failed() > 0 || summary.comparisons.failure().is_some() {
         return ExitCode::from(halt.map_or(EXIT_FAILED, exit_status));
     }
     if summary.seeds == 0 && summary.skipped > 0 {
