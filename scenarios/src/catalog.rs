@@ -11,7 +11,6 @@ use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
-use crate::generate::compared::compared;
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_swarm, loss_age,
@@ -82,6 +81,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "managed-last-copy-is-overdue",
     "managed-groups-return-empty",
     "managed-full-cache-shrinks",
+    "managed-one-of-two-drains-is-cancelled",
     "group-uncommitted-tail",
     "group-rewind-in-another-database",
     "group-long-tail-against-a-later-term",
@@ -128,6 +128,16 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinel-servers-restart-with-old-roles",
     "sentinel-former-primary-returns-empty",
     "sentinel-power-cut-with-a-new-disk",
+    "sentinel-chooses-a-second-primary",
+    "sentinel-promotion-arrives-late",
+    "sentinel-primary-forgets-its-promotion",
+    "sentinel-circle-with-a-restarting-replica",
+    "sentinels-reach-only-the-former-primary",
+    "only-a-replica-of-priority-zero-has-the-data",
+    "empty-former-primary-beside-priority-zero",
+    "everything-restarts-from-its-template",
+    "replica-returns-late-with-more-writes",
+    "power-cut-with-a-write-at-a-replica",
     "upgrade-keeps-the-roles",
     "sentinel-upgrade-keeps-the-roles",
     "sentinel-keeps-a-restore",
@@ -137,6 +147,8 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "second-primary-after-a-failback",
     "successor-loses-its-disk",
     "rewound-replica-crashes",
+    "edit-from-before-a-promotion",
+    "idle-chain-with-a-short-timeout",
     "fullresync-offset-too-new",
     "half-command-in-the-backlog",
     "multi-without-exec-when-demoted-inside-a-transaction",
@@ -181,6 +193,8 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "half-transaction-at-the-tail",
     "manifest-names-a-log-without-its-base",
     "no-space-found-only-at-close",
+    "sync-hangs-during-a-save",
+    "reload-after-a-failed-save",
     "full-disk-at-a-replica",
     "full-disk-in-a-group",
     "group-primary-with-a-hanging-disk",
@@ -191,11 +205,13 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "cluster-failover",
     "cluster-split-votes",
     "cluster-minority",
+    "cluster-splits-into-equal-halves",
     "cluster-one-way",
     "cluster-epoch-collision",
     "cluster-successor-is-not-heard",
     "cluster-replica-migration",
     "cluster-migration-crashes",
+    "setslot-while-a-replica-stands-still",
     "cluster-rolling-restart",
     "cluster-rolling-update-without-disks",
     "cluster-slow-votes",
@@ -210,6 +226,8 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "proxy-handovers-are-pauses",
     "proxy-repeats-no-write",
     "proxy-while-slots-move",
+    "proxy-subscriber-behind-a-silent-link",
+    "proxy-setting-reaches-an-empty-primary",
     "cluster-half-dies",
     "cluster-drawn-faults",
     "replicaof-cycle-by-replica-ping",
@@ -321,14 +339,14 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         is_clustered: false,
         draw: |seed| {
             file_handling::of_server(seed)
-                .unwrap_or_else(|| past::instead_of(seed, compared(loss_age::bounded(swarm::draw(seed)))))
+                .unwrap_or_else(|| past::instead_of(seed, loss_age::bounded(swarm::draw(seed))))
         },
     },
     GeneratedScenario {
         name: "cluster-swarm",
         title: "Each seed generates a cluster, its configuration, clients, faults, failovers and slot migrations",
         is_clustered: true,
-        draw: |seed| compared(loss_age::bounded(cluster_swarm::draw(seed))),
+        draw: |seed| loss_age::bounded(cluster_swarm::draw(seed)),
     },
     GeneratedScenario {
         name: GROUP_SWARM,
@@ -364,7 +382,7 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
         name: "sentinel-swarm",
         title: "Each seed generates a primary with replicas and sentinels, clients, faults and failovers",
         is_clustered: false,
-        draw: |seed| past::instead_of(seed, compared(loss_age::bounded(sentinel_swarm::draw(seed)))),
+        draw: |seed| past::instead_of(seed, loss_age::bounded(sentinel_swarm::draw(seed))),
     },
     GeneratedScenario {
         name: "procedure-swarm",
@@ -593,8 +611,12 @@ impl Source {
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.operator.retain(|step| !step.get_ref().order.needs_simulated_disk());
                     // The seed is about these servers, and one of them may be the one that Squall is compared with.
-                    found.scenario.never_worse_than = None;
+                    found.scenario.recovery.like = None;
                     found.scenario.server.remove("aof-load-corrupt-tail-max-size");
+                }
+                if source.file().is_none() && additions.never_worse_than.is_some() {
+                    // The comparison must not excuse nodes that the swarm expects to recover by themselves.
+                    found.scenario.recovery.unconditional = found.scenario.recovery.like.is_none();
                 }
                 let unknown = Rehearsal::default();
                 let rehearsal = self.rehearse(None).unwrap_or(&unknown);
