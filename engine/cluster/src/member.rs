@@ -127,6 +127,8 @@ pub struct Member {
     pub outbound_is_open: bool,
     /// The connection opened by the other node.
     pub inbound_link: Option<BusLink>,
+    /// The latest of its connections from which a published message was delivered.
+    pub publishing_link: Option<BusLink>,
     /// Since when the member's host refuses connections, which means that its process has ended.
     pub refused_since: Option<Mono>,
     pub is_squall: bool,

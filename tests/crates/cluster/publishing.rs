@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use squall_cluster::wire::{
     Body, Extension, GossipKind, Header, Message, MessageFlags, MessageKind, Published, decode, encode,
 };
-use squall_cluster::{Cluster, Event};
+use squall_cluster::{CloseReason, Cluster, Event};
 use squall_cluster_sim::World;
 
 use crate::messages::header;
@@ -58,6 +58,25 @@ fn a_published_message_does_not_end_the_use_of_extensions() {
     assert!(reply_has_shard(cluster, message(true, &ping)));
     reply_has_shard(cluster, message(false, &Body::Publish(published)));
     assert!(reply_has_shard(cluster, message(false, &ping)));
+}
+
+/// A node that has stood still finds several links of one sender, and may read them in any order.
+#[test]
+fn a_message_from_an_earlier_link_does_not_follow_one_from_a_later_link() {
+    let mut world = World::with_formed_cluster(22, 3, 1);
+    let published = Published { sharded: false, channel: "ch".into(), message: "message".into() };
+    let message = encode(&header(&world, 1), &Body::Publish(published));
+    let now = world.time();
+    let cluster = world.machines[0].cluster.as_mut().expect("it runs");
+    let [first, second, third] =
+        [(); 3].map(|()| cluster.link_accepted("10.0.0.1".to_owned(), "10.0.0.1".to_owned(), now));
+    let delivered = [second, first, third].map(|link| {
+        cluster.data(link, &mut BytesMut::from(&message[..]), now);
+        cluster.link_closed(link, CloseReason::Lost, now);
+        let events = std::iter::from_fn(|| cluster.poll_event());
+        events.filter(|event| matches!(event, Event::Published { .. })).count()
+    });
+    assert_eq!(delivered, [1, 0, 1]);
 }
 
 fn is_answer_with_shard(event: &Event) -> bool {

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::event::{BusLink, Event};
 use crate::member::{Dialect, Health, JoinState, Member};
 use crate::slots::SlotSet;
-use crate::wire::{Body, Extension, GossipEntry, GossipKind, Header, Message, NodeFlags};
+use crate::wire::{Body, Extension, GossipEntry, GossipKind, Header, Message, NodeFlags, Published};
 use crate::{ClusterId, Epoch, NodeId, ShardId};
 
 /// How far ahead another node's clock may be; times that lie further ahead are ignored.
@@ -44,7 +44,7 @@ impl Cluster {
                 if let Some(node) = known.filter(|node| node.has_joined()) {
                     node.data_received = Some(now);
                     let at_primary = self.links.get(link).is_some_and(|link| link.is_from_primary);
-                    self.push(Event::Published { published, at_primary });
+                    self.deliver(link, published, at_primary);
                 }
                 return;
             }
@@ -80,9 +80,7 @@ impl Cluster {
             //    failed.
             Body::Fail(_) | Body::Publish(_) if self.links.is_replaced(link) => {}
             Body::Fail(node) => self.handle_fail(header.sender, node),
-            Body::Publish(published) => {
-                self.push(Event::Published { published, at_primary: header.primary.is_none() })
-            }
+            Body::Publish(published) => self.deliver(link, published, header.primary.is_none()),
             Body::VoteRequest => self.handle_vote_request(&header),
             Body::Vote => self.count_vote(&header),
             Body::Update { config_epoch, node, slots } => self.apply_update(config_epoch, node, &slots),
@@ -96,6 +94,24 @@ impl Cluster {
             }
             Body::Module | Body::Management(_) | Body::Unknown(_) => {}
         }
+    }
+
+    /// Delivers a published message, unless one from a later link of its sender has been delivered. That link may be closed
+    /// by now:
+    ///
+    /// 1. A stands still. B gives up two links to it in turn, with a message on each.
+    /// 2. A reads the second link to its end, and then the first, whose message would come out of order.
+    ///
+    /// The earlier link is closed, so that a sender which still uses it opens another.
+    fn deliver(&mut self, link: BusLink, published: Published, at_primary: bool) {
+        let sender = self.links.get(link).and_then(|link| link.dialler());
+        if let Some(sender) = sender.and_then(|id| self.members.get_mut(id)) {
+            if sender.publishing_link > Some(link) {
+                return self.close(link);
+            }
+            sender.publishing_link = Some(link);
+        }
+        self.push(Event::Published { published, at_primary });
     }
 
     /// Applies the sender's facts about itself. Returns false if the message is older than another one of the
