@@ -2,6 +2,8 @@
 //! must keep its configured size, and the dataset must stay below `maxmemory`. The samples come from INFO and the
 //! configuration.
 
+use std::collections::BTreeMap;
+
 use squall_clock::Mono;
 
 /// The memory usage of one node in bytes, and its configured limits; a limit of 0 means none.
@@ -15,6 +17,8 @@ pub struct MemorySample {
     pub dataset: u64,
     /// `maxmemory`; 0 for replicas that leave eviction to their primary.
     pub dataset_max: u64,
+    /// Whether the node is known to evict nothing. It then keeps the data that it has when it gets a lower limit.
+    pub never_evicts: bool,
     /// Bytes of the replication backlog.
     pub backlog: u64,
     /// `repl-backlog-size`.
@@ -68,7 +72,16 @@ pub const MEMORY_SLACK_BYTES: u64 = 256 << 10;
 /// Compares memory usage with the configured limits.
 pub fn check_memory(samples: &[MemorySample]) -> MemoryReport {
     let mut report = MemoryReport::default();
+    // For each node: its latest `maxmemory`, and the dataset that it may have under that limit.
+    let mut limits = BTreeMap::new();
     for sample in samples {
+        let (limit, dataset_max) =
+            limits.entry(&sample.node).or_insert((sample.dataset_max, sample.dataset_max));
+        if *limit != sample.dataset_max || !sample.never_evicts {
+            let keeps_data = sample.never_evicts && sample.dataset_max > 0;
+            *limit = sample.dataset_max;
+            *dataset_max = if keeps_data { sample.dataset.max(*limit) } else { *limit };
+        }
         report.peak_dataset = report.peak_dataset.max(sample.dataset);
         report.peak_backlog = report.peak_backlog.max(sample.backlog);
         report.peak_buffers = report.peak_buffers.max(sample.stream + sample.clients);
@@ -84,7 +97,7 @@ pub fn check_memory(samples: &[MemorySample]) -> MemoryReport {
             own => own.max(stream_max),
         };
         let bounds = [
-            ("the dataset", sample.dataset, sample.dataset_max),
+            ("the dataset", sample.dataset, *dataset_max),
             ("the backlog", sample.backlog, backlog_max),
             ("the stream for replicas", sample.stream, stream_max),
             ("a link of the bus", sample.bus_link, sample.bus_link_max),
@@ -102,6 +115,20 @@ pub fn check_memory(samples: &[MemorySample]) -> MemoryReport {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_without_eviction_keeps_its_data_under_a_lower_limit_but_must_not_grow() {
+        let violations = |never_evicts| {
+            let samples = [(1, 0), (2, 1), (2, 1), (3, 1)].map(|(megabytes, dataset_max)| MemorySample {
+                dataset: megabytes << 20,
+                dataset_max,
+                never_evicts,
+                ..Default::default()
+            });
+            check_memory(&samples).violations.len()
+        };
+        assert_eq!([true, false].map(violations), [1, 3]);
+    }
 
     #[test]
     fn exceeded_limits_are_reported_and_unlimited_buffers_are_measured() {

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use squall_commands::Trouble;
+use squall_commands::config::EvictionPolicy;
 use squall_driver::{Node, RunningServer};
 use squall_sim::checkers::{DatasetSample, MemorySample};
 
@@ -122,6 +123,7 @@ fn memory_of(node: &Node) -> MemorySample {
     MemorySample {
         dataset: held.dataset,
         dataset_max: config.maxmemory_bytes,
+        never_evicts: config.maxmemory_policy == EvictionPolicy::NoEviction,
         stream: held.stream,
         replica_output_max: config.client_output_buffer_limit.replica.hard_bytes_max,
         clients: held.clients,
