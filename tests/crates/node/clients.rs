@@ -169,7 +169,7 @@ fn nobody_is_served_before_the_certificates_are_read() {
     let settings: [&[&str]; 2] = [&["--tls-port", "6380"], &["--tls-replication", "yes"]];
     for setting in settings {
         let mut world = World::new(setting);
-        assert!(world.disk.log.is_empty(), "{:?}", world.disk.log);
+        assert_eq!(world.disk.log, ["Open"], "only the shared settings are looked for");
         world.node.certificates_loaded(Err("'a.crt': No such file".to_owned()), world.now);
         world.settle();
         assert_eq!(world.exit, Some(1), "{setting:?}");
