@@ -12,7 +12,7 @@ use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
-use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
+use super::loss_age::{EVERY_SECOND_MS, REPLICATED_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, pick, unspanned};
 use super::{correlated, disks, own_setup};
 
@@ -181,7 +181,8 @@ fn rolling_restart(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: 
     }
 }
 
-/// A node returns with an empty disk before anybody has missed it. If it was a primary, a replica has to take over.
+/// A node returns with an empty disk before anybody has missed it. If it was a primary, the data of its replicas has to
+/// survive. In a cluster one of them takes over, and elsewhere the primary may also catch up.
 fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     start_afresh(scenario, 1_000);
     let is_primary = chance(variant, 0.75);
@@ -195,11 +196,11 @@ fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     // The others notice the empty process only at their next ping, and until then they seem to agree. So the recovery
     // is judged only after a whole timeout, and 2 s for the downtime and the failover.
     scenario.fault_phase.duration = Span::from_millis(at + 2_000 + detection_timeout_ms(scenario));
-    expect_at_least(scenario, "promotions", u64::from(is_primary));
-    // Outside a cluster, the empty primary takes writes until it is replaced.
-    if scenario.cluster.is_some() {
-        scenario.expectations.push(unspanned(expect_zero("lost-writes")));
-    }
+    let is_clustered = scenario.cluster.is_some();
+    expect_at_least(scenario, "promotions", u64::from(is_primary && is_clustered));
+    // Outside a cluster, the empty primary takes writes until a replica calls, and then gives them up.
+    let kept = if is_clustered { expect_zero("lost-writes") } else { oldest_lost_write(REPLICATED_MS) };
+    scenario.expectations.push(unspanned(kept));
 }
 
 /// Keeps the nodes and their configuration, with a few slow writers in place of everything that happens.

@@ -12,6 +12,8 @@ use super::swarm::unspanned;
 /// The age of the oldest write that may be lost with a sync or a snapshot each second. A write that just misses one
 /// waits a second for the next, which gets another second to finish. The third second is for replicas that lag.
 pub(super) const EVERY_SECOND_MS: u64 = 3_000;
+/// The same where a running replica has the write, so that only its lag counts.
+pub(super) const REPLICATED_MS: u64 = 1_000;
 
 pub(super) fn oldest_lost_write(at_most_ms: u64) -> Expectation {
     let at_most = Some(Bound::Text(format!("{at_most_ms}ms")));

@@ -111,7 +111,7 @@ fn add_outage(plan: &mut Plan<'_>, faults: Vec<Fault>, [shortest, longest]: [u64
     plan.now += plan.between(1_000, 3_000);
 }
 
-/// With `replica-keep-dataset`, replicas refuse a primary that has come back without its data, until an operator
+/// With `replica-keep-dataset`, replicas may refuse an empty primary that cannot catch up, until an operator
 /// repeats their REPLICAOF. Redis's replicas follow it unasked, and this order makes Squall's do the same.
 fn reattach_replicas(plan: &mut Plan<'_>, set: &ReplicaSet) {
     for replica in &set.members[1..] {

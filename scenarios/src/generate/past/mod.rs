@@ -19,7 +19,7 @@ use squall_sim::{Span, Workload, WorkloadKind};
 
 use super::group_swarm::node;
 use super::lasting::set;
-use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
+use super::loss_age::{EVERY_SECOND_MS, REPLICATED_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, pick, scenario_of_course, unspanned};
 use story::{DOWN_AFTER_MS, Installation, Origin, Persistence, Promise, Story};
 
@@ -50,7 +50,7 @@ pub(crate) fn instead_of(seed: u64, usual: Scenario) -> Scenario {
     } else {
         Some(troubles::lose_primary_for_good(&mut story))
     };
-    // A refusing replica answers no reads after a minute, so its remedy comes before that in some seeds and later in others.
+    // A new dataset gives way to an older one only for a minute, so a remedy comes before that in some seeds and later in others.
     let within = Span::from_secs(if has_sentinels { 90 } else { *pick(family, &[20, 70]) });
     let steps = story.orders.into_iter().map(|order| OperatorStep { at: Span::default(), order }).collect();
     let lasting = Span::from_millis(story.waited_ms);
@@ -63,6 +63,7 @@ pub(crate) fn instead_of(seed: u64, usual: Scenario) -> Scenario {
     scenario.recovery.without.extend(lost.map(str::to_owned));
     let promised = match story.promise {
         Promise::EveryWrite => Some(expect_zero("lost-writes")),
+        Promise::ReplicatedWrites => Some(oldest_lost_write(REPLICATED_MS)),
         Promise::OldWrites => Some(oldest_lost_write(EVERY_SECOND_MS)),
         Promise::NoWrite => None,
     };

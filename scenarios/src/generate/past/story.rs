@@ -58,6 +58,8 @@ pub(super) enum Promise {
     NoWrite,
     /// Each write that was followed by some quiet seconds, wherever in the story.
     OldWrites,
+    /// Each write that has had the time to reach a replica.
+    ReplicatedWrites,
     EveryWrite,
 }
 

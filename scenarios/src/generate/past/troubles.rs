@@ -12,7 +12,7 @@ use crate::generate::swarm::pick;
 /// trouble, the promise also covers writes that were made after the last episode.
 const QUIET_MS: u64 = 15_000;
 /// In a restart of everything, the machines come back within one of these times. Only the long one lets sentinels replace a
-/// primary for being late.
+/// primary for being late, or a primary stop waiting for a replica.
 const SHORT_SPREAD_MS: u64 = 2_000;
 const LONG_SPREAD_MS: u64 = 12_000;
 
@@ -34,7 +34,8 @@ pub(super) fn add(story: &mut Story<'_>) {
         return;
     }
     story.wait(QUIET_MS);
-    story.promise_at_most(Promise::OldWrites);
+    // One restart of a primary loses nothing that a running replica has.
+    story.promise_at_most(Promise::ReplicatedWrites);
     story.may_end_in_refusal = true;
     let mut troubles = vec![
         CRASH,
@@ -89,12 +90,9 @@ fn add_one_of(story: &mut Story<'_>, troubles: &[Trouble]) {
     add_orders(story);
 }
 
-/// The primary is back before anybody has missed it. Without a log it lacks writes that its replicas have. Sentinels then
-/// have to promote one of them, but a replica that no sentinel watches follows its primary back in time.
+/// The primary is back before anybody has missed it. Without a log it lacks writes that its replicas have, and has to
+/// fetch them before it leads.
 fn crash_primary(story: &mut Story<'_>) {
-    if story.persistence_of_primary() != Persistence::Log && !story.installation.has_sentinels {
-        story.promise_at_most(Promise::NoWrite);
-    }
     crash_briefly(story, story.primary, None);
 }
 
@@ -114,8 +112,11 @@ fn lose_files(story: &mut Story<'_>) {
     let node = *pick(&mut story.rng, story.installation.names);
     let files = *pick(&mut story.rng, &[Data, Data, Log, Snapshot, Decisions, Decisions, Config]);
     let may_forget_role = matches!(files, Decisions | Config) && story.has_changed_roles;
-    // A primary that has no data at all never empties its replicas. One with an older file may take them back in time.
-    let may_go_back = node == story.primary && files != Data && !story.installation.has_sentinels;
+    // A primary that has forgotten its replicas waits for none of them. If its snapshot is old, they keep the later writes
+    // only in a copy.
+    let may_go_back = node == story.primary
+        && files == Decisions
+        && story.persistence_of_primary() == Persistence::Snapshots;
     if may_forget_role || may_go_back {
         story.promise_at_most(Promise::NoWrite);
     }
@@ -154,11 +155,13 @@ fn restart_everything(story: &mut Story<'_>) {
         Persistence::Snapshots => is_clean,
         Persistence::Log => true,
     };
-    let has_copy = keeps_writes(story.primary) || installation.has_sentinels && keeps_writes(story.standby);
+    let spread_ms = if chance(&mut story.rng, 0.25) { LONG_SPREAD_MS } else { SHORT_SPREAD_MS };
+    // The primary catches up only from a replica that is back within `catch-up-timeout`.
+    let has_copy = keeps_writes(story.primary) || spread_ms == SHORT_SPREAD_MS && keeps_writes(story.standby);
+    story.promise_at_most(Promise::OldWrites);
     if !has_copy || !regenerated.is_empty() && (story.has_changed_roles || !keeps_writes(story.primary)) {
         story.promise_at_most(Promise::NoWrite);
     }
-    let spread_ms = if chance(&mut story.rng, 0.25) { LONG_SPREAD_MS } else { SHORT_SPREAD_MS };
     // A primary that has been replaced meanwhile takes writes until the sentinels have corrected it.
     if spread_ms == LONG_SPREAD_MS && installation.has_sentinels {
         story.promise_at_most(Promise::NoWrite);
@@ -212,6 +215,7 @@ fn promote_new_replica(story: &mut Story<'_>) {
 /// has a reason to refuse.
 fn restore_primary(story: &mut Story<'_>) {
     story.may_end_in_refusal = false;
+    story.promise_at_most(Promise::OldWrites);
     if chance(&mut story.rng, 0.3) {
         story.titles.push("with a stray second start before the backup");
         story.start_second_server(story.primary);
