@@ -148,6 +148,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "second-primary-after-a-failback",
     "successor-loses-its-disk",
     "rewound-replica-crashes",
+    "replica-behind-a-mistaken-promotion",
     "edit-from-before-a-promotion",
     "idle-chain-with-a-short-timeout",
     "fullresync-offset-too-new",
