@@ -197,6 +197,9 @@ fn copy_of_a_workload(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<Workl
 fn limit_in_time(rng: &mut ChaCha8Rng, scenario: &Scenario, work: &mut Workload, lasting_ms: u64) {
     let latest_ms = scenario.fault_phase.duration.0.as_millis().saturating_sub(lasting_ms);
     let from_ms = if chance(rng, 0.5) { EARLY_MS.min(latest_ms) } else { below(rng, latest_ms + 1) };
+    // A database may not exist before its own client begins.
+    let database_ms = work.from.filter(|_| work.database != 0).map_or(0, |from| from.0.as_millis());
+    let from_ms = from_ms.max(database_ms);
     work.from = Some(Span::from_millis(from_ms));
     work.until = Some(Span::from_millis(from_ms + lasting_ms));
 }
