@@ -55,7 +55,7 @@ excuses! {
     UnjudgedMove: "unjudged-move", "slots moved while a cluster was founded, or while no shard came or went";
     UncomparedKey: "uncompared-key", "keys of replicas that could be compared with the primary's only in part";
     AbandonedWrite: "abandoned-write", "writes that the operator gave up with a restore or a demotion";
-    DiscardedWrite: "discarded-write", "writes that a server had on its disk, and discarded to follow another server";
+    DiscardedWrite: "discarded-write", "writes that a server discarded in a sync while it had no room for a copy, or no duty to keep one";
     RemovedFile: "removed-file", "writes that went with a disk, or with files that the operator removed or replaced";
     DamagedFile: "damaged-file", "writes that left the files of a disk which had failed, lied or changed data";
     DeletedKey: "deleted-key", "writes that left the files when their key may have been deleted or evicted";

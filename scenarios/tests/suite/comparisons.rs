@@ -45,6 +45,11 @@ fn played(settings: &str, orders: &[&str]) -> Report {
     play_text(&pair_with(settings, orders))
 }
 
+/// The servers have no files and do not catch up, so a replica refuses a primary that returns empty.
+fn played_as_cache(settings: &str, orders: &[&str]) -> Report {
+    play_text(&pair_with(settings, orders).replace("appendonly = true", "catch-up-timeout = 0"))
+}
+
 fn played_in_a_range(orders: &[&str]) -> Report {
     play_with(
         &pair_with(WITH_REDIS, orders),
@@ -204,7 +209,7 @@ fn where_neither_recovers_a_writable_primary_still_counts() {
 #[test]
 fn an_unconditional_recovery_gets_neither_a_comparison_nor_a_remedy() {
     for orders in [&[SECOND_PRIMARY][..], &EMPTY_PRIMARY] {
-        let report = played(&format!("{WITH_REDIS}\nrecovery.unconditional = true"), orders);
+        let report = played_as_cache(&format!("{WITH_REDIS}\nrecovery.unconditional = true"), orders);
         assert!(!report.passed() && !report.is_inconclusive(), "{report}");
         assert!(report.comparison.is_none() && report.remedies.is_empty(), "{report}");
     }
@@ -228,7 +233,7 @@ fn a_comparison_that_cannot_be_made_is_named() {
 
 #[test]
 fn a_reported_refusal_gets_its_command_and_the_writes_that_it_gives_up_are_counted() {
-    let report = played(WITHOUT_RIVAL, &EMPTY_PRIMARY);
+    let report = played_as_cache(WITHOUT_RIVAL, &EMPTY_PRIMARY);
     assert!(report.passed(), "{report}");
     let [remedy] = &report.remedies[..] else { panic!("{report}") };
     assert_eq!((&*remedy.kind, &*remedy.node, &*remedy.command), ("refused-sync", "b", "REPLICAOF a 6379"));
@@ -238,7 +243,8 @@ fn a_reported_refusal_gets_its_command_and_the_writes_that_it_gives_up_are_count
 
 #[test]
 fn a_remedy_does_not_cover_an_earlier_loss() {
-    let report = played(WITHOUT_RIVAL, &[&[FLUSH, "'wait', for = '1s'"], &EMPTY_PRIMARY[..]].concat());
+    let report =
+        played_as_cache(WITHOUT_RIVAL, &[&[FLUSH, "'wait', for = '1s'"], &EMPTY_PRIMARY[..]].concat());
     assert!((4..=6).contains(&report.remedies[0].given_up.len()), "{report}");
     assert!(report.measures.get("lost-writes").number() >= Some(39), "{report}");
 }

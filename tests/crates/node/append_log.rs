@@ -406,7 +406,7 @@ fn waitaof_waits_for_the_sync_of_the_write_itself() {
 /// Its disk has more of another history than there is of this one.
 #[test]
 fn a_replica_does_not_take_its_old_log_for_that_of_a_new_dataset() {
-    let mut mesh = mesh::Mesh::of(3, ON);
+    let mut mesh = mesh::Mesh::of(3, &[ON, &["--replica-keep-dataset", "no"]].concat());
     mesh.call(mesh::C, &["SET", "long", &"x".repeat(5_000)]);
     mesh.replica_of(B, mesh::C);
     mesh.run(mesh::seconds(5));

@@ -249,10 +249,10 @@ fn a_long_string_reaches_the_replica_and_both_logs() {
     let digest = mesh.digest(A);
     mesh.isolate(A);
     for at in [A, B] {
-        mesh.restart(at, &[]);
+        mesh.restart(at, &["--catch-up-timeout", "0"]);
         assert_eq!(mesh.digest(at), digest);
     }
     mesh.servers[A].disk = torn.expect("the value takes several appends");
-    mesh.restart(A, &[]);
+    mesh.restart(A, &["--catch-up-timeout", "0"]);
     assert_eq!(mesh.text(A, &["EXISTS", "before", "long", "after"]), "1");
 }

@@ -447,7 +447,7 @@ fn any_chosen_cas_number_is_kept_and_leaves_the_servers_own_alone() {
     assert_eq!(mesh.memcached(B, "mg high f c|mg zero c|"), items);
     mesh.call(A, &["BGREWRITEAOF"]);
     mesh.run(seconds(2));
-    mesh.restart(A, &[]);
+    mesh.restart(A, &["--catch-up-timeout", "0"]);
     mesh.run(seconds(1));
     assert_eq!(mesh.memcached(A, "mg high f c|mg zero c|"), items);
 }

@@ -81,10 +81,11 @@ fn a_new_setting_does_not_end_the_wait_of_a_primary_that_has_lost_the_shared_use
     mesh.send(A, &["ACL", "SETUSER", "app", "on", ">secret", "+@all"]);
     mesh.run(seconds(2));
     mesh.servers[A].disk.files.clear();
+    mesh.isolate(B);
     mesh.restart(A, &[]);
     mesh.proxy_client(A);
     mesh.send(A, &["CONFIG", "SET", "slowlog-max-len", "1000"]);
-    mesh.run(seconds(10));
+    mesh.run(seconds(3));
     mesh.another_client(A);
     assert!(ready(&mut mesh, A).starts_with("NOTREADY this primary has no shared settings"));
 }

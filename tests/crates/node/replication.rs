@@ -51,7 +51,7 @@ fn a_replica_with_save_points_keeps_a_received_dataset_through_a_crash() {
         let saves = if save_points.is_empty() { "0" } else { "1" };
         assert_eq!(mesh.info(B, "rdb_saves"), saves);
         mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
-        mesh.restart(B, &[]);
+        mesh.restart(B, &["--catch-up-timeout", "0"]);
         assert_eq!(mesh.text(B, &["EXISTS", "old"]), saves);
     }
 }

@@ -217,9 +217,12 @@ fn repair(mesh: &mut Mesh) {
     mesh.servers.iter_mut().for_each(|server| server.hold_disk = false);
     mesh.send(0, &["DISCARD"]);
     mesh.send(0, &["REPLICAOF", "NO", "ONE"]);
-    mesh.send(1, &["REPLICAOF", "primary", &port(0)]);
-    mesh.send(2, &["REPLICAOF", "primary", &port(1)]);
-    mesh.run(Nanos::from_secs(20));
+    // A replica without files may refuse, and then takes the repeated command as an order.
+    for _ in 0..3 {
+        mesh.send(1, &["REPLICAOF", "primary", &port(0)]);
+        mesh.send(2, &["REPLICAOF", "primary", &port(1)]);
+        mesh.run(Nanos::from_secs(7));
+    }
     mesh.send(0, &["SET", "last", "of all"]);
     mesh.run(Nanos::from_secs(3));
 }

@@ -157,7 +157,7 @@ fn a_restarted_primary_has_a_history_of_its_own() {
     mesh.call(B, &["BGSAVE"]);
     mesh.run(seconds(1));
     let (id, offset) = mesh.position(B);
-    mesh.restart(B, &[]);
+    mesh.restart(B, &["--catch-up-timeout", "0"]);
     assert_eq!(mesh.info(B, "role"), "master");
     assert_ne!(mesh.info(B, "master_replid"), id);
     assert_eq!(mesh.info(B, "master_replid2"), id);

@@ -16,6 +16,7 @@ fn a_prolonged_key_that_expires_on_the_word_of_a_second_primary_comes_back() {
     mesh.run(seconds(1));
     mesh.isolate(C);
     say(mesh, C, "REPLICAOF NO ONE; EXPIRE session 600; PERSIST reused");
+    mesh.servers[B].disk.files.retain(|name, _| !name.contains("decisions"));
     start(mesh, B, 2);
     mesh.run(seconds(5));
     assert_eq!(say(mesh, A, "DBSIZE"), "0");

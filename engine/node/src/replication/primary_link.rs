@@ -46,6 +46,8 @@ pub(super) struct PrimaryLink {
     pub(super) accepted_lineage: Option<Lineage>,
     /// The chain in the primary's last answer, which begins with the primary itself.
     pub(super) primary_chain: Vec<String>,
+    /// The run id of the process to which this server has returned the shared settings.
+    pub(super) has_settings: Option<String>,
     /// The address under which the primary knows this server.
     pub(super) own_address: Option<Address>,
     /// On this connection: this server has writes beyond its last position in common with the primary.
@@ -183,6 +185,7 @@ impl PrimaryLink {
             primary_name: None,
             accepted_lineage: None,
             primary_chain: Vec::new(),
+            has_settings: None,
             own_address: None,
             has_own_writes: false,
             applier: Some(applier),

@@ -162,11 +162,22 @@ impl Review<'_> {
             Some(Excuse::RemovedFile)
         } else if self.has_damaging_disk(suspects, since) {
             Some(Excuse::DamagedFile)
-        } else if names.iter().any(|node| is_since(&self.observed.last_discards.borrow(), node)) {
+        } else if names
+            .iter()
+            .any(|node| is_since(&self.observed.last_discards.borrow(), node) && !self.keeps_copies(node))
+        {
             Some(Excuse::DiscardedWrite)
         } else {
             None
         }
+    }
+
+    /// Whether the node has to save the writes that it discards in a sync. A group discards only what no majority has stored.
+    fn keeps_copies(&self, node: &str) -> bool {
+        let lacks_room = |fault: &Fault| matches!(fault, Fault::Disk { node: full, state } if full == node && (state.capacity.is_some() || state.read_only));
+        !self.scenario.has_group()
+            && self.scenario.directive(node, "replica-keep-dataset").is_none_or(|value| value != "no")
+            && !self.record.injected_faults.iter().any(|it| lacks_room(&it.fault))
     }
 
     /// Only what has happened after this time explains the loss. A file that the operator has put into place has brought

@@ -327,6 +327,7 @@ fn of_files() -> Vec<Pair> {
             Excuse::DiscardedWrite,
             logging()
                 .line("server.repl-rewind = false")
+                .line("server.replica-keep-dataset = false")
                 .with_replica()
                 .order(1_000, "promote", "node = 'b'")
                 .order(2_000, "replicate", "node = 'a', of = 'b'"),

@@ -176,6 +176,13 @@ impl Replication {
         catch_up.callers.insert(name.clone(), caller);
     }
 
+    /// Notes that the peer with this name will not call, because it leads or follows another server.
+    pub(super) fn stop_awaiting(&mut self, name: Option<&String>) {
+        if let Some((catch_up, name)) = self.catch_up.as_mut().zip(name) {
+            catch_up.awaited.remove(name);
+        }
+    }
+
     /// Whether this primary has probably lost its files, and the caller has the dataset that they held.
     fn gives_way_to(&self, engine: &Engine, own: &Lineage, question: &Report) -> bool {
         let age = Nanos::from_millis(engine.data.now.unix_ms().0.saturating_sub(own.first().began.0));

@@ -267,6 +267,9 @@ impl Replication {
     pub fn poll_decisions(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
         self.check_unsaved_sync(engine, persistence);
         self.review_copy(engine, persistence);
+        if self.decisions.keeps_files != persistence.keeps_files(engine) {
+            self.review_peers(engine, persistence);
+        }
         self.save_decisions(engine, effects);
         if !self.decisions.is_awaited() {
             for (client, text) in self.decisions.clients.drain(..) {

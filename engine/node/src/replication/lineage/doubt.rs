@@ -168,6 +168,7 @@ impl Replication {
         if answer.standing == Standing::Streams && own.find(theirs.current().id).is_some() {
             return;
         }
+        self.stop_awaiting(answer.name.as_ref());
         let may_yield = self.inquiry().is_some_and(|inquiry| std::mem::take(&mut inquiry.may_yield));
         // A copy that was split off to save data from a FLUSHALL must not follow the original, which has missed its promotion.
         let has_all = theirs.is_related_to(own) && theirs.covers(own) && own.covers(theirs);

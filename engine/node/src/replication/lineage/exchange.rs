@@ -80,11 +80,8 @@ impl Replication {
         let Some(link) = self.upstream.link_mut() else { return };
         let Some(answer) = answer else { return link.replica.decline("its lineage cannot be read", now) };
         let primary = link.primary();
-        let known_chain = std::mem::replace(&mut link.primary_chain, answer.chain.clone());
-        if known_chain.first() != answer.chain.first() && self.dataset_from(&primary).is_some() {
-            // The primary has restarted, and may have lost its shared settings too.
-            engine.offer_shared_settings((primary.host.clone(), primary.port));
-        }
+        link.primary_chain.clone_from(&answer.chain);
+        self.return_shared_settings(engine, &primary, &answer);
         self.give(engine, effects, primary, &answer);
         let Some(link) = self.upstream.link_mut() else { return };
         // The successor of FAILOVER decides only when PSYNC arrives. A server that follows itself is told so then.
@@ -102,6 +99,18 @@ impl Replication {
             self.leave_circle(engine, effects);
         } else {
             self.judge_data(engine, persistence, effects, answer);
+        }
+    }
+
+    /// Sends the shared settings once to a former primary that may have lost them with its data.
+    fn return_shared_settings(&mut self, engine: &mut Engine, primary: &Address, answer: &Report) {
+        let Some((dataset, theirs)) = self.dataset_from(primary).zip(answer.lineage.as_ref()) else { return };
+        let Some(link) = self.upstream.link_mut() else { return };
+        let process = answer.chain.first();
+        if (answer.is_catching_up || theirs.find(dataset).is_none()) && link.has_settings.as_ref() != process
+        {
+            link.has_settings = process.cloned();
+            engine.offer_shared_settings((primary.host.clone(), primary.port));
         }
     }
 
