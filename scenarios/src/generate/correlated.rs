@@ -115,7 +115,8 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     };
     // The longest of the faults above ends after 12 s, and the sentinels need up to 3 s to notice a change.
     let mut end = at + 15_000;
-    if wiped.len() > 1 && chance(rng, 0.7) {
+    let fails_again = wiped.len() > 1 && chance(rng, 0.7);
+    if fails_again {
         // The first primary crashes again after all wiped machines are back, and while the intact replicas are still
         // down. The sentinels then have only empty replicas to choose from.
         let second_crash_at = at + DOWNTIME_MAX_MS + 1_000 + below(rng, 3_000);
@@ -138,5 +139,9 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     }
     scenario.faults.extend(faults.into_iter().map(unspanned));
     scenario.fault_phase.duration = Span::from_millis(end);
-    scenario.expectations.push(unspanned(at_most("lost-writes", Bound::Count(LOST_WRITES_MAX))));
+    // The sentinels may promote a replica that has copied the empty primary. The intact replicas then keep their data in
+    // a file, which the rule about a write's last copy checks.
+    if !fails_again {
+        scenario.expectations.push(unspanned(at_most("lost-writes", Bound::Count(LOST_WRITES_MAX))));
+    }
 }

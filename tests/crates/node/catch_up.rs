@@ -1,5 +1,7 @@
 //! A restarted primary fetches what its replicas have before it leads.
 
+use squall_clock::Nanos;
+
 use crate::copies::copies;
 use crate::lineage::{LOG, LOG_OF_COMMANDS, OF_A, SNAPSHOTS, configured_pair, conflict};
 use crate::mesh::{A, B, C, Mesh, assert_in_step, pair, seconds};
@@ -101,6 +103,19 @@ fn a_primary_that_has_lost_its_files_gets_its_dataset_back() {
         assert_in_step(&mut mesh, &[A, B]);
         assert_eq!(copies(&mesh, A).len(), usize::from(persistence == LOG));
     }
+}
+
+#[test]
+fn a_primary_takes_no_write_before_its_files_have_the_fetched_dataset() {
+    let mut mesh = configured_pair(2, SNAPSHOTS);
+    lose_a_write(&mut mesh, &"x".repeat(3 << 20));
+    mesh.restart(A, &["--rdb-key-save-delay", "1000000"]);
+    for _ in 0..200 {
+        mesh.run(Nanos::from_millis(100));
+        let is_catching_up = mesh.info(A, "loading") == "1";
+        assert_eq!(mesh.text(A, &["SET", "key", "1"]).starts_with("LOADING"), is_catching_up);
+    }
+    assert_in_step(&mut mesh, &[A, B]);
 }
 
 #[test]

@@ -161,6 +161,23 @@ fn an_older_snapshot_of_the_same_server_beside_its_log_stops_the_start() {
 }
 
 #[test]
+fn an_older_snapshot_after_a_requested_stop_is_a_restore() {
+    let mut world = World::new(LOG);
+    run(&mut world, &["SET k old", "SAVE"]);
+    let copy = world.disk.files["dump.rdb"].clone();
+    run(&mut world, &["SET k later"]);
+    let client = world.connect();
+    world.try_call(client, &["SHUTDOWN", "SAVE"]);
+    world.advance(Nanos::from_millis(200));
+    world.disk.files.insert("dump.rdb".to_owned(), copy);
+    let mut world = restart(&world, LOG);
+    assert_eq!(value(&mut world), bulk("old"));
+    assert_eq!(set_aside(&world).len(), 1, "the former log is kept");
+    run(&mut world, &["SET k newest"]);
+    assert_eq!(value(&mut restart(&world, LOG)), bulk("newest"));
+}
+
+#[test]
 fn the_snapshot_from_which_a_log_began_is_no_obstacle() {
     let mut disk = MemoryDisk::default();
     disk.files.insert("dump.rdb".to_owned(), snapshot_of_redis(START.unix_seconds() + 60, "redis"));

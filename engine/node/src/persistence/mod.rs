@@ -265,7 +265,12 @@ impl Persistence {
         let mut save = Save::begin(engine, effects, &aux, purpose, target)?;
         save.number = Some(place.number);
         if self.log.has_files() {
-            let last = LastSave { series: place.series, number: place.number, second: aux.created_s };
+            let last = LastSave {
+                series: place.series,
+                number: place.number,
+                second: aux.created_s,
+                is_final: is_last,
+            };
             save.note = Some((LastSave::path(&engine.config), last.text(&engine.config).into()));
         }
         self.dirty_at_start = engine.data.dirty;

@@ -54,6 +54,8 @@ pub(super) struct LastSave {
     pub series: u64,
     pub number: u64,
     pub second: u64,
+    /// Whether a requested stop has saved it. No copy of a running server's directory has an older snapshot then.
+    pub is_final: bool,
 }
 
 /// What the first bytes of a snapshot or a base tell.
@@ -108,14 +110,15 @@ pub(super) fn newest(snapshot: &Front, log: &FoundLog, config: &Config) -> Resul
         }
         (None, _) => by_dates(snapshot, log, config)?,
     };
-    let is_put_back = log.last_save.as_ref().filter(|last| last.series == series).is_some_and(|last| {
-        match place.filter(|place| place.series == series) {
-            Some(place) => place.number < last.number,
-            None => snapshot.header.created < last.second,
-        }
-    });
-    if is_put_back && newest != Newest::Snapshot {
-        return Err("the snapshot has taken the place of a later one, as in a restore");
+    let Some(last) = log.last_save.as_ref().filter(|last| last.series == series) else { return Ok(newest) };
+    let own_place = place.filter(|place| place.series == series);
+    let is_older =
+        own_place.map_or(snapshot.header.created < last.second, |place| place.number < last.number);
+    let is_restored =
+        base.is_some_and(|base| base.number > last.number && base.found.digest == snapshot.digest);
+    if is_older && !is_restored && newest != Newest::Snapshot {
+        let reason = "the snapshot has taken the place of a later one, as in a restore";
+        return last.is_final.then_some(Newest::Snapshot).ok_or(reason);
     }
     Ok(newest)
 }
@@ -220,14 +223,18 @@ impl LastSave {
     }
 
     pub fn text(&self, config: &Config) -> String {
-        format!("{} {}\n", render(&[self.series, self.number, self.second]), config.dbfilename)
+        format!(
+            "{} {}\n",
+            render(&[self.series, self.number, self.second, self.is_final.into()]),
+            config.dbfilename
+        )
     }
 
     /// The note, and the name of its snapshot. None if it is torn.
     pub fn parse(text: &[u8]) -> Option<(LastSave, &str)> {
         let (numbers, name) = std::str::from_utf8(text).ok()?.strip_suffix('\n')?.split_once(' ')?;
-        let [series, number, second] = parse(numbers)?;
-        Some((LastSave { series, number, second }, name))
+        let [series, number, second, is_final] = parse(numbers)?;
+        Some((LastSave { series, number, second, is_final: is_final == 1 }, name))
     }
 }
 

@@ -101,7 +101,7 @@ fn choose(found: &Findings, config: &Config, effects: &mut Effects) -> Result<Ne
     };
     match newest {
         Newest::Snapshot if config.appendonly => effects.warning(format!(
-            "'{snapshot}' is loaded, because it is newer than the append-only file '{log}'"
+            "'{snapshot}' is loaded, because it was saved or put in place after the append-only file '{log}', which is set aside"
         )),
         Newest::Log { .. } if !config.appendonly => effects.warning(format!(
             "The append-only file '{log}' has the newest data, so it is loaded in spite of 'appendonly no'. To start \

@@ -64,6 +64,17 @@ impl Replication {
         !is_pending
     }
 
+    /// Whether this replica of a cluster may drop its data. Without a link, it may have writes that its primary has lost.
+    pub fn may_leave_shard(
+        &mut self,
+        engine: &Engine,
+        persistence: &mut Persistence,
+        effects: &mut Effects,
+    ) -> bool {
+        let may_be_last_copy = self.upstream.is_broken() && !engine.data.keyspace.is_empty();
+        !may_be_last_copy || self.keep_copy(engine, persistence, effects, &[]) != Keeping::Pending
+    }
+
     /// Tries the sync again as soon as the copy has ended.
     pub(super) fn review_copy(&mut self, engine: &Engine, persistence: &Persistence) {
         let now = engine.data.now.mono;

@@ -91,6 +91,7 @@ impl Replication {
         session.peer = Peer::Replica;
         if is_plain(engine) {
             self.note_peers(engine.data.now.mono);
+            self.hasten_inquiry(engine, effects);
         }
         if self.is_following() {
             effects.probe(Probe::ChainServed);

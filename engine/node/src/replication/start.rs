@@ -22,8 +22,6 @@ impl Replication {
         match (engine.config.replicaof.clone(), self.decisions.objection_to_leading()) {
             (Some((host, port)), _) => {
                 let primary = Address { host, port };
-                let is_own_data = self.lineage(engine).is_some_and(|lineage| !lineage.current().is_foreign);
-                self.has_led_last = is_own_data && self.decisions.past.source.is_none();
                 self.decisions.past.source.take_if(|(source, _)| *source != primary);
                 let reason = if is_edited { FollowReason::Edited } else { FollowReason::Configured };
                 self.follow(engine, effects, primary, reason);

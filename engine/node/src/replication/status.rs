@@ -5,7 +5,7 @@ use std::fmt::Write;
 use squall_base::Address;
 use squall_clock::Mono;
 use squall_commands::administration::info::InfoFields;
-use squall_commands::{Engine, Trouble};
+use squall_commands::{Engine, Role, Trouble};
 use squall_replication::{History, LinkState, Replica, ReplicaKey};
 use squall_resp::Reply;
 
@@ -18,6 +18,7 @@ use crate::persistence::IncomingSync;
 /// Status of replication, for observers outside: a summary of INFO.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicationStatus {
+    /// Whether the server leads. One that catches up does not yet.
     pub is_primary: bool,
     /// The host of this server's primary.
     pub follows: Option<String>,
@@ -166,7 +167,7 @@ impl Replication {
         let stats = &engine.stats;
         let link = self.upstream.link().map(|link| &link.replica);
         ReplicationStatus {
-            is_primary: engine.is_shown_as_primary(),
+            is_primary: engine.data.role == Role::Primary,
             follows: self.shown_upstream().map(|((host, _), _)| host.to_owned()),
             link_is_up: link.is_some_and(|link| link.is_streaming()),
             is_syncing: link.is_some_and(|link| link.transfer_progress().is_some()),

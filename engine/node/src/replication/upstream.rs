@@ -250,7 +250,7 @@ impl Replication {
                 LinkEvent::FailoverRefused(reason) => self.end_failover(engine, effects, &reason),
             }
         }
-        engine.node_status.primary_link_down = self.upstream.is_broken();
+        engine.node_status.primary_link_down = self.upstream.is_broken() || self.catch_up.is_some();
         self.has_streamed |= self.upstream.link().is_some_and(PrimaryLink::is_streaming);
         engine.node_status.is_refusing = self.refuses_dataset() && is_plain(engine);
         if engine.node_status.is_refusing {
@@ -310,8 +310,11 @@ impl Replication {
         effects: &mut Effects,
         position: Position,
     ) {
-        // A catch-up keeps the files that it replaces, because an operator may have put them there on purpose.
-        let may_be_last_copy = self.catch_up.is_some() || self.has_led_last && !self.has_judged_primary();
+        // A primary without a lineage may have lost writes if its replication id is new. And a catch-up keeps the files
+        // that it replaces, because an operator may have put them there on purpose.
+        let is_unknown = is_plain(engine) && position.id != self.primary.history().id;
+        let may_be_last_copy =
+            self.catch_up.is_some() || (self.has_led_last || is_unknown) && !self.has_judged_primary();
         if may_be_last_copy && !self.may_discard(engine, persistence, effects, &[]) {
             return;
         }

@@ -77,6 +77,7 @@ impl NodeState {
             let number = || value.parse().unwrap_or(0);
             match name {
                 "role" => self.is_primary = value == "master",
+                "catching_up" => self.is_primary = false,
                 "master_host" => value.clone_into(&mut self.primary),
                 "master_link_status" => self.link_up = value == "up",
                 "master_sync_in_progress" => self.syncing = value == "1",

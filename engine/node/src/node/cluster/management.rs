@@ -48,7 +48,11 @@ impl Subsystems {
             (ManagementOrder::RemoveMember(address), Some(group)) => _ = group.remove(&address, now),
             (ManagementOrder::LeadGroup, Some(group)) => _ = group.request_place(now),
             (ManagementOrder::SecureCopies, _) => self.secure_copies(),
-            (ManagementOrder::LeaveShard, _) => _ = self.leave_shard(engine),
+            (ManagementOrder::LeaveShard, _) => {
+                if self.replication.may_leave_shard(engine, &mut self.persistence, &mut self.effects) {
+                    self.leave_shard(engine);
+                }
+            }
             (ManagementOrder::Retire, _) => self.retire(engine),
             (_, None) => {}
         }

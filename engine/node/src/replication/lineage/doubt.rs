@@ -100,6 +100,15 @@ impl Replication {
         }
     }
 
+    /// Asks again at once, because a replica has attached which may be the configured primary.
+    pub(in crate::replication) fn hasten_inquiry(&mut self, engine: &Engine, effects: &mut Effects) {
+        if let Some(inquiry) = self.inquiry() {
+            inquiry.call.hang_up(effects);
+            inquiry.call = Call::default();
+            self.review_doubt(engine, effects);
+        }
+    }
+
     pub(in crate::replication) fn inquiry_opened(&mut self, effects: &mut Effects, id: LinkId) {
         self.inquiry().into_iter().for_each(|inquiry| inquiry.call.opened(effects, id));
     }
@@ -126,12 +135,13 @@ impl Replication {
         // A server that is still starting may turn out to be the successor.
         let is_starting = answer.as_ref().is_some_and(|answer| answer.is_loading || answer.is_catching_up);
         inquiry.holds_writes_until.take_if(|_| !is_starting);
-        match answer.filter(|answer| answer.standing != Standing::Waits) {
-            Some(answer) if engine.config.replicaof.is_none() => {
-                self.judge_rival(engine, effects, configured, &answer)
-            }
+        let is_primary = engine.config.replicaof.is_none();
+        match answer {
+            // The promotion has held. A primary that keeps running yields to no later one, which may be a mistake.
+            Some(answer) if is_primary && answer.chain.contains(&engine.run_id) => self.end_doubt(effects),
+            Some(Report { standing: Standing::Waits, .. }) | None => {}
+            Some(answer) if is_primary => self.judge_rival(engine, effects, configured, &answer),
             Some(answer) => self.judge_alternative(engine, effects, configured, &answer),
-            None => {}
         }
         self.decide_on_writes(engine);
         true
@@ -161,9 +171,6 @@ impl Replication {
     fn judge_rival(&mut self, engine: &Engine, effects: &mut Effects, configured: Address, answer: &Report) {
         let question = self.question(engine, configured.clone());
         let (Some(own), Some(theirs)) = (&question.lineage, &answer.lineage) else { return };
-        if answer.chain.contains(&engine.run_id) {
-            return self.end_doubt(effects);
-        }
         // A replica may not have noticed yet that this server has restarted.
         if answer.standing == Standing::Streams && own.find(theirs.current().id).is_some() {
             return;
