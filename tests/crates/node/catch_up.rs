@@ -119,6 +119,32 @@ fn a_primary_takes_no_write_before_its_files_have_the_fetched_dataset() {
 }
 
 #[test]
+fn a_demoted_server_gives_nothing_back() {
+    let mut mesh = configured_pair(2, LOG);
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.call(B, &["FLUSHALL"]);
+    mesh.isolate(A);
+    mesh.replica_of(B, A);
+    mesh.restart(A, &[]);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.text(B, &["GET", "first"]), "1");
+}
+
+/// The first base of the log is written after the snapshot is loaded, and before the server has its role.
+#[test]
+fn a_message_during_the_start_does_not_move_the_offset() {
+    let mut mesh = configured_pair(2, SNAPSHOTS);
+    mesh.call(B, &["SAVE"]);
+    mesh.isolate(B);
+    let offset = mesh.info(B, "master_repl_offset");
+    mesh.restart(B, &[OF_A, LOG, &["--rdb-key-save-delay", "5000000"]].concat());
+    mesh.run(seconds(1));
+    assert_eq!(mesh.info(B, "loading"), "1");
+    mesh.call(B, &["PUBLISH", "news", "1"]);
+    assert_eq!(mesh.info(B, "master_repl_offset"), offset);
+}
+
+#[test]
 fn a_new_primary_takes_no_dataset_from_a_stranger() {
     let mut mesh = Mesh::of(2, LOG);
     mesh.call(B, &["SET", "other", "1"]);

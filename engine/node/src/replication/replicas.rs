@@ -308,7 +308,9 @@ impl Replication {
         engine.stats.sync_full += counts.full;
         engine.stats.sync_partial_ok += counts.partial_accepted;
         engine.stats.sync_partial_err += counts.partial_refused;
-        engine.data.propagation.feeds_replicas = self.upstream.is_none() && self.primary.has_backlog();
+        // A loaded history stands still until the server has its role. Otherwise a PUBLISH during the start would move
+        // the offset, and a sync would then skip as many bytes of the primary's writes.
+        engine.data.propagation.feeds_replicas = !self.primary.is_following() && self.primary.has_backlog();
         self.decide_on_writes(engine);
         self.note_write_delay(engine, effects);
         self.mark_journal(engine);

@@ -48,8 +48,10 @@ impl Replication {
 
     /// The question of a replica to its primary.
     pub(in crate::replication) fn question_of_replica(&self, engine: &Engine, primary: Address) -> Report {
-        // Files with writes that this server has given up once must not bring them back.
-        let gives = engine.config.replica_keep_dataset && self.decisions.abandoned_data.is_none();
+        // Writes that have been given up, in a sync or by the demotion of this server, must not come back.
+        let is_demoted = self.has_led_last && self.upstream.link().is_some_and(|link| link.is_ordered);
+        let gives =
+            engine.config.replica_keep_dataset && self.decisions.abandoned_data.is_none() && !is_demoted;
         let may_have_data = engine.has_data() || engine.data.loading;
         Report {
             gives,
