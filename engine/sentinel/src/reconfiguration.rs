@@ -90,12 +90,34 @@ impl ReplicaSet {
         if self.is_being_promoted(address) {
             return self.promoted(core, address);
         }
-        let is_due = has_kept_role(core, &self.servers[address]);
+        let server = &self.servers[address];
+        let is_due = has_kept_role(core, server) || self.is_predecessor(server);
         if is_due && self.failover.is_none() && self.primary_is_sane(core) {
             let primary = self.primary.clone();
             self.order_role(core, address, Some(&primary));
             self.event_of_server(core, LogLevel::Notice, "+convert-to-slave", address, "");
         }
+    }
+
+    /// Whether the server has not been promoted since the replica set's primary was, so that there is no newer
+    /// configuration to wait for. Otherwise:
+    ///
+    /// 1. The disk of A hangs, or A restarts slowly, or A's own promotion is abandoned. B is promoted.
+    /// 2. A is back, and acknowledges writes for eight more seconds. All of them are lost.
+    fn is_predecessor(&self, server: &Server) -> bool {
+        let successor = &self.primary().info;
+        // A promotion would have changed the replication id. So does a restart, after which only the lineage tells.
+        let has_same_history = successor.former_replication_id.as_ref() == Some(&server.info.replication_id);
+        let has_earlier_epoch = server.info.has_lineage()
+            && server.info.lineage_epoch < successor.lineage_epoch
+            && server.info.dataset == successor.dataset;
+        // It has followed the primary's present history, and has left it by a restart.
+        let has_only_restarted = server.info.has_lineage()
+            && server.info.lineage_epoch == successor.lineage_epoch
+            && server.info.former_replication_id.as_ref() == Some(&successor.replication_id);
+        let is_empty = server.has_started_empty_beside(self.primary());
+        (has_same_history || has_earlier_epoch || has_only_restarted || is_empty)
+            && !self.settings.is_redis_compatible
     }
 
     /// Whether the replica's own primary is the replica set's.

@@ -274,6 +274,28 @@ fn a_replica_that_falls_silent_during_a_failover_is_passed_over() {
     world.run_while(15, |world| world.primaries() != ["10.0.0.2"; 3]);
 }
 
+/// Returns the seconds for which a former primary goes on as a second one, if it restarts with this epoch just after its failover.
+fn seconds_as_second_primary(lineage_epoch: u64) -> u64 {
+    let mut world = World::new(3, 1);
+    let successor = world.servers.get_mut("10.0.0.2").expect("it exists");
+    successor.extra_info = "lineage_epoch:20\r\n".to_owned();
+    world.run_for(15);
+    world.kill_server("10.0.0.1");
+    world.run_while(20, |world| world.primaries() != ["10.0.0.2"; 3]);
+    world.restart_server("10.0.0.1");
+    let former = world.servers.get_mut("10.0.0.1").expect("it exists");
+    former.extra_info = format!("lineage_epoch:{lineage_epoch}\r\n");
+    let restarted = world.now.mono;
+    world.run_while(20, |world| world.servers["10.0.0.1"].orders.is_empty());
+    world.now.mono.since(restarted).as_secs()
+}
+
+#[test]
+fn a_restarted_primary_is_demoted_at_once_unless_it_may_have_been_promoted_again() {
+    assert!(seconds_as_second_primary(10) <= 2);
+    assert!(seconds_as_second_primary(25) >= 7);
+}
+
 #[test]
 fn a_higher_offset_from_before_the_latest_failover_does_not_win() {
     let mut world = World::new(3, 2);
