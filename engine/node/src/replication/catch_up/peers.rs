@@ -49,7 +49,7 @@ impl Replication {
             last_seen.clear();
             return;
         }
-        let stored_until = if engine.config.appendonly {
+        let stored_until = if engine.config.appendonly || !self.decisions.keeps_files {
             Mono(now.0.saturating_sub(super::limit(engine).0))
         } else {
             persistence.last_save_began

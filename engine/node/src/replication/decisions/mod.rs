@@ -147,9 +147,10 @@ impl Decisions {
         )
     }
 
-    /// Brings the record up to date with `past`. A server that has never had a peer, or has no files, needs no record.
+    /// Brings the record up to date with `past`. That begins a record only for a server with files and peers.
     pub(super) fn record_past(&mut self) {
-        let is_needed = self.record.past.name.is_some() || self.keeps_files && !self.past.peers.is_empty();
+        let has_record = self.record.past.name.is_some() || self.overrides_configuration();
+        let is_needed = has_record || self.keeps_files && !self.past.peers.is_empty();
         // Reading the record would overwrite the change, and the next call repeats it.
         if is_needed && matches!(self.stage, Stage::Running) && self.record.past != self.past {
             self.record.past.clone_from(&self.past);
@@ -189,13 +190,13 @@ impl Decisions {
             Stage::Unread | Stage::Running => self.stage = Stage::Running,
             Stage::Off | Stage::ReadingRecord(_) | Stage::ReadingRestore(_) | Stage::Probing(..) => return,
         }
-        self.record_past();
         let has_led = std::mem::replace(&mut self.leads, role.is_none());
         self.file.lacks_demotion =
             self.remembers_role && !self.leads && (has_led || self.file.lacks_demotion);
         // A server that waits for its role has no primary, so only an address ends the doubt here.
         self.record.is_role_unknown &= role.is_none();
         self.set_role(role);
+        self.record_past();
         let is_new = (&self.record.role, &self.record.overrides)
             != (&self.file.latest.role, &self.file.latest.overrides);
         if is_new {

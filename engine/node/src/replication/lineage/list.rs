@@ -110,7 +110,9 @@ impl Lineage {
     pub fn covers(&self, other: &Lineage) -> bool {
         let Some(write) = other.last_write() else { return true };
         let mut later = other.entries.iter().skip_while(|entry| entry.id != write.id).skip(1);
-        self.find(write.id).is_some_and(|entry| entry.end >= write.offset.0)
+        // A file of Redis without an offset is named after its own header, so the same id means the same file.
+        let is_same_file = |entry: &Entry| entry.is_foreign && entry.last_write == Some(write.offset.0);
+        self.find(write.id).is_some_and(|entry| entry.end >= write.offset.0 || is_same_file(entry))
             || later.any(|entry| self.find(entry.id).is_some())
     }
 
