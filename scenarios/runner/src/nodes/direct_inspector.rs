@@ -87,7 +87,8 @@ fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<Node
         let managed = if node.is_ready() { managed_state_of(node) } else { Some(starting()) }.map(Box::new);
         return (shard.index == 0).then(|| NodeState { is_primary: true, managed, ..NodeState::default() });
     }
-    let status = node.replication_status()?;
+    // A primary that catches up has no role yet, like one that loads its files. It would seem to be promoted afterwards.
+    let status = node.replication_status().filter(|status| status.is_primary || status.follows.is_some())?;
     let view = node.cluster().map(|cluster| views.read(cluster));
     // A node of a cluster has no state to report until it has its view.
     (view.is_some() == clustered).then(|| NodeState {

@@ -77,11 +77,12 @@ impl NodeState {
             let number = || value.parse().unwrap_or(0);
             match name {
                 "role" => self.is_primary = value == "master",
-                "catching_up" => self.is_primary = false,
                 "master_host" => value.clone_into(&mut self.primary),
                 "master_link_status" => self.link_up = value == "up",
                 "master_sync_in_progress" => self.syncing = value == "1",
                 "master_replid" => value.clone_into(&mut self.replid),
+                // Such a primary is behind its replicas in the history that it names.
+                "catching_up" => self.replid.clear(),
                 "master_repl_offset" => self.offset = number(),
                 "connected_slaves" => self.replicas = number(),
                 "repl_backlog_size" => self.backlog_bytes_max = number(),
