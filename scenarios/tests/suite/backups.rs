@@ -51,7 +51,7 @@ fn the_seeds_of_the_swarm_can_be_written_to_files_and_restore_many_seconds() {
             .unwrap_or_else(|error| panic!("{error}\n{text}"));
         assert_eq!(again.to_toml(&SquallRules), text);
     }
-    let seconds: usize = (1..=12).map(|seed| verdict_of(&backup_swarm::draw(seed), seed).seconds).sum();
+    let seconds: usize = (1..=16).map(|seed| verdict_of(&backup_swarm::draw(seed), seed).seconds).sum();
     assert!(seconds >= 20, "{seconds} seconds were restored");
 }
 

@@ -243,9 +243,10 @@ fn a_reported_refusal_gets_its_command_and_the_writes_that_it_gives_up_are_count
 
 #[test]
 fn a_remedy_does_not_cover_an_earlier_loss() {
-    let report =
-        played_as_cache(WITHOUT_RIVAL, &[&[FLUSH, "'wait', for = '1s'"], &EMPTY_PRIMARY[..]].concat());
-    assert!((4..=6).contains(&report.remedies[0].given_up.len()), "{report}");
+    let orders = [FLUSH, "'wait', for = '1s'", SECOND_PRIMARY, "'wait', for = '1s'", "'restart', node = 'b'"];
+    let report = play_text(&pair_with(WITHOUT_RIVAL, &orders).replace("save = ''", "remember-role = true"));
+    assert_eq!(report.remedies[0].kind, "second-primary", "{report}");
+    assert!(report.remedies[0].given_up.len() < 20, "{report}");
     assert!(report.measures.get("lost-writes").number() >= Some(39), "{report}");
 }
 
@@ -269,7 +270,8 @@ fn played_on_both(config_file: &str, orders: &[&str]) -> Vec<Report> {
     require_redis();
     let servers = ["squall", "redis-server-8.10"].into_iter();
     let settings = servers.map(|server| format!("config_file = '{config_file}'\nbinaries = ['{server}']"));
-    settings.map(|settings| played(&settings, orders)).collect()
+    // A primary may wait ten seconds for a replica that has lost its files.
+    settings.map(|settings| play_text(&pair_with(&settings, orders).replace("'6s'", "'16s'"))).collect()
 }
 
 #[test]

@@ -59,6 +59,8 @@ const OWN: [(&str, &str); 55] = [
     ("site-backlog-size", "67108864"),
     ("site-refuse-writes-at-risk", "yes"),
     ("replica-keep-dataset", "yes"),
+    ("catch-up-timeout", "10"),
+    ("stop-writes-when-cut-off", "yes"),
     ("cluster-quick-failover", "yes"),
     ("cluster-full-gossip-nodes-max", "32"),
     ("cluster-full-mesh-nodes-max", "100"),

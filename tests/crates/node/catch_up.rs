@@ -125,6 +125,7 @@ fn a_demoted_server_gives_nothing_back() {
     mesh.call(B, &["FLUSHALL"]);
     mesh.isolate(A);
     mesh.replica_of(B, A);
+    mesh.restart(B, OF_A);
     mesh.restart(A, &[]);
     mesh.run(seconds(3));
     assert_eq!(mesh.text(B, &["GET", "first"]), "1");
@@ -142,6 +143,21 @@ fn a_message_during_the_start_does_not_move_the_offset() {
     assert_eq!(mesh.info(B, "loading"), "1");
     mesh.call(B, &["PUBLISH", "news", "1"]);
     assert_eq!(mesh.info(B, "master_repl_offset"), offset);
+}
+
+#[test]
+fn a_replica_without_keys_may_be_the_one_that_is_furthest_ahead() {
+    let mut mesh = configured_pair(3, LOG);
+    mesh.replica_of(C, A);
+    mesh.run(seconds(2));
+    mesh.isolate(C);
+    mesh.call(A, &["DEL", "first"]);
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(14));
+    assert_eq!(mesh.text(A, &["DBSIZE"]), "0");
+    assert_in_step(&mut mesh, &[A, B, C]);
 }
 
 #[test]

@@ -16,12 +16,14 @@ fn an_empty_primary_serves_a_former_redis_replica_no_sync_until_it_is_told_to_le
         mesh.another_client(A);
         refusals(mesh) != before
     };
-    let mut mesh = Mesh::of(1, &["--repl-diskless-sync-delay", "100"]);
+    let mut mesh = Mesh::of(1, &["--repl-diskless-sync-delay", "100", "--appendonly", "yes"]);
     assert!(!is_refused(&mut mesh, "1"), "a new replica has nothing to lose");
     for _ in 0..2 {
         mesh.run(seconds(50));
         assert!(is_refused(&mut mesh, "500"));
         assert_eq!(mesh.info(A, "needs_failover"), "1");
+        mesh.run(seconds(1));
+        mesh.restart(A, &[]);
     }
     mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
     assert!(!is_refused(&mut mesh, "500"));
@@ -152,7 +154,7 @@ fn room_is_made_only_for_a_dataset_that_is_welcome() {
 #[test]
 fn a_primary_catches_up_from_a_replica_that_had_replaced_it() {
     for persistence in [["--appendonly", "yes"], ["--save", "3600 1"]] {
-        let mut mesh = pair(&persistence);
+        let mut mesh = pair(&[&persistence[..], &["--remember-role", "no"]].concat());
         mesh.call(A, &["SAVE"]);
         mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
         mesh.call(B, &["SET", "later", "1"]);

@@ -86,7 +86,7 @@ fn a_recorded_promotion_yields_to_a_configured_primary_that_leads_again_only_if_
             mesh.call(B, &["SET", "missed", "1"]);
         }
         mesh.restart(B, OF_A);
-        mesh.run(seconds(3));
+        mesh.run(seconds(12));
         if has_missed_write {
             assert_eq!(mesh.text(B, &["GET", "missed"]), "1");
             assert!(

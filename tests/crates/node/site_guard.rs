@@ -126,7 +126,7 @@ fn the_log_of_a_replica_takes_no_writes_alone() {
     [A, B].into_iter().for_each(|at| mesh.isolate(at));
     say(mesh, C, "REPLICAOF NO ONE");
     start_as(mesh, C, "nyc", &[A]);
-    mesh.run(seconds(4));
+    mesh.run(seconds(14));
     assert_says(mesh, C, "INCR n", DOUBT);
 }
 

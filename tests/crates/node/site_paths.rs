@@ -65,6 +65,8 @@ impl Path {
             Path::PromotedReplica(side) => {
                 mesh.isolate(C);
                 say(mesh, C, "REPLICAOF NO ONE");
+                // Without its record, the former primary does not wait for its replica.
+                mesh.servers[side].disk.files.retain(|name, _| !name.contains("decisions"));
                 start(mesh, side, 2);
                 servers[side] = C;
             }

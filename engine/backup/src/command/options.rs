@@ -205,11 +205,10 @@ fn read_backup(
     let names_appendonly = server.first().is_some_and(|word| !word.starts_with("--"))
         || server.iter().any(|word| word == "--appendonly");
     let config = configure(&server)?;
-    let source = Source {
-        is_new_dataset,
-        begins_timeline,
-        ..Source::of(&config, names_appendonly.then_some(config.appendonly))
-    };
+    // Nor does a file that leaves the log to the default, which the server's release may not have.
+    let is_default = config.appendonly && !config.names("appendonly");
+    let has_log = (names_appendonly && !is_default).then_some(config.appendonly);
+    let source = Source { is_new_dataset, begins_timeline, ..Source::of(&config, has_log) };
     let options = FollowOptions { keep, interval: interval.unwrap_or(FollowOptions::default().interval) };
     Ok(if follows { Task::Follow { source, options } } else { Task::BackUp { source, keep } })
 }

@@ -7,30 +7,34 @@
 
 use squall_clock::Nanos;
 use squall_commands::Engine;
-use squall_replication::{ReplicaKey, SyncRequest};
+use squall_replication::{Position, ReplicaKey, SyncRequest};
 
 use super::Replication;
 use super::catch_up::YOUTH;
+use super::generation::Generation;
 
 /// How long former replicas get to call before a primary without shared users counts as ready.
 const WAIT_FOR_REPLICAS: Nanos = Nanos::from_secs(5);
 
 impl Replication {
     /// Whether a replica of another make has to be refused, because it has a past that this primary may have lost. If one
-    /// has come in the first minute, only a failover or REPLICAOF ends the refusal.
+    /// has come in the first minute, only a failover or REPLICAOF ends the refusal, and no restart.
     pub(super) fn must_guard_dataset_of(
         &self,
         engine: &Engine,
         replica: ReplicaKey,
         request: &SyncRequest,
     ) -> bool {
-        let is_recent = self.guards_foreign_replica || engine.data.now.mono.since(self.started) < YOUTH;
-        self.may_have_lost_dataset
-            && self.has_started_empty
-            && is_recent
+        let is_new = self.has_started_empty
+            && self.may_have_lost_dataset
+            && engine.data.now.mono.since(self.started) < YOUTH;
+        // A server that has never synced has no offset, and an id of its own making.
+        let has_synced = |at: &Position| at.offset.0 > 0 || Generation::of(at.id).is_some();
+        let has_other_past = matches!(request, SyncRequest::Psync(Some(at)) if has_synced(at) && !self.primary.history().contains(*at));
+        (is_new || self.decisions.past.guards_foreign_replica)
             && engine.config.replica_keep_dataset
             && !self.primary.can_rewind(replica)
-            && self.is_ahead(request)
+            && has_other_past
     }
 
     /// Whether this primary still waits for a former replica, which would bring back the shared users.

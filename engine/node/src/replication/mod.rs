@@ -160,8 +160,6 @@ pub(crate) struct Replication {
     /// This plain server has started as a primary, and nobody has decided for its data since.
     may_have_lost_dataset: bool,
     has_started_empty: bool,
-    /// This primary has refused a replica of another make, because it may have lost that replica's data.
-    guards_foreign_replica: bool,
     failover: Option<Failover>,
     /// A cluster failover is under way. A replica has been told the final offset, so a further write could be
     /// lost.
@@ -221,7 +219,6 @@ impl Replication {
             origin: if engine.config.cluster_enabled { Origin::Restart } else { Origin::Unknown },
             may_have_lost_dataset: false,
             has_started_empty: false,
-            guards_foreign_replica: false,
             failover: None,
             cluster_failover_started: false,
             next_replica_check: engine.data.now.mono,

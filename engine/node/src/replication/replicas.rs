@@ -46,7 +46,7 @@ impl Replication {
         let key = ReplicaKey(session.id.0);
         let host = host_of(&session.peer_address);
         if self.must_guard_dataset_of(engine, key, &request) {
-            self.guards_foreign_replica = true;
+            self.decisions.past.guards_foreign_replica = true;
             return Err(CommandError::line(
                 "NOMASTERLINK This primary has started empty, and a sync would erase your data. REPLICAOF NO ONE at \
                  the primary allows that",
@@ -103,7 +103,7 @@ impl Replication {
     }
 
     /// Whether a replica asks for data after writes that this server has lost in a restart.
-    pub(super) fn is_ahead(&self, request: &SyncRequest) -> bool {
+    fn is_ahead(&self, request: &SyncRequest) -> bool {
         let Some(started_from) = self.offset_at_start.filter(|_| self.upstream.is_none()) else {
             return false;
         };

@@ -92,7 +92,7 @@ impl Replication {
     /// Notes that this server has not lost its dataset, or that somebody has decided to do without it.
     pub(super) fn accept_own_dataset(&mut self) {
         self.may_have_lost_dataset = false;
-        self.guards_foreign_replica = false;
+        self.decisions.past.guards_foreign_replica = false;
     }
 
     pub fn refuses_dataset(&self) -> bool {
@@ -210,6 +210,9 @@ impl Replication {
         self.catch_up = None;
         self.accept_own_dataset();
         self.decisions.past.source.take_if(|_| intent != FollowReason::Configured);
+        if matches!(intent, FollowReason::Ordered | FollowReason::Edited) {
+            self.decisions.past.ordered = Some(primary.clone());
+        }
         // In a cluster or a group, the configuration does not say which primary this node follows.
         if is_plain(engine) {
             engine.set_replicaof(Some((primary.host.clone(), primary.port)));

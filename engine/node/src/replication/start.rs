@@ -22,8 +22,6 @@ impl Replication {
         match (engine.config.replicaof.clone(), self.decisions.objection_to_leading()) {
             (Some((host, port)), _) => {
                 let primary = Address { host, port };
-                let current = self.lineage(engine).map(|lineage| lineage.current().id);
-                self.has_led_last = current.is_some_and(|id| self.decisions.past.led.contains(&id));
                 self.decisions.past.source.take_if(|(source, _)| *source != primary);
                 let reason = if is_edited { FollowReason::Edited } else { FollowReason::Configured };
                 self.follow(engine, effects, primary, reason);

@@ -102,7 +102,7 @@ impl Replication {
             Err(Trouble::outage(
                 "this primary has lost most of its sentinels and a replica, and takes no writes",
             ))
-        } else if self.guards_foreign_replica {
+        } else if self.decisions.past.guards_foreign_replica {
             Err(Trouble::outage("this primary has started empty, and a replica of Redis or Valkey has data"))
         } else if needs_disk && self.decisions.may_forget_demotion() {
             Err(Trouble::unsettled(
@@ -312,7 +312,7 @@ impl Replication {
         if self.catch_up.is_some() {
             fields.add("catching_up", true);
         }
-        if self.guards_foreign_replica || self.is_slower_than_failover(engine) {
+        if self.decisions.past.guards_foreign_replica || self.is_slower_than_failover(engine) {
             fields.add("needs_failover", true);
         }
         if let Some(stamp) = self.generation().restore_stamp() {

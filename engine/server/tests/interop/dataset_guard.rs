@@ -42,7 +42,7 @@ fn a_redis_that_comes_back_empty_wipes_nobody() {
     let reborn = Server::start(Redis, &[]);
     address.lead_to(&reborn);
     eventually("its dataset is refused", || second.info("master_dataset_refused") == "1");
-    assert_eq!(keys(&second), Value::Integer(KEYS));
+    assert!(second.info("db0").starts_with(&format!("keys={KEYS},")));
     assert!(second.log_text().contains("it has no key, and a history of its own"), "{}", second.log_text());
     // An operator repeats the order.
     second.client().ask(&["REPLICAOF", "127.0.0.1", &address.port().to_string()]);
@@ -86,22 +86,18 @@ fn a_dataset_that_comes_back_from_redis_is_known() {
     assert_eq!(back.info("master_dataset_refused"), "0");
 }
 
-/// A redis-server as the replica behaves as always. The additional fields in the file do not disturb it.
+/// A redis-server as the replica takes any dataset, so the primary has to protect it.
 #[test]
 #[ignore = "needs redis-server"]
-fn a_redis_replica_takes_whatever_its_primary_has() {
+fn an_empty_primary_empties_a_redis_replica_only_on_an_order() {
     require("redis-server");
     let (first, address, second) = pair(Squall, Redis);
     let files = first.directory();
     drop(first);
     let reborn = Server::start_in(&files, Squall, &[]);
     address.lead_to(&reborn);
+    eventually("the sync is refused", || reborn.log_text().contains("has started empty"));
+    assert_eq!(keys(&second), Value::Integer(KEYS));
+    reborn.client().done(&["REPLICAOF", "NO", "ONE"]);
     eventually("it is emptied", || link_is_up(&second) && keys(&second) == Value::Integer(0));
-    // Between two Squall servers it would be accepted.
-    let (first, address, second) = pair(Squall, Squall);
-    drop(first);
-    address.lead_to(&reborn);
-    eventually("the dataset is refused", || second.info("master_dataset_refused") == "1");
-    // Its own dataset is the younger one, so the replica is outdated at once, and answers only INFO.
-    assert!(second.info("db0").starts_with(&format!("keys={KEYS},")));
 }

@@ -104,7 +104,7 @@ pub(super) fn of_memory() -> Vec<Calibration> {
         // Memory is sampled each second, and the limit is too low for two of them.
         lasting(5)
             .alone()
-            .line("observe.digest_every = '1s'")
+            .line("observe.digest_every = '1s'\nserver.maxmemory-policy = 'volatile-lru'")
             .script(500, "a", &set(4))
             .send(1_500, "a", "CONFIG SET maxmemory 1mb")
             .send(3_500, "a", "CONFIG SET maxmemory 0")

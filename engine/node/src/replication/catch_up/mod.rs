@@ -165,12 +165,17 @@ impl Replication {
             effects.warning(format!("{address} has replaced this server, which follows it now"));
             self.role_change = Some(RoleChange::Yield(address.clone()));
         }
+        // The order to follow this server has taken back any promotion that only the caller's data has seen.
+        let is_taken_back = |theirs: &Lineage| question.is_ordered && theirs.is_later_than(&own);
         let caller = Caller {
             address: address.clone(),
             heard_at: now,
             is_loading: question.is_loading && may_lead,
             is_bringer,
-            offer: question.lineage.clone().filter(|_| question.gives && may_lead),
+            offer: question
+                .lineage
+                .clone()
+                .filter(|theirs| question.gives && may_lead && !is_taken_back(theirs)),
             attempts: catch_up.callers.get(name).map_or(0, |caller| caller.attempts),
         };
         catch_up.callers.insert(name.clone(), caller);

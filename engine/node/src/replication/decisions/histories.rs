@@ -133,6 +133,7 @@ impl Decisions {
     pub(in crate::replication) fn note_sync(&mut self) {
         self.keep_loaded_data();
         self.past.stopped_with = None;
+        self.past.ordered = None;
         if let Some(restore) = self.unused_restore.take() {
             self.record.restore = Some((restore.id, RestoreUse::Followed));
         }

@@ -147,10 +147,11 @@ impl Decisions {
         )
     }
 
-    /// Brings the record up to date with `past`. That begins a record only for a server with files and peers.
+    /// Brings the record up to date with `past`. That begins a record only for a server with files and replicas or a primary.
     pub(super) fn record_past(&mut self) {
         let has_record = self.record.past.name.is_some() || self.overrides_configuration();
-        let is_needed = has_record || self.keeps_files && !self.past.peers.is_empty();
+        let is_needed = has_record
+            || self.keeps_files && (!self.past.peers.is_empty() || self.past.guards_foreign_replica);
         // Reading the record would overwrite the change, and the next call repeats it.
         if is_needed && matches!(self.stage, Stage::Running) && self.record.past != self.past {
             self.record.past.clone_from(&self.past);
@@ -160,6 +161,7 @@ impl Decisions {
     /// Notes that this server leads under this replication id.
     pub(super) fn note_leading(&mut self, id: ReplId) {
         self.past.source = None;
+        self.past.ordered = None;
         self.past.led.retain(|led| *led != id);
         self.past.led.insert(0, id);
         self.past.led.truncate(LED_MAX);

@@ -13,6 +13,8 @@
 //! name <id>                      how other servers know this one
 //! peer <id>                      the name of a server that may have writes which the files lack
 //! source "10.0.0.2" 6379 <id>    where this replica has last synced from, and the id of that dataset
+//! ordered "10.0.0.2" 6379        an order has named this primary, and no sync has followed yet
+//! guards-foreign-replica         this primary has started empty, and refuses replicas of other makes that have a past
 //! led <id>                       a replication id under which this server has led
 //! configured no one              `replicaof` at the last start, and then as the server has written it
 //! stopped-with <lineage>         the data that this primary had when it was asked to stop
@@ -55,6 +57,8 @@ pub(in crate::replication) struct Past {
     pub name: Option<String>,
     pub peers: BTreeSet<String>,
     pub source: Option<(Address, ReplId)>,
+    pub ordered: Option<Address>,
+    pub guards_foreign_replica: bool,
     pub led: Vec<ReplId>,
     pub configured: Vec<ReplicaOf>,
     pub stopped_with: Option<Lineage>,
@@ -89,6 +93,8 @@ impl Record {
                     record.past.source =
                         Some((Address::new(host, port.parse().ok()?), ReplId::parse(id.as_bytes())?));
                 }
+                ["ordered", host, port] => record.past.ordered = Some(Address::new(host, port.parse().ok()?)),
+                ["guards-foreign-replica"] => record.past.guards_foreign_replica = true,
                 ["led", id] => record.past.led.push(ReplId::parse(id.as_bytes())?),
                 ["configured", host, port] => record.past.configured.push(parse_role(host, port)?),
                 ["stopped-with", lineage] => record.past.stopped_with = Some(Lineage::parse(lineage)?),
@@ -147,6 +153,10 @@ impl fmt::Display for Past {
         self.source
             .iter()
             .try_for_each(|(from, id)| writeln!(f, "source {} {} {id}", quoted(&from.host), from.port))?;
+        self.ordered.iter().try_for_each(|to| writeln!(f, "ordered {} {}", quoted(&to.host), to.port))?;
+        if self.guards_foreign_replica {
+            writeln!(f, "guards-foreign-replica")?;
+        }
         self.led.iter().try_for_each(|id| writeln!(f, "led {id}"))?;
         self.configured.iter().try_for_each(|role| writeln!(f, "configured {}", role_words(role)))?;
         self.stopped_with.iter().try_for_each(|lineage| writeln!(f, "stopped-with {lineage}"))

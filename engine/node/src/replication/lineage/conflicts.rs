@@ -197,7 +197,7 @@ impl Replication {
     /// A conflict of which the other server cannot know.
     fn one_sided_conflict(&self, engine: &Engine) -> Option<Conflict> {
         let of_primary = |kind| Conflict { kind, with: None, send_to: None, command: LEAD.to_owned() };
-        (self.guards_foreign_replica.then(|| of_primary(Kind::EmptyPrimary)))
+        (self.decisions.past.guards_foreign_replica.then(|| of_primary(Kind::EmptyPrimary)))
             .or_else(|| engine.node_status.is_cut_off.then(|| of_primary(Kind::CutOff)))
             .or_else(|| self.conflict_with_sentinels(engine))
             .or_else(|| self.conflict_with_absent_successor(engine))

@@ -48,13 +48,14 @@ impl Replication {
 
     /// The question of a replica to its primary.
     pub(in crate::replication) fn question_of_replica(&self, engine: &Engine, primary: Address) -> Report {
-        // Writes that have been given up, in a sync or by the demotion of this server, must not come back.
-        let is_demoted = self.has_led_last && self.upstream.link().is_some_and(|link| link.is_ordered);
-        let gives =
-            engine.config.replica_keep_dataset && self.decisions.abandoned_data.is_none() && !is_demoted;
-        let may_have_data = engine.has_data() || engine.data.loading;
+        // Files with writes that this server has given up once must not bring them back.
+        let gives = engine.config.replica_keep_dataset && self.decisions.abandoned_data.is_none();
+        // Even without keys the writes count, since they may have deleted what another replica still has.
+        let may_have_data =
+            engine.data.loading || self.lineage(engine).is_some_and(|own| own.last_write().is_some());
         Report {
             gives,
+            is_ordered: self.decisions.past.ordered.as_ref() == Some(&primary),
             brings: self.dataset_from(&primary).filter(|_| gives && may_have_data),
             refuses: self.upstream.link().is_some_and(|link| link.refuses_other_dataset && !link.is_ordered),
             ..self.question(engine, primary)
@@ -147,9 +148,10 @@ impl Replication {
 
     /// Whether the user of this session may make this server follow another.
     pub(in crate::replication) fn may_lead(engine: &Engine, session: &Session) -> bool {
-        [b"REPLICAOF".as_slice(), b"SLAVEOF"]
-            .iter()
-            .any(|name| engine.acl.may_run(session, &[name, b"NO", b"ONE"]))
+        ["replicaof", "slaveof"].iter().any(|name| {
+            !engine.command_renames.hides(name)
+                && engine.acl.may_run(session, &[name.as_bytes(), b"NO", b"ONE"])
+        })
     }
 
     /// Answers `REPLCONF lineage`.

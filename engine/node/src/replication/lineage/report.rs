@@ -30,6 +30,8 @@ pub(in crate::replication) struct Report {
     pub leads_by_record: bool,
     /// Whether the sender is a replica whose data the receiver may fetch.
     pub gives: bool,
+    /// Whether the sender has been told to follow the receiver, and has not synced since.
+    pub is_ordered: bool,
     /// The dataset that the sender has last got from the receiver's address, if it has had no order or refusal since.
     pub brings: Option<ReplId>,
     /// Whether the sender refuses the receiver's data.
@@ -78,6 +80,7 @@ impl Report {
                 "port" => report.port = value.parse().ok()?,
                 "by-record" => report.leads_by_record = value == "yes",
                 "gives" => report.gives = value == "yes",
+                "ordered" => report.is_ordered = value == "yes",
                 "brings" => report.brings = Some(ReplId::parse(value.as_bytes())?),
                 "refuses" => report.refuses = value == "yes",
                 "given-up" => report.given_up = Some(Lineage::parse(value)?),
@@ -106,6 +109,7 @@ impl fmt::Display for Report {
         put(f, "port", (self.port != 0).then_some(self.port))?;
         put(f, "by-record", self.leads_by_record.then_some("yes"))?;
         put(f, "gives", self.gives.then_some("yes"))?;
+        put(f, "ordered", self.is_ordered.then_some("yes"))?;
         put(f, "brings", self.brings)?;
         put(f, "refuses", self.refuses.then_some("yes"))?;
         put(f, "given-up", self.given_up.as_ref())?;
@@ -150,6 +154,7 @@ mod tests {
             port: 6380,
             leads_by_record: true,
             gives: true,
+            is_ordered: true,
             brings: Some(id),
             refuses: true,
             given_up: lineage,
