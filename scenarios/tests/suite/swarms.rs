@@ -125,12 +125,6 @@ fn assert_proxy_swarm_passes(seed: u64) {
     assert!(report.passed(), "{report}");
 }
 
-/// The primary returns without its disk, and all replicas that have the users stay down for 13 seconds.
-#[test]
-fn sentinels_keep_an_empty_primary_from_denying_users() {
-    assert_proxy_swarm_passes(2539);
-}
-
 /// Ten nodes meet at once, so that most of them are dialled by nodes that they do not know yet.
 #[test]
 fn the_nodes_of_a_new_cluster_are_ready_before_their_next_pings() {

@@ -9,7 +9,7 @@ use squall_commands::config::{Config, Parameter};
 
 const FACTS: &str = include_str!("facts/config-redis-8.10.txt");
 /// Parameters that only Squall has.
-const OWN: [(&str, &str); 55] = [
+const OWN: [(&str, &str); 57] = [
     ("threads", "1"),
     ("heavy-request-min-us", "10"),
     ("worker-busy-percent", "30"),
