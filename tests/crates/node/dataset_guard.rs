@@ -25,7 +25,8 @@ fn an_empty_primary_serves_a_former_redis_replica_no_sync_until_it_is_told_to_le
         mesh.run(seconds(1));
         mesh.restart(A, &[]);
     }
-    mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+    mesh.send(A, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(1));
     assert!(!is_refused(&mut mesh, "500"));
 }
 

@@ -91,10 +91,8 @@ impl ReplicaSet {
             other.loading_since.is_some()
                 || other.info.dataset == replica.info.dataset && position(other) > position(replica)
         };
-        replica.reported == Role::Replica
-            && !replica.info.is_linked
-            && !replica.info.lacks_data
-            && !(replica.info.has_lineage() && self.replicas().any(may_be_ahead))
+        let is_behind = replica.info.has_lineage() && self.replicas().any(may_be_ahead);
+        replica.reported == Role::Replica && !replica.info.is_linked && !replica.info.lacks_data && !is_behind
     }
 
     /// Whether no server keeps files, so that none can return from a restart with data.
