@@ -34,7 +34,7 @@ pub(crate) async fn keep<H: Host>(
     let mut may_have_note = true;
     let mut has_warned = false;
     loop {
-        let noted = match (running.inspect(Node::is_cut_off), cut_off_since) {
+        let noted = match (running.inspect(Node::lacks_primary), cut_off_since) {
             // A link that is back by the next look, as after a start, needs no note.
             (true, None) => {
                 cut_off_since = Some(host.now().unix_seconds());

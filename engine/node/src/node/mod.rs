@@ -328,7 +328,7 @@ impl Node {
     }
 
     /// Whether this server is a replica that does not receive the writes of a primary.
-    pub fn is_cut_off(&self) -> bool {
+    pub fn lacks_primary(&self) -> bool {
         self.engine.node_status.primary_link_down
     }
 
