@@ -177,9 +177,10 @@ impl Replication {
         }
         self.stop_awaiting(answer.name.as_ref());
         let may_yield = self.inquiry().is_some_and(|inquiry| std::mem::take(&mut inquiry.may_yield));
-        // A copy that was split off to save data from a FLUSHALL must not follow the original, which has missed its promotion.
-        let has_all = theirs.is_related_to(own) && theirs.covers(own) && own.covers(theirs);
-        if may_yield && (theirs.is_ahead_of(own) || has_all) {
+        // A server that has missed the promotion may be about to be demoted, or may have got the FLUSHALL from which this
+        // copy was saved.
+        let has_all = theirs.is_related_to(own) && theirs.covers(own) && !own.is_later_than(theirs);
+        if may_yield && (theirs.is_later_than(own) || has_all) {
             effects.warning(format!(
                 "The configured primary {configured} has seen a later promotion, or has all writes of this server, so \
                  this server follows it"
