@@ -6,6 +6,7 @@ use squall_clock::Nanos;
 use squall_node::DiskQueue;
 
 use crate::common::{MemoryDisk, START, World, bulk, ok};
+use crate::lineage::conflict;
 use crate::mesh::{A, B, Mesh, assert_in_step, pair, seconds};
 
 const LOG: &[&str] = &["--appendonly", "yes"];
@@ -284,6 +285,25 @@ fn backup_and_accident(mesh: &mut Mesh) -> BTreeMap<String, Vec<u8>> {
     mesh.call(A, &["FLUSHALL"]);
     mesh.call(A, &["SET", "later", "1"]);
     files
+}
+
+#[test]
+fn a_former_primary_waits_for_the_promotion_of_its_restored_successor() {
+    let mut mesh = pair(&[]);
+    let files = backup_and_accident(&mut mesh);
+    mesh.call(A, &["FAILOVER"]);
+    mesh.run(seconds(2));
+    mesh.restart(A, &[]);
+    mesh.servers[B].disk.files = files;
+    mesh.restart(B, OF_A);
+    mesh.run(seconds(15));
+    assert_eq!([A, B].map(|at| mesh.info(at, "role")), ["slave", "slave"]);
+    let reported = conflict(&mut mesh, B).expect("both wait for each other");
+    assert_eq!(reported, "kind=circle,with=primary:7000,send_to=self,command=REPLICAOF NO ONE");
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(3));
+    assert_eq!(mesh.text(A, &["GET", "first"]), "1");
+    assert_in_step(&mut mesh, &[B, A]);
 }
 
 #[test]

@@ -139,7 +139,7 @@ impl Replication {
     }
 
     /// Notes whether this replica and its primary follow each other while no sentinel is there to end that. Both compare
-    /// the same two lineages, and so name the same server to promote.
+    /// the same two servers, and so name the same one to promote: a restored one, or else the one that is ahead.
     fn note_circle(
         &mut self,
         engine: &Engine,
@@ -161,7 +161,8 @@ impl Replication {
                 (Some(own), Some(theirs)) => own.compare(theirs),
                 (own, theirs) => own.is_some().cmp(&theirs.is_some()),
             };
-            let should_lead = claim.then(engine.run_id.cmp(their_id)).is_gt();
+            let by_restore = self.decisions.has_unused_restore().cmp(&answer.is_restored);
+            let should_lead = by_restore.then(claim).then(engine.run_id.cmp(their_id)).is_gt();
             let send_to = (!should_lead).then(|| primary.clone());
             Some(Conflict {
                 kind: Kind::Circle,

@@ -197,8 +197,11 @@ impl Replication {
     ///
     /// 1. P hands its role to R, which then loses its disk, and with it the record of its promotion.
     /// 2. R follows P as it is configured, and P follows R as it has recorded. Nobody leads, even after restarts.
-    pub(super) fn leave_circle(&mut self, engine: &Engine, effects: &mut Effects) {
-        if self.may_reclaim() && self.is_in_circle(engine) {
+    ///
+    /// R also has no record after a restore into a new directory. But then the operator is about to promote it, and P
+    /// would either undo the restore or become a second primary.
+    pub(super) fn leave_circle(&mut self, engine: &Engine, effects: &mut Effects, answer: &Report) {
+        if self.may_reclaim() && self.is_in_circle(engine) && !answer.is_restored {
             effects.warning(
                 "This server's primary waits for this server in turn, so it leads as it is configured",
             );

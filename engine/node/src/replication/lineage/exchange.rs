@@ -99,7 +99,7 @@ impl Replication {
             let reason = "it is a replica, and gets no writes from a primary. If it follows this server in turn, one of \
                           the two has to be promoted";
             link.replica.decline(reason, now);
-            self.leave_circle(engine, effects);
+            self.leave_circle(engine, effects, &answer);
         } else {
             self.judge_data(engine, persistence, effects, answer);
         }
@@ -174,6 +174,7 @@ impl Replication {
         let mut answer = self.report(engine, sender.clone());
         answer.given_up.clone_from(&self.tracker.given_up);
         answer.is_catching_up = self.catch_up.is_some();
+        answer.is_restored = self.decisions.has_unused_restore();
         self.request_gift(&question, &mut answer);
         let link = self.upstream.link().filter(|_| self.catch_up.is_none());
         let servers =

@@ -42,6 +42,8 @@ pub(in crate::replication) struct Report {
     /// The run ids of the sender, of its primary, and of that one's primaries, as far as they are known.
     pub chain: Vec<String>,
     pub is_catching_up: bool,
+    /// Whether the sender is a replica that has started with the files of a restore, and has not synced since.
+    pub is_restored: bool,
     /// The number of an attempt, if the sender wants the receiver's writes after `position`.
     pub fetch: Option<u64>,
     pub position: Option<Position>,
@@ -85,6 +87,7 @@ impl Report {
                 "refuses" => report.refuses = value == "yes",
                 "given-up" => report.given_up = Some(Lineage::parse(value)?),
                 "catching-up" => report.is_catching_up = value == "yes",
+                "restored" => report.is_restored = value == "yes",
                 "fetch" => report.fetch = Some(value.parse().ok()?),
                 "position" => report.position = Some(parse_position(value)?),
                 "chain" => {
@@ -114,6 +117,7 @@ impl fmt::Display for Report {
         put(f, "refuses", self.refuses.then_some("yes"))?;
         put(f, "given-up", self.given_up.as_ref())?;
         put(f, "catching-up", self.is_catching_up.then_some("yes"))?;
+        put(f, "restored", self.is_restored.then_some("yes"))?;
         put(f, "fetch", self.fetch)?;
         put(f, "position", self.position)?;
         put(f, "chain", (!self.chain.is_empty()).then(|| self.chain.join(",")))
@@ -159,6 +163,7 @@ mod tests {
             refuses: true,
             given_up: lineage,
             is_catching_up: true,
+            is_restored: true,
             fetch: Some(3),
             position,
             chain: vec!["one".to_owned(), "two".to_owned()],
