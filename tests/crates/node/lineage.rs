@@ -175,6 +175,30 @@ fn a_recorded_role_ends_when_redis_writes_the_data() {
 }
 
 #[test]
+fn a_former_primary_that_loses_its_record_is_reported_as_a_second_primary() {
+    let mut mesh = handed_over_pair(LOG);
+    mesh.restart(B, OF_A);
+    mesh.run(seconds(10));
+    assert_in_step(&mut mesh, &[B, A]);
+    assert_eq!([conflict(&mut mesh, A), conflict(&mut mesh, B)], [None, None]);
+    mesh.servers[A].disk.files.retain(|name, _| !name.contains("decisions"));
+    mesh.restart(A, &[]);
+    assert_eq!(mesh.text(B, &["SET", "later", "1"]), "OK");
+    for _ in 0..3 {
+        mesh.run(seconds(7));
+        for at in [A, B] {
+            let conflict = conflict(&mut mesh, at).expect("both report it");
+            assert!(conflict.starts_with("kind=second-primary"), "{conflict}");
+            assert!(conflict.ends_with(&format!(" {}", port(B))), "B has the later write: {conflict}");
+        }
+    }
+    mesh.replica_of(A, B);
+    mesh.run(seconds(7));
+    assert_eq!(mesh.text(A, &["GET", "later"]), "1");
+    assert_eq!([conflict(&mut mesh, A), conflict(&mut mesh, B)], [None, None]);
+}
+
+#[test]
 fn replicas_of_each_other_name_the_one_with_all_writes() {
     let mut mesh = configured_pair(2, LOG);
     mesh.isolate(B);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use squall_clock::Mono;
 use squall_commands::Engine;
-use squall_replication::ReplicaKey;
+use squall_replication::{Primary, ReplicaKey};
 
 use crate::persistence::Persistence;
 use crate::replication::Replication;
@@ -22,15 +22,21 @@ pub(in crate::replication) struct Peers {
     last_seen: BTreeMap<String, Mono>,
 }
 
+impl Peers {
+    /// The names of the replicas that are attached now.
+    pub fn attached<'a>(&'a self, primary: &'a Primary) -> impl Iterator<Item = &'a String> {
+        self.names.iter().filter(|(key, _)| primary.is_attached(**key)).filter_map(|(_, name)| name.as_ref())
+    }
+}
+
 impl Replication {
     /// Adds the attached replicas to the peers.
     pub(in crate::replication) fn note_peers(&mut self, now: Mono) {
         let peers = &mut self.decisions.past.peers;
-        let attached = self.peers.names.iter().filter(|(key, _)| self.primary.is_attached(**key));
-        for name in attached.filter_map(|(_, name)| name.as_ref()).take(PEERS_MAX) {
+        for name in Vec::from_iter(self.peers.attached(&self.primary).take(PEERS_MAX).cloned()) {
             self.peers.last_seen.insert(name.clone(), now);
             if peers.len() < PEERS_MAX {
-                peers.insert(name.clone());
+                peers.insert(name);
             }
         }
         self.decisions.record_past();

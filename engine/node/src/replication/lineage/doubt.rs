@@ -5,8 +5,8 @@
 //! 2. R starts with its configuration, which names P, and with the record of its promotion.
 //! 3. R is a second primary, and acknowledges writes that are lost.
 //!
-//! So a server asks its configured primary for its lineage: a recorded primary until it has an answer, and a recorded
-//! replica while it cannot reach its own. A replica that is configured as a primary leads if it turns out to wait for
+//! So a server asks its configured primary for its lineage: a recorded primary while that server is not its replica, and a
+//! recorded replica while it cannot reach its own. A replica that is configured as a primary leads if it turns out to wait for
 //! itself.
 
 use bytes::BytesMut;
@@ -41,6 +41,8 @@ pub(in crate::replication) struct Inquiry {
     /// Whether this server leads by its record, and has had no answer yet. After an answer it no longer yields, and
     /// goes on asking only to report a conflict.
     may_yield: bool,
+    /// The name of the configured primary, once it has turned out to follow this server.
+    follower: Option<String>,
 }
 
 impl Doubt {
@@ -51,12 +53,19 @@ impl Doubt {
             call: Call::default(),
             holds_writes_until,
             may_yield: true,
+            follower: None,
         }))
     }
 
     pub fn follows_another(configured: Address, now: Mono) -> Doubt {
         let call = Call::not_before(now + FIRST_QUESTION_WAIT);
-        Doubt::Asks(Box::new(Inquiry { configured, call, holds_writes_until: None, may_yield: false }))
+        Doubt::Asks(Box::new(Inquiry {
+            configured,
+            call,
+            holds_writes_until: None,
+            may_yield: false,
+            follower: None,
+        }))
     }
 }
 
@@ -90,6 +99,14 @@ impl Replication {
         let is_rewritten = !self.decisions.overrides_configuration();
         if is_rewritten || !is_primary && self.upstream.link().is_some_and(|link| link.has_found_primary()) {
             return self.end_doubt(effects);
+        }
+        // A follower that has gone may return without its record, as a second primary.
+        if inquiry
+            .follower
+            .as_ref()
+            .is_some_and(|name| self.peers.attached(&self.primary).any(|it| it == name))
+        {
+            return;
         }
         let mut question = self.question(engine, inquiry.configured.clone());
         question.leads_by_record = inquiry.may_yield;
@@ -138,7 +155,11 @@ impl Replication {
         let is_primary = engine.config.replicaof.is_none();
         match answer {
             // The promotion has held. A primary that keeps running yields to no later one, which may be a mistake.
-            Some(answer) if is_primary && answer.chain.contains(&engine.run_id) => self.end_doubt(effects),
+            Some(answer) if is_primary && answer.chain.contains(&engine.run_id) => {
+                inquiry.holds_writes_until = None;
+                inquiry.may_yield = false;
+                inquiry.follower = answer.name;
+            }
             Some(Report { standing: Standing::Waits, .. }) | None => {}
             Some(answer) if is_primary => self.judge_rival(engine, effects, configured, &answer),
             Some(answer) => self.judge_alternative(engine, effects, configured, &answer),
