@@ -626,7 +626,7 @@ parameters! {
     /// Longest value that a Memcached client may store. Squall only.
     memcached_item_bytes_max: u64 = 1 << 20, "memcached-max-item-size", Memory::from(1 << 10);
     /// New CAS numbers fit into 32 bits, for clients that drop longer ones. Squall only.
-    memcached_short_cas: bool = false, "memcached-short-cas", YesNo;
+    memcached_short_cas: bool = true, "memcached-short-cas", YesNo;
 
     // The Prometheus endpoint. It listens on the loopback address unless `metrics-bind` is set.
     /// Port that serves `GET /metrics` for Prometheus; 0 for none. Squall only.

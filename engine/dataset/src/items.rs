@@ -1,8 +1,11 @@
 //! Memcached's items: strings with flags and a CAS number.
 //!
 //! A CAS number must never match after a change, also if the history that gave it out is lost in a failover or a restart.
-//! So it is no counter of the dataset. Its upper 43 bits are the time in milliseconds, and each server counts on from a
-//! random point of the lower 20. It is greater than the number that it replaces, whatever the clocks say.
+//! So it is no counter of the dataset. Its upper bits are the time in milliseconds, and each server counts on from a random
+//! point of the lower ones.
+//!
+//! A short number has 10 such bits, and is cut to 32 in all, because some clients drop a longer one and then write without a
+//! comparison. A long number has 20, and is greater than the number that it replaces, whatever the clocks say.
 //!
 //! A string that a Redis client has written has no number, and a read must not add to it. It borrows one from a table of
 //! fixed size until it changes. A number that has left the table matches no more, which costs a client one more try.
@@ -14,14 +17,17 @@ use squall_store::{ItemMetadata, fnv};
 
 use crate::Dataset;
 
-const COUNTER_BITS: u32 = 20;
+const LONG_COUNTER_BITS: u32 = 20;
+const SHORT_COUNTER_BITS: u32 = 10;
 /// Numbers stay below 2^63, even after one from a forged file.
 const FLOOR_MAX: u64 = i64::MAX as u64 - (1 << 62 >> 8);
 const LOANS: usize = 1 << 14;
 
 #[derive(Default)]
 pub(crate) struct CasNumbers {
-    last: u64,
+    last_long: u64,
+    /// The latest short number, before it was cut.
+    last_short: u64,
     /// The hash of a key with its database, and the number. Empty until the first one is lent.
     loans: Vec<(u64, u64)>,
 }
@@ -52,27 +58,34 @@ impl CasNumbers {
     }
 }
 
+/// The number after `last`. If that is below `floor`, counting begins anew in the first half of the `bits` above it.
+#[inline]
+fn count_on(last: &mut u64, floor: u64, bits: u32, rng: &mut impl Rng) -> u64 {
+    if *last < floor {
+        *last = floor + (rng.next_u64() >> (u64::BITS - bits + 1));
+    }
+    *last += 1;
+    *last
+}
+
 impl Dataset {
     /// A CAS number for the item that replaces one with the number `replaced`, which may be zero.
     #[inline]
     pub fn next_cas(&mut self, replaced: u64) -> u64 {
-        if self.config.memcached_short_cas {
-            return self.next_short_cas(replaced);
+        let now_ms = self.now.unix_ms().0;
+        let CasNumbers { last_long, last_short, .. } = &mut self.cas_numbers;
+        if !self.config.memcached_short_cas {
+            let floor = now_ms.saturating_mul(1 << LONG_COUNTER_BITS).max(replaced).min(FLOOR_MAX);
+            return count_on(last_long, floor, LONG_COUNTER_BITS, &mut self.rng);
         }
-        let floor = self.now.unix_ms().0.saturating_mul(1 << COUNTER_BITS).max(replaced).min(FLOOR_MAX);
-        let numbers = &mut self.cas_numbers;
-        if numbers.last < floor {
-            numbers.last = floor + (self.rng.next_u64() >> (u64::BITS - COUNTER_BITS + 1));
+        loop {
+            let number =
+                count_on(last_short, now_ms << SHORT_COUNTER_BITS, SHORT_COUNTER_BITS, &mut self.rng);
+            let cas = number & u64::from(u32::MAX);
+            if cas != 0 && cas != replaced {
+                return cas;
+            }
         }
-        numbers.last += 1;
-        numbers.last
-    }
-
-    /// Too short for the time, so only chance tells histories apart: an item begins anywhere, and takes random steps.
-    fn next_short_cas(&mut self, replaced: u64) -> u64 {
-        let random = self.rng.next_u32();
-        let old = u32::try_from(replaced).ok().filter(|old| *old != 0);
-        old.and_then(|old| old.checked_add(1 + (random >> 16))).unwrap_or(1 + (random >> 1)).into()
     }
 
     /// The CAS number of a string that has none of its own.

@@ -33,7 +33,7 @@ const OWN: [(&str, &str); 57] = [
     ("tls-memcached-port", "0"),
     ("memcached-database", "0"),
     ("memcached-max-item-size", "1048576"),
-    ("memcached-short-cas", "no"),
+    ("memcached-short-cas", "yes"),
     ("cluster-accept-bus-secret", "no"),
     ("cluster-bus-auth", "yes"),
     ("repl-throttle-writes", "yes"),

@@ -461,18 +461,43 @@ fn flags_with_times_take_effect_in_their_order() {
 }
 
 #[test]
-fn short_cas_numbers_fit_into_32_bits_and_grow() {
+fn cas_numbers_fit_into_32_bits_unless_long_ones_are_chosen() {
+    for (settings, range) in [(&[][..], 1..1 << 32), (&["--memcached-short-cas", "no"], 1 << 32..1 << 63)] {
+        let mut mesh = Mesh::of(1, &with_port(settings));
+        mesh.memcached(A, "ms k 1|x|");
+        for _ in 0..20 {
+            let old = cas_of(&mut mesh, A, "k");
+            assert!(range.contains(&old), "{old} with {settings:?}");
+            assert_eq!(mesh.memcached(A, &format!("ms k 1 C{old}|y|").repeat(2)), "HD|EX|");
+        }
+    }
+}
+
+#[test]
+fn the_cas_number_of_a_lost_write_is_not_given_out_again() {
+    let mut mesh = pair(&PORT);
+    mesh.memcached(A, "ms k 1|x|");
+    mesh.run(seconds(1));
+    mesh.isolate(B);
+    let write_often = |mesh: &mut Mesh, at| {
+        Vec::from_iter((0..50).map(|_| {
+            assert_eq!(mesh.memcached(at, "ms k 1|y|"), "HD|");
+            cas_of(mesh, at, "k")
+        }))
+    };
+    let lost = write_often(&mut mesh, A);
+    mesh.run(seconds(1));
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(1));
+    assert!(write_often(&mut mesh, B).iter().all(|cas| !lost.contains(cas)));
+}
+
+#[test]
+fn an_earlier_cas_number_counts_as_older_when_the_numbers_have_come_round() {
     let mut mesh = Mesh::of(1, &PORT);
     mesh.memcached(A, "ms k 1|x|");
-    mesh.call(A, &["CONFIG", "SET", "memcached-short-cas", "yes"]);
-    let mut last = 0;
-    for _ in 0..20 {
-        let old = cas_of(&mut mesh, A, "k");
-        assert_eq!(mesh.memcached(A, &format!("ms k 1 C{old}|y|").repeat(2)), "HD|EX|");
-        let new = cas_of(&mut mesh, A, "k");
-        assert!((last + 1..1 << 32).contains(&new), "{new} after {last}");
-        last = new;
-    }
+    let greater = cas_of(&mut mesh, A, "k") + 1;
+    assert_eq!(mesh.memcached(A, &format!("ms k 1 I C{greater}|y|mg k v|")), "HD|VA 1 X W|y|");
 }
 
 #[test]

@@ -188,7 +188,10 @@ impl Items<'_> {
         };
         if let Some(cas) = store.cas {
             let current = self.cas_of(key, old);
-            if store.invalidates && store.mode == Mode::Set && cas < current {
+            // The server's short numbers wrap around, but any other one that a client has got for this item is older.
+            let are_short = !old.metadata.is_cas_chosen && cas.max(current) <= u32::MAX.into();
+            let is_older = if are_short { cas != current } else { cas < current };
+            if store.invalidates && store.mode == Mode::Set && is_older {
                 new.metadata =
                     ItemMetadata { is_stale: true, is_claimed: old.metadata.is_claimed, ..metadata };
                 new.expire_at = old.expire_at;
