@@ -31,6 +31,8 @@ pub(crate) enum CursorUser {
     /// The copy of a dataset that a sync would replace.
     Copy,
     Replicas,
+    /// The dataset that a replica gives back to its primary.
+    Gift,
     Sites,
     LogReload,
 }
@@ -57,8 +59,11 @@ deadlines! { Job(engine, node)
     Rewind: at_once_if(node.replication.has_rewinds()) => node.replication.advance_rewinds(engine, &mut node.effects),
     /// The two sides of a primary's catch-up.
     Fetch: at_once_if(node.replication.has_fetched()) => node.apply_fetched(engine),
-    Gift: at_once_if(node.replication.has_gift_to_send(engine, &node.effects))
-        => node.replication.advance_gift(engine, &mut node.effects),
+    Gift: at_once_if(node.replication.has_gift_to_send(&node.effects, || node.scheduler.is_queued(CursorUser::Gift))) => {
+        if node.replication.advance_gift(engine, &mut node.effects) {
+            node.queue_for_cursor(CursorUser::Gift);
+        }
+    },
     /// Deletes the keys of slots that this node does not own.
     Purge: at_once_if(node.cluster_state.is_configured() && node.may_purge(engine)) => node.purge_slice(engine),
     Migration: at_once_if(node.cluster_state.is_configured() && node.may_migrate(engine)) => node.migrate_slice(engine),
@@ -148,6 +153,7 @@ impl Subsystems {
                     self.due.mark(Phase::Persist);
                 }
                 CursorUser::Replicas => replication.begin_full_sync(engine, effects),
+                CursorUser::Gift => replication.begin_gift_of_dataset(engine, effects),
                 CursorUser::Sites => self.begin_site_sync(engine),
                 CursorUser::LogReload => self.advance_log_reload(engine),
             }

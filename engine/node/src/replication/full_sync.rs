@@ -19,7 +19,7 @@ use crate::persistence::test_delays;
 use crate::{slice, snapshot};
 
 /// The cursor waits while more than this waits in the output of a replica.
-const WINDOW_BYTES: usize = 1024 * 1024;
+pub(super) const WINDOW_BYTES: usize = 1024 * 1024;
 
 pub(super) struct FullSync {
     source: Source,

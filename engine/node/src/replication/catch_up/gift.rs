@@ -9,12 +9,11 @@ use squall_store::SnapshotState;
 use super::fetch::OPTION;
 use crate::effect::{Effects, LinkId};
 use crate::peers::{PeerLink, Purpose};
+use crate::replication::full_sync::WINDOW_BYTES;
 use crate::replication::lineage::Report;
 use crate::replication::{Replication, fresh_id};
 use crate::{slice, snapshot};
 
-/// Nothing more is encoded while this much waits to be sent.
-const WINDOW_BYTES: usize = 1024 * 1024;
 /// The longest piece, which has to stay below any sensible `proto-max-bulk-len` of the primary.
 const PIECE_BYTES_MAX: usize = 256 * 1024;
 
@@ -88,19 +87,19 @@ impl Replication {
         self.gift = Some(gift);
     }
 
-    /// Whether `advance_gift` has work.
+    /// Whether `advance_gift` has work. `is_queued` tells whether the gift is in the queue for the snapshot cursor.
     #[inline]
-    pub fn has_gift_to_send(&self, engine: &Engine, effects: &Effects) -> bool {
+    pub fn has_gift_to_send(&self, effects: &Effects, is_queued: impl Fn() -> bool) -> bool {
         self.gift.as_ref().is_some_and(|gift| match gift.rest {
             Rest::Nothing => false,
-            Rest::Dataset => !engine.data.keyspace.snapshot_running() && !engine.scripts.is_suspended(),
+            Rest::Dataset => !is_queued(),
             Rest::Stream { .. } | Rest::Keys { .. } => gift.link.waiting_bytes(effects) < WINDOW_BYTES,
         })
     }
 
-    /// Sends the next slice.
-    pub fn advance_gift(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let Some(mut gift) = self.gift.take() else { return };
+    /// Sends the next slice. Returns true if the gift has to queue for the snapshot cursor instead.
+    pub fn advance_gift(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
+        let Some(gift) = &mut self.gift else { return false };
         match &gift.rest {
             &Rest::Stream { from } => {
                 let backlog = self.primary.backlog().filter(|backlog| backlog.contains(from));
@@ -112,16 +111,7 @@ impl Replication {
                     None => gift.finish(effects),
                 }
             }
-            Rest::Dataset => {
-                let aux = self.snapshot_aux(engine);
-                let options = snapshot::options(engine);
-                engine.data.keyspace.begin_snapshot(options, &aux).expect("the cursor is free");
-                let mark = fresh_id(engine).to_string();
-                let history = self.primary.history();
-                let header = format!("+FULLRESYNC {} {}\r\n$EOF:{mark}\r\n", history.id, history.offset);
-                gift.send(effects, header.as_bytes());
-                gift.rest = Rest::Keys { mark };
-            }
+            Rest::Dataset => return true,
             Rest::Keys { mark } => {
                 let mark = mark.clone();
                 let (pieces, state) = engine.data.keyspace.take_snapshot_slice(slice::BYTES);
@@ -133,6 +123,20 @@ impl Replication {
             }
             Rest::Nothing => {}
         }
+        false
+    }
+
+    /// Begins to send the whole dataset if that is still wanted. The snapshot cursor has to be free.
+    pub fn begin_gift_of_dataset(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let Some(mut gift) = self.gift.take_if(|gift| matches!(gift.rest, Rest::Dataset)) else { return };
+        let aux = self.snapshot_aux(engine);
+        let options = snapshot::options(engine);
+        engine.data.keyspace.begin_snapshot(options, &aux).expect("the cursor is free");
+        let mark = fresh_id(engine).to_string();
+        let history = self.primary.history();
+        let header = format!("+FULLRESYNC {} {}\r\n$EOF:{mark}\r\n", history.id, history.offset);
+        gift.send(effects, header.as_bytes());
+        gift.rest = Rest::Keys { mark };
         self.gift = Some(gift);
     }
 

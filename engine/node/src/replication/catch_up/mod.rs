@@ -219,8 +219,7 @@ impl Replication {
         if !catch_up.is_over(limit(engine), now) || self.is_copying || self.awaits_files() {
             return;
         }
-        let own = self.lineage(engine).unwrap_or_else(|| self.empty_lineage(engine));
-        match catch_up.best_caller(&own, now).cloned() {
+        match self.lineage(engine).and_then(|own| catch_up.best_caller(&own, now).cloned()) {
             Some(name) => self.begin_fetch(engine, effects, name),
             None => {
                 self.decisions.past.peers = catch_up.callers.keys().cloned().collect();

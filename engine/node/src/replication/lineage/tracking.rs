@@ -135,11 +135,6 @@ impl Replication {
         Some(epoch)
     }
 
-    /// The lineage of a server that has never had data.
-    pub(in crate::replication) fn empty_lineage(&self, engine: &Engine) -> Lineage {
-        Lineage::new(self.primary.history().id, engine.data.now.unix_ms())
-    }
-
     /// The dataset id, as the lineage has it.
     pub(in crate::replication) fn dataset_name(&self) -> Option<ReplId> {
         self.tracker.lineage.as_ref().map(|lineage| lineage.first().id)
