@@ -298,6 +298,7 @@ fn a_member_sets_committed_writes_aside_before_it_discards_them() {
         assert_in_step(&mut mesh, &[A, B, C]);
         let saved = discarded_writes(&mesh, A).unwrap_or_else(|| panic!("{}", logs(&mesh)));
         assert!(saved.windows(12).any(|part| part == b"acknowledged"));
+        assert_eq!(mesh.info(A, "discarded_copies"), "1");
     }
 }
 

@@ -84,8 +84,16 @@ impl Copies {
 
     /// Takes the copies from the names in the directory.
     pub(super) fn note_names(&mut self, names: &[String]) {
-        let is_copy = |name: &&String| name.starts_with(PREFIX) && !name.ends_with(".tmp");
-        self.names = names.iter().filter(is_copy).cloned().collect();
+        self.names = names.iter().filter(|name| is_copy(name)).cloned().collect();
+    }
+
+    /// Counts a file that has just been written, if it is a copy.
+    pub(super) fn note_file(&mut self, name: String) {
+        if is_copy(&name) && !self.names.contains(&name) {
+            // A listing that is under way may lack the new name.
+            self.listing = None;
+            self.names.push(name);
+        }
     }
 
     /// Looks from time to time whether copies have been deleted.
@@ -132,10 +140,7 @@ impl Copies {
                     self.path
                 ));
                 self.stage = Stage::Kept;
-                // A listing that is under way may or may not have the new name.
-                self.listing = None;
-                self.names.retain(|name| *name != self.path);
-                self.names.push(self.path.clone());
+                self.note_file(self.path.clone());
             }
         }
     }
@@ -167,6 +172,10 @@ impl Copies {
             fields.add("discarded_last_copy", name.as_str());
         }
     }
+}
+
+fn is_copy(name: &str) -> bool {
+    name.starts_with(PREFIX) && !name.ends_with(".tmp")
 }
 
 fn request(effects: &mut Effects, op: DiskOp) -> DiskTicket {

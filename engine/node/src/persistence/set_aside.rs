@@ -56,6 +56,7 @@ impl Persistence {
             Ok(()) => {
                 if let Some(attempt) = &mut self.set_aside {
                     attempt.is_done = true;
+                    self.copies.note_file(attempt.path.clone());
                 }
             }
             Err(reason) => effects.warning(format!("The keys cannot be set aside, and stay: {reason}")),
