@@ -8,7 +8,6 @@ use bytes::BytesMut;
 use squall_base::Address;
 use squall_clock::Nanos;
 use squall_commands::Engine;
-use squall_replication::LinkState;
 
 use crate::effect::{Effects, LinkId};
 use crate::persistence::Persistence;
@@ -36,9 +35,8 @@ impl Replication {
         let Some(link) = self.upstream.link() else {
             return self.next_primary.clone().filter(|primary| primary == source);
         };
-        let is_streaming = link.link_state() == LinkState::Connected;
         let ping_period = Nanos::from_secs(engine.config.repl_ping_replica_period_seconds);
-        let usual = if is_streaming { ping_period } else { Nanos::ZERO };
+        let usual = if link.is_streaming() { ping_period } else { Nanos::ZERO };
         (link.replica.silent_for(engine.data.now.mono) > usual + PATIENCE).then(|| link.primary())
     }
 
