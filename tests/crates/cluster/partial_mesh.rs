@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use squall_clock::Nanos;
-use squall_cluster::{Cluster, Options, Slot};
+use squall_cluster::{Cluster, NodeId, Options, Slot};
 use squall_cluster_sim::World;
 use squall_cluster_sim::gossip_cost::{PrimaryFailure, failover_time_ms};
 
@@ -167,4 +167,42 @@ fn slots_do_not_follow_a_node_that_changes_its_shard() {
         world.run_command(target, |cluster, now| cluster.leave_shard(now));
     }
     assert_eq!(world.cluster(source).myself().slots, slots);
+}
+
+/// Restarts a replica with one more member in its table, of which no other node has heard. That member has lost its disk since, so
+/// it never answers. Returns the member's id.
+fn restart_with_a_lost_member(world: &mut World, address: &str, flags: &str) -> NodeId {
+    let is_replica = |machine: &usize| !world.cluster(*machine).myself().is_primary();
+    let witness = (0..world.machines.len()).rfind(is_replica).expect("there are replicas");
+    let id = "f".repeat(40);
+    let file = world.cluster(witness).nodes_conf_text();
+    world.kill(witness);
+    world.machines[witness].nodes_conf = Some(format!("{id} {address} {flags} - 0 0 0 disconnected\n{file}"));
+    world.start(witness);
+    let id = NodeId::parse(id.as_bytes()).expect("an id");
+    assert!(knows(world.cluster(witness), id));
+    id
+}
+
+fn knows(cluster: &Cluster, id: NodeId) -> bool {
+    cluster.members().any(|node| node.id == id)
+}
+
+/// Only the manager replaces a member that stays away.
+#[test]
+fn the_manager_learns_of_a_lost_member_that_only_one_node_knows() {
+    let mut world = formed(8, 12);
+    let last = world.cluster(11).myself();
+    let address = format!("{}:{}@{}", last.host, last.ports.client + 1, last.ports.bus + 1);
+    let manager = manager(&world);
+    let lost = restart_with_a_lost_member(&mut world, &address, "master,fail");
+    world.machines.push(Default::default());
+    world.run_until("the manager knows it", 20_000, |world| knows(world.cluster(manager), lost));
+}
+
+#[test]
+fn a_lost_member_without_an_address_is_forgotten_by_the_only_node_that_knows_it() {
+    let mut world = formed(8, 12);
+    let lost = restart_with_a_lost_member(&mut world, ":3@4", "master,fail,noaddr");
+    world.run_until("nobody knows it", 20_000, |world| world.running().all(|cluster| !knows(cluster, lost)));
 }

@@ -2,7 +2,7 @@
 //! and target crash, fail over or lose their connection.
 
 use proptest::prelude::*;
-use squall_cluster::{FailoverKind, JobState, Slot, SlotSet};
+use squall_cluster::{FailoverKind, JobState, RecordKind, Slot, SlotSet};
 use squall_cluster_sim::{MS, World, write_counts};
 
 use crate::proptest_config::chosen_cases;
@@ -392,5 +392,48 @@ fn the_successor_of_a_successor_settles_a_grant() {
         world.running().all(|cluster| cluster.migrations().status(0).is_empty()) && world.has_converged()
     });
     assert_eq!(world.machines_serving(slot(3)).len(), 1);
+    world.check_invariants();
+}
+
+/// A loss of power has taken the end of an import's record from the target, which was then replaced. While it loads its data, it
+/// hears that its slots are gone, but not that their owner is its successor. The source confirms that it has granted the slots.
+#[test]
+fn a_replaced_target_takes_no_slots_back_for_an_old_import() {
+    const SUCCESSOR: usize = 4;
+    let mut world = world_with_data(8);
+    start_migration(&mut world);
+    let records = |world: &World| world.machines[TARGET].migration.records.clone();
+    world.run_until("the copy is whole", 2_000, |world| {
+        records(world).values().any(|record| record.kind == RecordKind::Taking)
+    });
+    let old_records = records(&world);
+    world.run_ms(2_000);
+
+    // The target's file is from a time when its successor belonged to another shard.
+    let shard = world.cluster(TARGET).myself().shard.expect("a member has a shard").to_string();
+    let file = world.cluster(TARGET).nodes_conf_text();
+    let successor = world.node_id(SUCCESSOR).to_string();
+    let line = file.lines().find(|line| line.starts_with(&successor)).expect("it is listed");
+    let as_replica = format!("slave {}", world.node_id(TARGET));
+    let old_line = line.replace(&shard, &"f".repeat(40)).replace(&as_replica, "master -");
+    world.power_off(TARGET);
+    world.machines[TARGET].nodes_conf = Some(file.replace(line, &old_line));
+    world.run_until("it is replaced", 60_000, |world| world.machines_serving(slot(3)) == [SUCCESSOR]);
+    assert!(world.write(SUCCESSOR, slot(3)));
+
+    world.options.allow_replica_migration = false;
+    world.start(TARGET);
+    world.partition(&[TARGET], &[SUCCESSOR]);
+    world.run_until("it has no slots", 5_000, |world| world.cluster(TARGET).myself().slots.is_empty());
+    assert!(world.cluster(TARGET).myself().is_primary());
+    world.run_command(TARGET, |cluster, now| {
+        cluster.set_migration_records(old_records);
+        cluster.dataset_loaded(now);
+    });
+    world.run_ms(1_000);
+    world.heal();
+    world.run_ms(20_000);
+    assert_eq!(world.machines_serving(slot(3)), [SUCCESSOR], "{}", world.describe());
+    assert_eq!(Vec::from_iter(write_counts(&world, slot(3))), [(TARGET, 2), (SUCCESSOR, 2)]);
     world.check_invariants();
 }

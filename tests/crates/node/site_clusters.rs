@@ -328,3 +328,17 @@ fn late_increments_of_a_prolonged_key_come_with_a_full_sync() {
     assert_eq!(ask(mesh, NYC, "GET b"), "111");
     assert_at_rest(mesh);
 }
+
+#[test]
+fn a_node_that_refuses_writes_for_one_of_its_ranges_reports_no_outage() {
+    let mesh = &mut sites(&[]);
+    // `B` returns without its data. Its slots are at two shards of nyc, and it reaches only the one that has `c`.
+    mesh.isolate(NYC + 1);
+    mesh.servers[B].disk.files.retain(|name, _| name.contains("nodes.conf"));
+    start(mesh, B, &[]);
+    mesh.run(seconds(5));
+    assert_eq!(say(mesh, B, "SET c 1"), "OK");
+    assert_says(mesh, B, "SET k4 1", "MASTERDOWN");
+    assert_eq!(mesh.info(B, "squall_health"), "limited");
+    assert_says(mesh, B, "READY", "takes no writes for some slots");
+}

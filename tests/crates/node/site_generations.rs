@@ -6,7 +6,7 @@ use squall_testkit::in_parallel;
 
 use crate::mesh::{A, B, C, Mesh, seconds};
 use crate::site_limits::{figure, limited, reconcile, repeat};
-use crate::sites::{assert_at_rest, heal, say, sites, start};
+use crate::sites::{assert_at_rest, assert_says, heal, say, sites, start};
 
 /// How two sites come together after a partition. The number is the site at which that happens.
 #[derive(Clone, Copy, Debug)]
@@ -153,6 +153,25 @@ fn a_rebase_finds_a_stable_namesake_behind_a_later_change_of_it() {
     reconcile(mesh);
     assert_at_rest(mesh, &[A, B]);
     assert_eq!(say(mesh, B, "GET visits"), "2");
+}
+
+#[test]
+fn a_rebase_reports_that_it_replaces_a_stable_value_behind_a_later_change_of_the_key() {
+    let mesh = &mut limited(2);
+    say(mesh, A, "HSET user name old");
+    mesh.run(seconds(1));
+    mesh.isolate(A);
+    say(mesh, B, "HSET user name rebased");
+    mesh.run(seconds(4));
+    say(mesh, A, "HSET user name stable");
+    repeat(mesh, A, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    // This change leaves the log without being stable.
+    say(mesh, A, "HSET user visits 1");
+    overflow_log(mesh, A);
+    reconcile(mesh);
+    assert_at_rest(mesh, &[A, B]);
+    assert_eq!(say(mesh, B, "HGET user name"), "rebased");
+    assert_says(mesh, B, "SITES", "writes of 1 keys may be lost");
 }
 
 #[test]

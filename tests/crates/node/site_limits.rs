@@ -3,6 +3,7 @@
 use squall_clock::Nanos;
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
+use crate::site_generations::overflow_log;
 use crate::sites::{assert_at_rest, assert_says, flat, heal, say, sites, start, start_as};
 
 const LIMIT: u64 = 1 << 20;
@@ -422,4 +423,57 @@ fn expired_keys_that_make_room_stop_at_the_limit() {
         mesh.run(Nanos::from_millis(25));
     }
     assert!(figure(mesh, A, "expired_keys") > 1_000);
+}
+
+/// Deleting them would only move their values into the versions, which are over their limit.
+#[test]
+fn no_expired_keys_make_room_under_backpressure() {
+    let mesh = &mut sites(2);
+    mesh.isolate(B);
+    repeat(mesh, A, 3_200, "'SET', 'session:' .. n, string.rep('x', 1000), 'PX', 100");
+    repeat(mesh, A, 8_000, "'ZINCRBY', 'edited', 0.1, 'm'");
+    // After a start, the site keeps all versions until the other one has had time to connect.
+    start(mesh, A, 2);
+    say(mesh, A, "CONFIG SET site-log-max-size 1mb");
+    let bytes = figure(mesh, A, "site_version_bytes");
+    assert!(bytes > LIMIT, "{bytes}");
+    say(mesh, A, "CONFIG SET maxmemory 1mb");
+    mesh.run(seconds(2));
+    assert_eq!(figure(mesh, A, "site_version_bytes"), bytes);
+    mesh.run(seconds(8));
+    assert!(figure(mesh, A, "expired_keys") > 1_000);
+}
+
+/// Delivers everything once a millisecond, and stops as soon as the condition holds.
+#[track_caller]
+fn step_until(mesh: &mut Mesh, is_so: impl Fn(&Mesh) -> bool) {
+    for _ in 0..30_000 {
+        if is_so(mesh) {
+            return;
+        }
+        mesh.step(usize::MAX);
+    }
+    panic!("{:#?}", Vec::from_iter(mesh.servers.iter().map(|server| &server.logs)));
+}
+
+/// A fork from the dataset of `A` would leave that of `C` out. Among distant sites such forks can follow each other for ever.
+#[test]
+fn a_fork_unites_the_two_of_three_datasets_that_have_parted() {
+    const FORK: &str = "has reconciled its keys";
+    let mesh = &mut limited(3);
+    [A, B].into_iter().for_each(|at| mesh.isolate(at));
+    mesh.run(seconds(6));
+    for at in [A, B, C] {
+        repeat(mesh, at, 8_000, &format!("'ZINCRBY', 'edited{at}', 0.1, 'm'"));
+        overflow_log(mesh, at);
+    }
+    // `C` forks from the dataset of `A`, which does not get the result.
+    mesh.servers[A].isolated = false;
+    step_until(mesh, |mesh| mesh.has_logged(C, FORK));
+    mesh.isolate(C);
+    reconcile(mesh);
+    let forks = |at: usize| mesh.servers[at].logs.iter().filter(|line| line.contains(FORK)).count();
+    assert_eq!([A, B, C].map(forks).iter().sum::<usize>(), 2, "{:?}", [A, B, C].map(forks));
+    assert_eq!(say(mesh, A, "DBSIZE"), "6");
+    assert_at_rest(mesh, &[A, B, C]);
 }

@@ -87,6 +87,19 @@ fn of_sites() -> Vec<Pair> {
             record.backpressure.entry(node.to_owned()).or_default().push(sent..sent + SECOND);
         })
     };
+    // A write times out after a second at `b`, and `a` then answers it. The late pause provides a failed attempt to rewrite.
+    let tried_elsewhere_and_held_at = |node: &'static str| {
+        let run = lasting(4).with_sites().client("w", &format!("{STREAM}, write_to = ['a']"));
+        run.fault(3_000, 500, "pause", "node = 'a'").forbidding("late-replies").tampered(move |record| {
+            let sent = record.history[5].invoked;
+            record.history[5].completed = Some(sent + SECOND);
+            let attempt = &mut record.failed_attempts[0];
+            attempt.operation = record.history[5].id;
+            attempt.node = "b".to_owned();
+            attempt.during = sent..sent + SECOND;
+            record.backpressure.entry(node.to_owned()).or_default().push(sent..sent + SECOND);
+        })
+    };
     vec![
         Pair {
             excuse: Excuse::EvictedKey,
@@ -110,6 +123,12 @@ fn of_sites() -> Vec<Pair> {
             excuse: Excuse::Backpressure,
             granted: held_at("a"),
             violation: held_at("b"),
+            failure: "late-replies is 1;",
+        },
+        Pair {
+            excuse: Excuse::Backpressure,
+            granted: tried_elsewhere_and_held_at("b"),
+            violation: tried_elsewhere_and_held_at("a"),
             failure: "late-replies is 1;",
         },
     ]
