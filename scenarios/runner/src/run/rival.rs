@@ -29,6 +29,9 @@ const FINAL_PERIOD: Nanos = Nanos::from_secs(5);
 /// The rival has to do better with this many seeds. Its timing differs from the run's, so with a single seed it may win a
 /// race by luck, such as that between a restart and a failover.
 const RIVAL_SEEDS: u64 = 3;
+/// For the totals, the rival gets this much more time to recover than the whole run has taken. A real server that is stuck
+/// would otherwise play out the scenario's limit, which can cost minutes for one seed.
+const RIVAL_EXTRA_TIME: Nanos = Nanos::from_secs(90);
 
 /// Squall's settings that make another kind of set-up. Its other settings only tune one that the rival has too.
 const SETUP_SETTINGS: [&str; 5] = ["group-members", "cluster-seeds", "site-id", "shards", "memcached-port"];
@@ -136,10 +139,14 @@ pub fn compare(
     let impossible = |reason| {
         Ok(Some(Comparison::Impossible(format!("{} cannot play the scenario: {reason}", rival.name))))
     };
-    let theirs = match for_rival(scenario, seed, binary, &rival) {
+    let mut theirs = match for_rival(scenario, seed, binary, &rival) {
         Ok(theirs) => theirs,
         Err(reason) => return impossible(reason),
     };
+    if losses == Losses::InTotal && own.service == Service::Recovered {
+        let within = &mut theirs.recovery.within.0;
+        *within = (record.stopped.since(record.begin) + RIVAL_EXTRA_TIME).min(*within);
+    }
     let mut first_text = None;
     for attempt in 0..RIVAL_SEEDS {
         let options =
