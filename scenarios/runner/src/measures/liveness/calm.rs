@@ -125,6 +125,8 @@ fn orders(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> {
         };
         periods.push(completed.began..end);
     }
+    // The command that ends a refusal is an operator's order too.
+    periods.extend(record.remedies.iter().map(|remedy| remedy.during.clone()));
     // Orders run one after the other. The first that has not completed may have had effects from its time on.
     if let Some(unfinished) = scenario.operator.get(record.completed_orders.len()) {
         periods.push(record.begin + unfinished.get_ref().at.0..NEVER);
