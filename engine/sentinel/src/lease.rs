@@ -5,9 +5,12 @@
 //! accept it.
 //!
 //! ```text
-//! sentinel-<id>-cmd-primary-<number of sentinels>-<lease in ms>    to the primary
-//! sentinel-<id>-cmd                                                to all other servers
+//! sentinel-<id>-cmd-primary-<number of sentinels>-<lease in ms>-<number of replicas>    to the primary
+//! sentinel-<id>-cmd-removed                                                             to it at SENTINEL REMOVE
+//! sentinel-<id>-cmd                                                                     to all other servers
 //! ```
+//!
+//! The number of replicas tells a primary that has lost its files how many may still bring back its shared users.
 
 use crate::core::Core;
 use crate::replica_set::ReplicaSet;
@@ -18,10 +21,16 @@ impl ReplicaSet {
         let primary = self.current_primary().address.clone();
         // Each PING renews the lease, which must not end between two of them.
         let lease_ms = self.settings.down_after_ms.max(core.timings.ping_period_ms.saturating_mul(2));
-        let lease = format!("cmd-primary-{}-{lease_ms}", self.opinions.len() + 1);
+        let lease = format!("cmd-primary-{}-{lease_ms}-{}", self.opinions.len() + 1, self.replicas().count());
         for server in self.servers.values_mut() {
             let is_named = server.address == primary && !self.settings.is_redis_compatible;
             server.commands.set_purpose(core, if is_named { &lease } else { "cmd" });
         }
+    }
+
+    /// Gives the lease back. A primary takes a connection that merely closes for a sentinel that it has lost.
+    pub fn give_lease_back(&mut self, core: &mut Core) {
+        let primary = self.current_primary().address.clone();
+        self.servers.get_mut(&primary).expect("it was found above").commands.set_purpose(core, "cmd-removed");
     }
 }

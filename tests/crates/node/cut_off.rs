@@ -5,7 +5,7 @@ use crate::mesh::{A, B, Mesh, pair, seconds};
 
 /// Connects as one of three sentinels that take A for the primary, with a lease of three seconds.
 fn name_as_primary(mesh: &mut Mesh, sentinel: &str) {
-    mesh.call(A, &["CLIENT", "SETNAME", &format!("sentinel-{sentinel}-cmd-primary-3-3000")]);
+    mesh.call(A, &["CLIENT", "SETNAME", &format!("sentinel-{sentinel}-cmd-primary-3-3000-1")]);
     mesh.another_client(A);
     mesh.run(seconds(1));
 }
@@ -43,4 +43,23 @@ fn an_operator_lets_a_cut_off_primary_go_on() {
     mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
     mesh.run(seconds(3));
     assert_eq!(mesh.text(A, &["SET", "key", "1"]), "OK");
+}
+
+#[test]
+fn a_primary_goes_on_when_most_sentinels_have_stopped_monitoring_it() {
+    let mut mesh = pair(&[]);
+    mesh.call(A, &["SUBSCRIBE", "__sentinel__:hello"]);
+    mesh.another_client(A);
+    name_as_primary(&mut mesh, "one");
+    name_as_primary(&mut mesh, "two");
+    mesh.isolate(B);
+    mesh.run(seconds(3));
+    for (sentinel, reply) in [("one", "READONLY"), ("one", "READONLY"), ("two", "OK")] {
+        mesh.call(A, &["CLIENT", "SETNAME", &format!("sentinel-{sentinel}-cmd-removed")]);
+        let (client, now) = (mesh.client(A), mesh.now);
+        mesh.servers[A].node.client_closed(client, now);
+        mesh.another_client(A);
+        mesh.run(seconds(1));
+        assert!(mesh.text(A, &["SET", "key", "1"]).starts_with(reply), "after {sentinel}");
+    }
 }

@@ -107,6 +107,21 @@ fn a_primary_that_has_lost_the_shared_users_is_ready_when_its_replica_has_brough
 }
 
 #[test]
+fn an_empty_primary_waits_a_minute_for_the_replicas_that_its_sentinels_know() {
+    for (known_replicas, expected) in [(1, "OK"), (2, "NOTREADY this primary has no shared settings")] {
+        let mut mesh = pair(&["--proxy-port", "6380"]);
+        mesh.call(A, &["CLIENT", "SETNAME", &format!("sentinel-one-cmd-primary-3-3000-{known_replicas}")]);
+        mesh.another_client(A);
+        mesh.isolate(B);
+        mesh.run(seconds(30));
+        let reply = ready(&mut mesh, A);
+        assert!(reply.starts_with(expected), "{reply}");
+        mesh.run(seconds(30));
+        assert_eq!(ready(&mut mesh, A), "OK");
+    }
+}
+
+#[test]
 fn a_primary_that_has_lost_the_shared_users_waits_after_another_restart_too() {
     let mut mesh = Mesh::of(1, &["--proxy-port", "6380", "--appendonly", "yes"]);
     mesh.call(A, &["SET", "since", "the loss"]);

@@ -11,6 +11,7 @@ use squall_replication::{Position, ReplicaKey, SyncRequest};
 
 use super::Replication;
 use super::catch_up::YOUTH;
+use super::cut_off::count_known_replicas;
 use super::generation::Generation;
 
 /// How long former replicas get to call before a primary without shared users counts as ready.
@@ -37,8 +38,13 @@ impl Replication {
             && has_other_past
     }
 
-    /// Whether this primary still waits for a former replica, which would bring back the shared users.
+    /// Whether this primary still waits for a former replica, which would bring back the shared users. If its sentinels know of
+    /// one that has not called, it waits for as long as its dataset would give way to that replica's.
     pub fn may_have_lost_disk(&self, engine: &Engine) -> bool {
-        self.may_have_lost_dataset && engine.data.now.mono.since(self.started) < WAIT_FOR_REPLICAS
+        let uptime = engine.data.now.mono.since(self.started);
+        // Each replica that has nothing to bring gets a full sync, and it still counts if it leaves again.
+        let misses_replica =
+            || self.has_started_empty && engine.stats.sync_full < count_known_replicas(engine);
+        self.may_have_lost_dataset && (uptime < WAIT_FOR_REPLICAS || uptime < YOUTH && misses_replica())
     }
 }

@@ -204,6 +204,7 @@ impl Sentinel {
     fn remove(&mut self, mut call: Call<'_>) -> Outcome {
         let mut replica_set = self.replica_sets.remove(call.words[2]).ok_or(NO_REPLICA_SET)?;
         replica_set.event_of_primary(&mut self.core, LogLevel::Warning, "-monitor", "");
+        replica_set.give_lease_back(&mut self.core);
         replica_set.close_links(&mut self.core);
         self.forget_unused_peers();
         self.core.changed();

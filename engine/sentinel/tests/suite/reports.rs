@@ -10,15 +10,18 @@ fn names<'a>(world: &'a World, host: &str) -> Vec<&'a str> {
 fn only_the_current_primary_gets_a_lease() {
     let mut world = World::new(3, 1);
     world.run_for(15);
-    assert_eq!(names(&world, "10.0.0.1"), ["cmd-primary-3-5000"; 3]);
+    assert_eq!(names(&world, "10.0.0.1"), ["cmd-primary-3-5000-1"; 3]);
     assert_eq!(names(&world, "10.0.0.2"), ["cmd"; 3]);
     (0..3).for_each(|index| world.command(index, "SENTINEL SET mymaster down-after-milliseconds 500"));
     world.run_for(1);
-    assert_eq!(names(&world, "10.0.0.1"), ["cmd-primary-3-2000"; 3]);
+    assert_eq!(names(&world, "10.0.0.1"), ["cmd-primary-3-2000-1"; 3]);
     world.command(0, "SENTINEL FAILOVER mymaster");
     world.run_for(3);
     assert_eq!(names(&world, "10.0.0.1"), ["cmd"; 3]);
-    assert_eq!(names(&world, "10.0.0.2"), ["cmd-primary-3-2000"; 3]);
+    assert_eq!(names(&world, "10.0.0.2"), ["cmd-primary-3-2000-1"; 3]);
+    (0..3).for_each(|index| world.command(index, "SENTINEL REMOVE mymaster"));
+    world.run_for(1);
+    assert_eq!(names(&world, "10.0.0.2"), ["cmd-removed"; 3]);
 }
 
 #[test]
