@@ -18,6 +18,8 @@ pub(crate) struct ServerInfo {
     pub uptime_seconds: u64,
     /// It is a primary that has lost writes in a restart, and would rather be replaced than fetch them.
     pub needs_failover: bool,
+    /// The dataset that it would fetch. It names none if it waits for a replica of Redis or Valkey.
+    pub wanted_dataset: Option<String>,
     /// Whether it has any persistence. Only Squall tells, so other servers count as having some.
     pub keeps_files: bool,
     /// The epoch of its lineage, which each promotion raises and which a restart keeps. Only Squall has one.
@@ -59,6 +61,7 @@ impl Default for ServerInfo {
             dataset: None,
             uptime_seconds: 0,
             needs_failover: false,
+            wanted_dataset: None,
             keeps_files: true,
             lineage_epoch: None,
             conflicts: Vec::new(),
@@ -113,6 +116,7 @@ impl ServerInfo {
                 "dataset_id" if is_id(value) => info.dataset = Some(value.to_owned()),
                 "uptime_in_seconds" => info.uptime_seconds = value.parse().unwrap_or_default(),
                 "needs_failover" => info.needs_failover = value == "1",
+                "wanted_dataset_id" => info.wanted_dataset = Some(value.to_owned()),
                 "keeps_files" => info.keeps_files = value != "0",
                 "master_host" => host = value,
                 "master_port" => port = value,

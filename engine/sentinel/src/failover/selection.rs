@@ -92,7 +92,11 @@ impl ReplicaSet {
                 || other.info.dataset == replica.info.dataset && position(other) > position(replica)
         };
         let is_behind = replica.info.has_lineage() && self.replicas().any(may_be_ahead);
-        replica.reported == Role::Replica && !replica.info.is_linked && !replica.info.lacks_data && !is_behind
+        // Another replica may have copied the empty dataset with which the primary has started.
+        let wanted = self.primary().info.wanted_dataset.as_ref();
+        let has_dataset =
+            wanted.map_or(!replica.info.lacks_data, |wanted| replica.info.dataset.as_ref() == Some(wanted));
+        replica.reported == Role::Replica && !replica.info.is_linked && has_dataset && !is_behind
     }
 
     /// Whether no server keeps files, so that none can return from a restart with data.
