@@ -312,8 +312,12 @@ impl Replication {
         if self.catch_up.is_some() {
             fields.add("catching_up", true);
         }
-        if self.decisions.past.guards_foreign_replica || self.is_slower_than_failover(engine) {
+        let wanted = self.dataset_for_failover(engine);
+        if self.decisions.past.guards_foreign_replica || wanted.is_some() {
             fields.add("needs_failover", true);
+        }
+        if let Some(dataset) = wanted {
+            fields.add("wanted_dataset_id", format_args!("{dataset}"));
         }
         if let Some(stamp) = self.generation().restore_stamp() {
             fields.add("restore_stamp", stamp);

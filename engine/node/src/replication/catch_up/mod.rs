@@ -25,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
+use squall_replication::ReplId;
 
 use self::fetch::Fetch;
 pub(super) use self::fetch::OPTION as CATCH_UP_OPTION;
@@ -233,10 +234,11 @@ impl Replication {
         self.catch_up.is_some() && self.may_have_lost_dataset
     }
 
-    /// Whether a replica has the data, and could serve it sooner than this server.
-    pub(super) fn is_slower_than_failover(&self, engine: &Engine) -> bool {
+    /// The dataset that this server would fetch, if the replica that has it could serve it sooner.
+    pub(super) fn dataset_for_failover(&self, engine: &Engine) -> Option<ReplId> {
         let now = engine.data.now.mono;
-        let Some((catch_up, own)) = self.catch_up.as_ref().zip(self.lineage(engine)) else { return false };
-        now.since(catch_up.began) >= FAILOVER_PATIENCE && catch_up.best_caller(&own, now).is_some()
+        let catch_up = self.catch_up.as_ref().filter(|it| now.since(it.began) >= FAILOVER_PATIENCE)?;
+        let name = catch_up.best_caller(&self.lineage(engine)?, now)?;
+        Some(catch_up.callers[name].offer.as_ref()?.first().id)
     }
 }

@@ -35,7 +35,7 @@ const PRIMARY_PATIENCE: Nanos = Nanos::from_secs(10);
 pub(in crate::replication) struct Conflicts {
     /// The conflicts with servers that this one has exchanged reports with, and when each was last confirmed.
     by_server: BTreeMap<Address, (Conflict, Mono)>,
-    /// Since when sentinels other than Squall's name this server as their primary.
+    /// Since when sentinels name this server as their primary.
     named_since: Option<Mono>,
     /// When this replica's primary has last answered with all of this replica's writes.
     primary_had_all_at: Option<Mono>,
@@ -187,10 +187,8 @@ impl Replication {
     }
 
     fn review_sentinels(&mut self, engine: &Engine) {
-        // Squall's sentinels find the primary by themselves.
-        let is_named = engine.node_status.is_named_by_sentinel
-            && engine.subscriptions.is_watched_by_sentinel()
-            && !is_named_by_squall(engine);
+        let is_named =
+            engine.node_status.is_named_by_sentinel && engine.subscriptions.is_watched_by_sentinel();
         let since = self.conflicts.named_since.unwrap_or(engine.data.now.mono);
         self.conflicts.named_since = is_named.then_some(since);
     }
@@ -232,6 +230,10 @@ impl Replication {
         let link = self.upstream.link().filter(|_| named_for >= SENTINELS_PATIENCE)?;
         let with = Some(link.primary());
         if link.is_streaming() {
+            // Squall's sentinels leave a server of another make alone, since this one may merely copy its data.
+            if link.primary_chain.is_empty() && is_named_by_squall(engine) {
+                return None;
+            }
             let command = format!("FAILOVER TO {}", link.own_address.as_ref()?.words());
             return Some(Conflict {
                 kind: Kind::SentinelsNameAReplica,
@@ -391,7 +393,7 @@ impl Conflict {
         };
         let target = self.send_to.as_ref().map_or("this server".to_owned(), Address::to_string);
         let warning = match self.kind {
-            Kind::SentinelsNameAReplica => "",
+            Kind::SentinelsNameAReplica => ", unless this server is only meant to copy its data",
             _ => ", which can discard acknowledged writes",
         };
         format!("{cause}. To end this, send '{}' to {target}{warning}", self.command)
