@@ -64,6 +64,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "managed-machines-fail-in-turn",
     "managed-nodes-are-away",
     "managed-node-returns-too-late",
+    "managed-forgotten-primary-returns-first",
     "managed-group-loses-its-majority",
     "managed-seed-was-forgotten",
     "managed-only-copy-is-away",

@@ -5,6 +5,7 @@ use crate::told::plays;
 
 stories! {
     managed_cluster_grows_and_shrinks: "managed-cluster-grows-and-shrinks",
+    managed_forgotten_primary_returns_first: "managed-forgotten-primary-returns-first",
     replicaof_cycle_by_replica_ping: "replicaof-cycle-by-replica-ping",
     stale_pong_undoes_failover: "stale-pong-undoes-failover",
     stale_inbound_ping_makes_empty_primary: "stale-inbound-ping-makes-empty-primary",

@@ -2,7 +2,7 @@
 //! that have changed since the last one. A node that has missed a change asks for all rows.
 //!
 //! A row may be old, so it counts for less than a node's own word: a claim needs its epoch, as in an UPDATE;
-//! an owner of slots never becomes a replica by a row; and a node takes none about the roles in its own
+//! an owner of slots never becomes a replica by a row; and a member takes none about the roles in its own
 //! shard. Where a row cannot be taken, the node pings the one that it is about.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -262,8 +262,12 @@ pub(super) fn take_rows(cluster: &mut Cluster, sender: NodeId, rows: &[Row]) {
             node.is_managed = true;
             node.is_squall = true;
         }
-        // This node hears its own shard first-hand. An older row could undo a failover there.
-        if !own_shard.contains(&row.id) {
+        // A member hears its own shard first-hand, and an older row could undo a failover there. But a forgotten node
+        // gets no UPDATE, so only a row can tell it of a successor that is down. Otherwise:
+        // 1. A1 replaces A, and the cluster forgets A. Then all nodes of the shard stop.
+        // 2. A returns first. The other primaries answer its pings, so it accepts writes.
+        // 3. A1 returns, and A gives those writes up.
+        if !own_shard.contains(&row.id) || cluster.is_forgotten() {
             let bytes = &row.description.announced;
             let announced =
                 decoded.entry(bytes).or_insert_with(|| cluster.members.share(decode_announced(bytes)));
