@@ -199,7 +199,10 @@ fn network_faults_of(client: &str, record: &RunRecord) -> Periods {
             || leaves_dead_connections
             || left.iter().chain(&right).any(|name| [client, "*"].contains(name))
     };
-    Periods::union(effects_of_faults(record, hits_client))
+    // A cluster's client finds its silent connections one by one, so its last operation may do that after the recovery.
+    let silences_client = |fault: &Fault| matches!(fault, Fault::Blackhole { .. }) && hits_client(fault);
+    let silences = effects_of_faults(record, silences_client).map(|period| period.start..Mono(u64::MAX));
+    Periods::union(effects_of_faults(record, hits_client).chain(silences))
 }
 
 /// The times in which a server that made progress may have answered later than a client's timeout.
