@@ -35,6 +35,7 @@ struct Member {
     offset: u64,
     hits: u64,
     commands: u64,
+    clients: usize,
 }
 
 /// A node of a cluster at the end of a turn.
@@ -112,7 +113,8 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
     ensure(gate.is_before(group.committed() + 1), "no reply is released before its commit")?;
     let offset = subsystems.replication.shown_offset();
     let hits = engine.data.stats.keyspace_hits;
-    let after = Member { leads: group.is_primary(), offset, hits, commands: engine.stats.commands_processed };
+    let commands = engine.stats.commands_processed;
+    let after = Member { leads: group.is_primary(), offset, hits, commands, clients: engine.clients.len() };
     let Some(before) = observed.member.replace(after) else { return Ok(()) };
     if before.leads && !after.leads {
         let mut open = engine
@@ -128,8 +130,10 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         && after.commands > before.commands
         && offset == before.offset
         && !engine.scripts.is_suspended();
+    // A member that cannot learn of the commit closes the reader's connection, and the reply goes with it.
+    let is_withheld = after.clients < before.clients || awaited().any(|awaited| awaited >= offset);
     ensure(
-        !has_read || offset <= group.committed() || awaited().any(|awaited| awaited >= offset),
+        !has_read || offset <= group.committed() || is_withheld,
         "a read waits for the commit of what it shows",
     )
 }
