@@ -249,6 +249,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "source-fails-half-migrated",
     "source-fails-before-trimming",
     "target-fails-within-a-large-key",
+    "migration-to-a-slow-disk",
     "cluster-client-falls-silent",
     "old-snapshot-against-newer-nodes-conf",
     "two-clusters-merge-by-address-reuse",

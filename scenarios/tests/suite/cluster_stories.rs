@@ -23,6 +23,7 @@ stories! {
     source_fails_half_migrated: "source-fails-half-migrated",
     source_fails_before_trimming: "source-fails-before-trimming",
     target_fails_within_a_large_key: "target-fails-within-a-large-key",
+    migration_to_a_slow_disk: "migration-to-a-slow-disk",
     cluster_client_falls_silent: "cluster-client-falls-silent",
     old_snapshot_against_newer_nodes_conf: "old-snapshot-against-newer-nodes-conf",
     two_clusters_merge_by_address_reuse: "two-clusters-merge-by-address-reuse",

@@ -29,6 +29,8 @@ pub(crate) struct Export {
     last_progress: Mono,
     /// When this node last dialed the target, or sent it a message that needs an answer.
     asked: Mono,
+    /// When a pause first ran out before the slots could be granted.
+    late_since: Option<Mono>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -137,8 +139,17 @@ impl Cluster {
         let status = JobStatus::new(name, Operation::Export, slots.clone(), self.my_id(), target, now);
         let state = if link.is_some() { State::Establishing } else { State::Waiting { until: now.mono } };
         let shard = self.members.get(target).and_then(|node| node.shard).filter(|_| self.is_managed());
-        let export =
-            Export { slots, target, shard, link, status, state, last_progress: now.mono, asked: now.mono };
+        let export = Export {
+            slots,
+            target,
+            shard,
+            link,
+            status,
+            state,
+            last_progress: now.mono,
+            asked: now.mono,
+            late_since: None,
+        };
         self.probes.insert(ClusterProbe::SlotMigrationStarted);
         self.notice(format!("Slot migration {name}: {} to {target}", export.slots));
         self.migrations.exports.insert(name, export);
@@ -173,6 +184,7 @@ impl Cluster {
             state,
             last_progress: now.mono,
             asked: now.mono,
+            late_since: None,
         };
         self.migrations.exports.insert(name, export);
         self.durability.save_now();
@@ -416,6 +428,18 @@ impl Cluster {
         }
     }
 
+    /// Ends an attempt whose pause has run out. The migration fails if that keeps happening. Each attempt copies the keys
+    /// again, which counts as progress, so with a slow disk the slots would otherwise be paused most of the time for ever.
+    fn pause_expired(&mut self, name: JobId) {
+        let reason = "the target did not become ready in time";
+        let now = self.now.mono;
+        let late_since = *self.migrations.export_mut(name).late_since.get_or_insert(now);
+        self.attempt_failed(name, reason);
+        if now.since(late_since) > self.options.progress_timeout() {
+            self.end_export(name, JobState::Failed, reason);
+        }
+    }
+
     pub(super) fn end_attempt(&mut self, name: JobId, reason: &str) {
         let now = self.now;
         self.reclaim_slots(name);
@@ -524,7 +548,7 @@ impl Cluster {
             State::Paused { since } | State::Releasing { since, .. }
                 if now.mono.since(since) >= self.handover_timeout() =>
             {
-                self.attempt_failed(name, "the target did not become ready in time");
+                self.pause_expired(name);
             }
             State::Asking { next, .. }
                 if next <= now.mono && self.migrations.exports[&name].link.is_none() =>
