@@ -23,6 +23,9 @@ const TOLERANCE: Nanos = Nanos::from_millis(200);
 /// The size of a smaller dataset gives the cluster no reason to move further slots.
 const SMALL_DATASET_BYTES: u64 = 100_000;
 
+/// The bytes of each shard's dataset.
+type Sizes = BTreeMap<ShardId, u64>;
+
 /// A number of slots that have gone from one shard to another.
 struct Move {
     at: Mono,
@@ -73,8 +76,10 @@ struct Replay {
     least_slots: u64,
     /// The part of `moved_slots` that a shard gave away and then got back, because a drain was cancelled.
     cancelled_slots: u64,
-    /// The part of `moved_slots` that went from a large dataset to a smaller one.
+    /// The part of `moved_slots` that went from a large dataset to a smaller one, and on again when that shard left.
     balancing_slots: u64,
+    /// For each shard that serves: the slots that it has taken from larger datasets.
+    taken_for_balance: BTreeMap<ShardId, u64>,
     /// The slots that moved before the cluster first settled. They are no part of `moved_slots`.
     founding_slots: u64,
     /// When the operator has cancelled drains.
@@ -149,20 +154,28 @@ fn has_failed(record: &RunRecord, node: NodeId, times: RangeInclusive<Mono>) -> 
     views.any(|view| view.members.get(&id).is_some_and(|member| member.is_failed))
 }
 
-/// The size of each shard's dataset at this time, by the latest samples of its nodes.
-fn dataset_sizes<'a>(
-    record: &RunRecord,
-    parts: impl Iterator<Item = &'a Part>,
-    at: Mono,
-) -> BTreeMap<ShardId, u64> {
-    let mut sizes = BTreeMap::new();
+/// The size of each shard's dataset, by the last samples of its nodes before this time, and by the first ones after it.
+/// Samples lie seconds apart. So the earlier one may lack a large key that the manager has seen, or show the data of a
+/// node's former shard.
+fn dataset_sizes<'a>(record: &RunRecord, parts: impl Iterator<Item = &'a Part>, at: Mono) -> [Sizes; 2] {
+    let mut both = [Sizes::new(), Sizes::new()];
     for part in parts {
-        let sample = record.memory.iter().rfind(|sample| sample.node == part.node && sample.at <= at);
-        // A replica may still be waiting for its copy, so the largest dataset counts.
-        let size = sizes.entry(part.shard).or_default();
-        *size = sample.map_or(0, |sample| sample.dataset).max(*size);
+        let samples = || record.memory.iter().filter(|sample| sample.node == part.node);
+        let earlier = samples().rfind(|sample| sample.at <= at);
+        let later = samples().find(|sample| sample.at > at).or(earlier);
+        for (sizes, sample) in both.iter_mut().zip([earlier, later]) {
+            // A replica may still be waiting for its copy, so the largest dataset counts.
+            let size = sizes.entry(part.shard).or_default();
+            *size = sample.map_or(0, |sample| sample.dataset).max(*size);
+        }
     }
-    sizes
+    both
+}
+
+/// Whether a move between these shards goes from a large dataset to a smaller one.
+fn is_balancing(sizes: &Sizes, from: ShardId, to: ShardId) -> bool {
+    let size_of = |shard| sizes.get(&shard).copied().unwrap_or(0);
+    size_of(from) >= SMALL_DATASET_BYTES && size_of(from) > size_of(to)
 }
 
 impl Replay {
@@ -242,6 +255,7 @@ impl Replay {
                 replay.least_slots = 0;
                 replay.cancelled_slots = 0;
                 replay.balancing_slots = 0;
+                replay.taken_for_balance.clear();
                 replay.recent_moves.clear();
                 replay.settled_owners.clone_from(&replay.owners);
             }
@@ -292,7 +306,7 @@ impl Replay {
         self.recent_moves.push(latest);
     }
 
-    fn take_slots(&mut self, taker: &Part, slots: &SlotSet, sizes: &BTreeMap<ShardId, u64>) {
+    fn take_slots(&mut self, taker: &Part, slots: &SlotSet, sizes: &[Sizes; 2]) {
         let Part { at, shard, ref node, .. } = *taker;
         let mut formers: BTreeMap<ShardId, u64> = BTreeMap::new();
         for slot in slots.iter() {
@@ -310,10 +324,10 @@ impl Replay {
             self.served_until.remove(&shard);
         }
         let lost_disks = self.lost_during_import.remove(node).unwrap_or(0);
-        let size_of = |shard| sizes.get(&shard).copied().unwrap_or(0);
         for (former, slots) in formers {
-            if size_of(former) >= SMALL_DATASET_BYTES && size_of(former) > size_of(shard) {
+            if sizes.iter().any(|sizes| is_balancing(sizes, former, shard)) {
                 self.balancing_slots += slots;
+                *self.taken_for_balance.entry(shard).or_default() += slots;
             }
             self.note_move(Move { at, from: former, to: shard, slots });
             self.changes.push(Change {
@@ -336,6 +350,7 @@ impl Replay {
             for gone in self.serving.difference(&serving) {
                 let had = self.settled_owners.iter().filter(|owner| **owner == Some(*gone)).count() as u64;
                 self.least_slots += had.saturating_sub(u64::from(SLOT_COUNT) / shards);
+                self.balancing_slots += self.taken_for_balance.remove(gone).unwrap_or(0);
             }
         }
         // `least_slots` has the moves of a shard that comes or goes.

@@ -151,9 +151,16 @@ pub(super) fn pairs() -> Vec<Pair> {
     };
     let left = || leaving(|_| {});
     let waste = |steps: Steps| steps.move_slots("a", "c", 3_000..8_000);
+    // The datasets are still empty at the first sample after shard 3 has come.
+    let grown = || Steps::founded().grow().holding("a", 0).holding("c", 0).after(1_000);
     let there_and_back = |between: fn(Steps) -> Steps| {
         let there = Steps::founded().grow().move_slots("a", "c", 4_000..6_000).after(1_000);
         between(there).after(1_000).move_slots("c", "a", 4_000..6_000).run()
+    };
+    // Shard 2 takes nearly all slots of shard 1, and has to give those back too when it leaves.
+    let filled_and_dissolved = |bytes: u64| {
+        let filled = Steps::founded().holding("a", bytes).move_slots("a", "c", 1..8_192).after(1_000);
+        filled.move_slots("c", "a", 1..16_384).run()
     };
     vec![
         Pair {
@@ -189,10 +196,23 @@ pub(super) fn pairs() -> Vec<Pair> {
         },
         Pair {
             excuse: Excuse::UnevenData,
-            granted: waste(Steps::founded().grow().holding("a", 900_000).holding("c", 200_000)).run(),
+            granted: waste(grown().holding("a", 900_000).holding("c", 200_000)).run(),
             // The same move makes the cluster less even.
-            violation: waste(Steps::founded().grow().holding("a", 200_000).holding("c", 900_000)).run(),
+            violation: waste(grown().holding("a", 200_000).holding("c", 900_000)).run(),
             failure: TOO_MANY_MOVES,
+        },
+        Pair {
+            excuse: Excuse::UnevenData,
+            // The large key is written after the last sample before the move.
+            granted: waste(grown()).after(1_000).holding("a", 900_000).run(),
+            violation: waste(grown()).after(1_000).holding("a", 0).run(),
+            failure: TOO_MANY_MOVES,
+        },
+        Pair {
+            excuse: Excuse::UnevenData,
+            granted: filled_and_dissolved(900_000),
+            violation: filled_and_dissolved(0),
+            failure: "slots have moved where 8192 would have done",
         },
         Pair {
             excuse: Excuse::CancelledDrain,
