@@ -5,6 +5,7 @@ use crate::told::plays;
 
 stories! {
     managed_cluster_grows_and_shrinks: "managed-cluster-grows-and-shrinks",
+    managed_forgotten_primary_returns_first: "managed-forgotten-primary-returns-first",
     replicaof_cycle_by_replica_ping: "replicaof-cycle-by-replica-ping",
     stale_pong_undoes_failover: "stale-pong-undoes-failover",
     stale_inbound_ping_makes_empty_primary: "stale-inbound-ping-makes-empty-primary",
@@ -22,6 +23,8 @@ stories! {
     source_fails_half_migrated: "source-fails-half-migrated",
     source_fails_before_trimming: "source-fails-before-trimming",
     target_fails_within_a_large_key: "target-fails-within-a-large-key",
+    migration_to_a_slow_disk: "migration-to-a-slow-disk",
+    cluster_client_falls_silent: "cluster-client-falls-silent",
     old_snapshot_against_newer_nodes_conf: "old-snapshot-against-newer-nodes-conf",
     two_clusters_merge_by_address_reuse: "two-clusters-merge-by-address-reuse",
     corrupt_node_id_spreads: "corrupt-node-id-spreads",
