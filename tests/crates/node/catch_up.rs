@@ -119,6 +119,19 @@ fn a_primary_takes_no_write_before_its_files_have_the_fetched_dataset() {
 }
 
 #[test]
+fn a_promotion_ends_the_wait_and_keeps_what_was_offered() {
+    let mut mesh = configured_pair(2, LOG);
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.info(A, "catching_up"), "1");
+    assert_eq!(mesh.text(A, &["REPLICAOF", "NO", "ONE"]), "OK");
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(A, &["GET", "first"]), "1");
+    assert_eq!(mesh.text(A, &["SET", "later", "1"]), "OK");
+}
+
+#[test]
 fn a_demoted_server_gives_nothing_back() {
     let mut mesh = configured_pair(2, LOG);
     mesh.call(B, &["REPLICAOF", "NO", "ONE"]);

@@ -276,6 +276,9 @@ impl Replication {
         is_by_sentinel: bool,
     ) {
         engine.set_replicaof(None);
+        if !is_by_sentinel && self.hurry_catch_up(engine) {
+            return;
+        }
         // A failover is a decision even if it chooses a server that already leads. Otherwise:
         // 1. R restarts as a second primary. Then P fails, and the sentinels choose R.
         // 2. P returns, finds no later decision than its own, and cannot tell that its writes are given up.

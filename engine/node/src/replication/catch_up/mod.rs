@@ -53,6 +53,8 @@ pub(super) struct CatchUp {
     awaited: BTreeSet<String>,
     callers: BTreeMap<String, Caller>,
     fetch: Option<Fetch>,
+    /// Whether an operator has ended the wait for further offers.
+    is_hurried: bool,
 }
 
 struct Caller {
@@ -82,7 +84,7 @@ impl Caller {
 
 impl CatchUp {
     fn new(awaited: BTreeSet<String>, now: Mono) -> CatchUp {
-        CatchUp { began: now, awaited, callers: BTreeMap::new(), fetch: None }
+        CatchUp { began: now, awaited, callers: BTreeMap::new(), fetch: None, is_hurried: false }
     }
 
     /// Whether all offers are in. A peer that loads its files is awaited beyond the limit.
@@ -91,7 +93,7 @@ impl CatchUp {
         let have_all_called = self.awaited.iter().all(|name| self.callers.contains_key(name))
             && !callers.clone().any(|caller| caller.is_bringer);
         let is_any_loading = callers.any(|caller| caller.is_loading && caller.is_present(now));
-        !is_any_loading && (have_all_called || now.since(self.began) >= limit)
+        self.is_hurried || !is_any_loading && (have_all_called || now.since(self.began) >= limit)
     }
 
     /// The name of the caller that is furthest ahead of `own`.
@@ -187,6 +189,16 @@ impl Replication {
         if let Some((catch_up, name)) = self.catch_up.as_mut().zip(name) {
             catch_up.awaited.remove(name);
         }
+    }
+
+    /// Takes `REPLICAOF NO ONE` as the end of the wait, and returns true, if there is something to fetch first. A script
+    /// may send that command to the primary as a matter of routine, and does not mean to give up the replicas' writes.
+    pub(super) fn hurry_catch_up(&mut self, engine: &Engine) -> bool {
+        let own = self.lineage(engine);
+        let Some(catch_up) = &mut self.catch_up else { return false };
+        let has_offer = own.is_some_and(|own| catch_up.best_caller(&own, engine.data.now.mono).is_some());
+        catch_up.is_hurried = has_offer || catch_up.fetch.is_some();
+        catch_up.is_hurried
     }
 
     /// Whether this primary has probably lost its files, and the caller has the dataset that they held.
