@@ -116,7 +116,7 @@ fn failures_in_outages<'a>(
         if !is_long {
             continue;
         }
-        let unreachable = network_faults_of(client, record);
+        let unreachable = network_faults_of(client, scenario, record);
         let may_wait = workload.wait.is_some() || may_block(&workload.preceded_by);
         let read_only_times = times_without_primary(scenario, &attempts);
         for attempt in attempts {
@@ -189,7 +189,7 @@ fn healthy_times(scenario: &Scenario, record: &RunRecord, answerable: Answerable
 }
 
 /// The times in which a client may have failed to reach a server that was well.
-fn network_faults_of(client: &str, record: &RunRecord) -> Periods {
+fn network_faults_of(client: &str, scenario: &Scenario, record: &RunRecord) -> Periods {
     let hits_client = |fault: &Fault| {
         let (left, right) = fault.sides();
         let cuts_off_everybody = matches!(fault, Fault::Isolate { .. } | Fault::ChangeAddress { .. });
@@ -200,7 +200,9 @@ fn network_faults_of(client: &str, record: &RunRecord) -> Periods {
             || left.iter().chain(&right).any(|name| [client, "*"].contains(name))
     };
     // A cluster's client finds its silent connections one by one, so its last operation may do that after the recovery.
-    let silences_client = |fault: &Fault| matches!(fault, Fault::Blackhole { .. }) && hits_client(fault);
+    let silences_client = |fault: &Fault| {
+        scenario.cluster.is_some() && matches!(fault, Fault::Blackhole { .. }) && hits_client(fault)
+    };
     let silences = effects_of_faults(record, silences_client).map(|period| period.start..Mono(u64::MAX));
     Periods::union(effects_of_faults(record, hits_client).chain(silences))
 }
