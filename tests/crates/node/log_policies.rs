@@ -59,6 +59,22 @@ fn without_syncs_nothing_is_held_up() {
     assert_eq!(world.info(client, "aof_pending_bio_fsync"), "0");
 }
 
+/// A start loads the log, so a snapshot must not be ahead of what a loss of power leaves of it.
+#[test]
+fn a_snapshot_takes_its_name_when_the_log_has_its_writes() {
+    for policy in ["no", "everysec"] {
+        let (mut world, client) = logged(&["--appendfsync", policy]);
+        world.held = vec![DiskQueue::LogSync];
+        world.call(client, &["SET", "k", "1"]);
+        assert_eq!(world.try_call(client, &["SAVE"]), None);
+        assert!(!world.disk.files.contains_key("dump.rdb"));
+        world.held.clear();
+        world.settle();
+        assert_eq!(world.reply(client), Some(ok()));
+        assert!(world.disk.files.contains_key("dump.rdb"));
+    }
+}
+
 /// While a snapshot is written, `no-appendfsync-on-rewrite` postpones the syncs of the log, and replies wait only for
 /// the write.
 #[test]

@@ -264,6 +264,10 @@ impl Persistence {
         };
         let mut save = Save::begin(engine, effects, &aux, purpose, target)?;
         save.number = Some(place.number);
+        if !self.log.has_secured(self.log.position()) {
+            self.log.sync_soon();
+            save.awaits_log = Some(self.log.position());
+        }
         if self.log.has_files() {
             let last = LastSave {
                 series: place.series,
@@ -396,13 +400,21 @@ impl Persistence {
 
     #[inline]
     pub fn next_slice(&self, engine: &Engine) -> Option<Mono> {
-        self.saving.as_ref()?.next_slice(&engine.config)
+        let save = self.saving.as_ref()?;
+        if self.has_log_caught_up(save) { Some(Mono(0)) } else { save.next_slice(&engine.config) }
     }
 
     pub fn write_slice(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if let Some(save) = &mut self.saving {
-            save.write_slice(engine, effects);
+        let has_log_caught_up = self.saving.as_ref().is_some_and(|save| self.has_log_caught_up(save));
+        match &mut self.saving {
+            Some(save) if has_log_caught_up => save.end_wait_for_log(effects),
+            Some(save) => save.write_slice(engine, effects),
+            None => {}
         }
+    }
+
+    fn has_log_caught_up(&self, save: &Save) -> bool {
+        save.awaits_log.is_some_and(|position| self.log.has_secured(position))
     }
 
     /// The next time at which a log has to be synced or retried, or a delayed load ends.

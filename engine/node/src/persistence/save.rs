@@ -14,7 +14,7 @@ use squall_commands::{Engine, ReplyTicket};
 use squall_store::SnapshotState;
 use squall_store::rdb::Aux;
 
-use super::aof::CommandEncoder;
+use super::aof::{CommandEncoder, LogPosition};
 use super::own_files::{OwnFiles, not_loaded_name};
 use super::test_delays;
 use crate::atomic_file::directory_of;
@@ -63,6 +63,9 @@ pub(crate) struct Save {
     pub number: Option<u64>,
     /// The path and the content of a note that is written once the snapshot is durable.
     pub note: Option<(String, Bytes)>,
+    /// How far the append-only file has to be durable before this snapshot takes its name. A start loads that file, so
+    /// after a loss of power the snapshot would otherwise have the only copy of some writes, until the next save.
+    pub awaits_log: Option<LogPosition>,
     /// The number of keys at the start of the save, for `rdb-key-save-delay`.
     keys: u64,
     file: FileId,
@@ -126,6 +129,7 @@ impl Save {
             purpose,
             number: None,
             note: None,
+            awaits_log: None,
             started: engine.data.now.mono,
             keys: engine.data.keyspace.len() as u64,
             file,
@@ -177,6 +181,12 @@ impl Save {
             self.stage = Stage::Draining;
             self.step(effects);
         }
+    }
+
+    /// Goes on, because the append-only file has the writes of this snapshot.
+    pub fn end_wait_for_log(&mut self, effects: &mut Effects) {
+        self.awaits_log = None;
+        self.step(effects);
     }
 
     /// Handles a finished disk operation. Returns the result of the save once it has ended.
@@ -257,6 +267,7 @@ impl Save {
         let (stage, op) = match &self.stage {
             Stage::Writing => return None,
             Stage::Draining => (Stage::Syncing, DiskOp::Sync { file: self.file }),
+            Stage::Syncing if self.awaits_log.is_some() => return None,
             Stage::Syncing if self.number.is_some() => {
                 (Stage::IdentifyingNew, DiskOp::Identify { path: self.temporary.clone() })
             }

@@ -458,6 +458,11 @@ impl AppendLog {
         self.writer.as_ref().is_none_or(|writer| writer.is_durable() || writer.error().is_some())
     }
 
+    /// Whether there is no need to wait for a sync up to `position`: it has happened or failed, or no start would load this log.
+    pub fn has_secured(&self, position: LogPosition) -> bool {
+        self.is_durable() || self.durable().is_none_or(|durable| durable >= position)
+    }
+
     fn release(&mut self, released: LogPosition, effects: &mut Effects) {
         // A process that is about to exit because of a failed sync must not acknowledge any more writes.
         if !self.unsynced_note.is_exit_pending() {
