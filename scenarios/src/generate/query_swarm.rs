@@ -50,7 +50,7 @@ pub fn draw(seed: u64) -> Scenario {
     let links = links(family);
     let operator = orders(course, spec, moved);
     let has_restart = operator.iter().any(|step| matches!(step.order, Order::RollingRestart { .. }));
-    let are_orders_slow = links.loss >= 0.01 || has_restart && operator.len() > 1;
+    let are_orders_slow = links.loss > 0.0 || has_restart && operator.len() > 1;
     let draft = ClusterDraft {
         spec,
         server,
