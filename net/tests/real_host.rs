@@ -217,6 +217,14 @@ fn clocks_move_and_sleep_reaches_its_deadline() {
 }
 
 #[test]
+fn a_deadline_that_has_just_passed_needs_no_timer() {
+    in_host(async |host, _| {
+        let sleep = std::pin::pin!(host.sleep_until(host.now().mono));
+        assert!(sleep.poll(&mut std::task::Context::from_waker(std::task::Waker::noop())).is_ready());
+    });
+}
+
+#[test]
 fn appended_data_can_be_read_back() {
     in_host(async |host, directory| {
         let disk = host.disk();

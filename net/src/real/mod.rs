@@ -123,6 +123,8 @@ impl Host for RealHost {
         let instant = self.shared.start.checked_add(Duration::from_nanos(deadline.0));
         async move {
             match instant {
+                // Tokio rounds a deadline up to its next millisecond, which would allow one slice of due work in each.
+                Some(instant) if instant <= Instant::now() => tokio::task::coop::consume_budget().await,
                 Some(instant) => tokio::time::sleep_until(instant.into()).await,
                 None => std::future::pending().await,
             }
