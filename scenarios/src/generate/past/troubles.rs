@@ -229,6 +229,10 @@ fn restore_primary(story: &mut Story<'_>) {
     }
     story.wait(SYNC_MS);
     let primary = story.primary;
+    // An edit takes effect at the next start. One from before the last handover would promote a replica after the restore.
+    if story.orders.iter().any(|order| matches!(order, Order::EditReplicaof { .. })) {
+        story.replicas().iter().for_each(|node| story.configure_role(node));
+    }
     story.replicas().iter().for_each(|node| story.stop(node));
     story.stop(primary);
     story.orders.push(Order::Restore { node: primary.to_owned() });
