@@ -132,7 +132,7 @@ pub(crate) fn violations(record: &RunRecord, excuses: &mut Excuses) -> Vec<Strin
     let Replay { moved_slots, least_slots, cancelled_slots, balancing_slots, founding_slots, .. } = replay;
     excuses.grant(Excuse::UnjudgedMove, founding_slots as usize);
     // The limit applies only if a shard has come or gone. Otherwise no number of necessary moves is known.
-    let slots_max = least_slots * 3 / 2;
+    let slots_max = (least_slots * 3).div_ceil(2);
     if least_slots == 0 {
         excuses.grant(Excuse::UnjudgedMove, moved_slots as usize);
     } else if moved_slots > slots_max {
