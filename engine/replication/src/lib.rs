@@ -74,6 +74,6 @@ pub use primary::{
     SyncRequest, ToSecure, WantedDataset,
 };
 pub use replica::{
-    EXPECT_NODE, LINEAGE, LINEAGE_OPTION, LinkState, Replica, ReplicaEvent, ReplicaOptions, WRONG_NODE,
-    check_plaintext,
+    EXPECT_NODE, LINEAGE, LINEAGE_OPTION, LinkState, Replica, ReplicaEvent, ReplicaOptions,
+    STARTED_WITH_LESS, WRONG_NODE, check_plaintext,
 };

@@ -11,17 +11,20 @@ use crate::messages::header;
 const PRIMARY: usize = 0;
 const REPLICA: usize = 3;
 
-/// A ping of the replica, with its replication offset.
-fn ping(world: &World, repl_offset: u64) -> BytesMut {
+fn header_of_replica(world: &World, replica: usize) -> Header {
     let primary = world.cluster(PRIMARY).myself();
-    let header = Header {
+    Header {
         primary: Some(primary.id),
         config_epoch: primary.config_epoch,
-        repl_offset,
         slots: primary.slots.clone(),
         flags: NodeFlags(NodeFlags::REPLICA),
-        ..header(world, REPLICA)
-    };
+        ..header(world, replica)
+    }
+}
+
+/// A ping of the replica, with its replication offset.
+fn ping(world: &World, repl_offset: u64) -> BytesMut {
+    let header = Header { repl_offset, ..header_of_replica(world, REPLICA) };
     let body = Body::Gossip { kind: GossipKind::Ping, entries: Vec::new(), extensions: Vec::new() };
     BytesMut::from(&encode(&header, &body)[..])
 }
@@ -64,6 +67,28 @@ fn restart_in(world: &mut World, started_from: Option<u64>, mut message: BytesMu
 fn a_primary_that_restarts_with_fewer_writes_is_replaced_before_it_serves() {
     assert_eq!(restart(Some(1_000)), (true, false));
     assert_eq!(restart(Some(0)), (true, false), "it has lost everything");
+}
+
+#[test]
+fn a_restarted_primary_hands_over_to_no_replica_that_is_behind_another() {
+    for (offset, may_take_over) in [(1_000, false), (1_000_000, true)] {
+        let mut world = World::with_formed_cluster(25, 3, 2);
+        world.run_ms(3_000);
+        let primary = world.cluster(PRIMARY).myself().id;
+        let is_sibling = |at: &usize| *at != REPLICA && world.cluster(*at).myself().primary == Some(primary);
+        let sibling = (0..world.machines.len()).find(is_sibling).expect("there are two replicas");
+        let header = Header { repl_offset: offset, ..header_of_replica(&world, sibling) };
+        let mut request = BytesMut::from(&encode(&header, &Body::ManualFailoverStart)[..]);
+        let message = ping(&world, 1_000_000);
+        restart_in(&mut world, Some(1_000), message);
+        let mut now = world.time();
+        now.mono = now.mono + Nanos::from_secs(2);
+        let cluster = world.machines[PRIMARY].cluster.as_mut().expect("it runs");
+        let link = cluster.link_accepted("10.0.0.1".to_owned(), "10.0.0.1".to_owned(), now);
+        cluster.data(link, &mut request, now);
+        let mut events = std::iter::from_fn(|| cluster.poll_event());
+        assert_eq!(events.any(|event| matches!(event, Event::PauseWrites)), may_take_over, "{offset}");
+    }
 }
 
 #[test]

@@ -78,7 +78,7 @@ impl Cluster {
         // One replica at a time: the end of the second one's attempt would resume the writes while the first
         // one could still win.
         let is_busy = self.failover_pause.as_ref().is_some_and(|pause| pause.replica != sender);
-        if !is_mine || !self.members.me().is_primary() || is_busy {
+        if !is_mine || !self.members.me().is_primary() || is_busy || self.would_pass_over_writes(sender) {
             return;
         }
         self.notice(format!("Manual failover requested by replica {sender}."));

@@ -57,6 +57,18 @@ impl Cluster {
         ahead.max_by_key(|node| node.repl_offset).map(|node| node.id)
     }
 
+    /// Whether a handover to this replica could lose writes that this restarted primary lacks. Otherwise:
+    ///
+    /// 1. A restarts with less than A1 has. A new replica A2 gets its dataset, and is told to take over.
+    /// 2. A2 has all writes of A, and so wins before A1 does.
+    pub(crate) fn would_pass_over_writes(&self, successor: NodeId) -> bool {
+        let offset_of = |id| self.members.get(id).map(|node| node.repl_offset);
+        match self.replica_ahead() {
+            Some(ahead) => offset_of(successor) < offset_of(ahead),
+            None => self.awaits_replica_offset(),
+        }
+    }
+
     /// Whether a replica that could take over has not told its offset since the start, and may still do so.
     /// Until it has spoken, it is not known whether it is Squall.
     pub(crate) fn awaits_replica_offset(&self) -> bool {

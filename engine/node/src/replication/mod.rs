@@ -130,8 +130,8 @@ pub(crate) struct Replication {
     /// The position of the data of which the latest copy has been begun.
     copied: Option<Position>,
     is_copying: bool,
-    /// Whether the data may have writes that this server has taken as a primary, and that no other server has.
-    has_led_last: bool,
+    /// Whether the data may have writes that no other server has, because this server has led or its primary has lost them.
+    may_have_last_copy: bool,
     mandate: Option<Mandate>,
     /// After a sentinel's FAILOVER: until when writers wait for the sentinel to disconnect them.
     holds_writers_until: Option<Mono>,
@@ -202,7 +202,7 @@ impl Replication {
             gift: None,
             copied: None,
             is_copying: false,
-            has_led_last: false,
+            may_have_last_copy: false,
             mandate: None,
             holds_writers_until: None,
             foreign: ForeignReplicas::default(),

@@ -10,7 +10,8 @@ use squall_commands::node_status::ReplicationBuffers;
 use squall_commands::session::Peer;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Hold, Session};
 use squall_replication::{
-    Backlog, LINEAGE_OPTION, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, SyncRequest,
+    Backlog, LINEAGE_OPTION, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, STARTED_WITH_LESS,
+    SyncRequest,
 };
 use squall_resp::{Args, Reply};
 
@@ -57,9 +58,7 @@ impl Replication {
         // 2. R reconnects before it is promoted, and P sends it the older dataset.
         // 3. No server has those writes any more.
         if self.keeps_replicas_ahead && self.is_ahead(&request) {
-            return Err(CommandError::line(
-                "NOMASTERLINK This primary has started with less than you have: wait until it is known who leads",
-            ));
+            return Err(CommandError::line(format!("{STARTED_WITH_LESS}: wait until it is known who leads")));
         }
         let request = self.receive_replica(engine, effects, session, request);
         let own = self.generation().new_id(engine);

@@ -357,7 +357,7 @@ impl Replication {
             self.decisions.keep_loaded_data();
             self.tracker.note_leading();
             self.decisions.note_leading(self.primary.history().id);
-            self.has_led_last = true;
+            self.may_have_last_copy = true;
             self.copied = None;
         }
         self.decisions.decide(&engine.config.replicaof, engine.data.now);

@@ -251,6 +251,7 @@ impl Replication {
             }
         }
         engine.node_status.primary_link_down = self.upstream.is_broken() || self.catch_up.is_some();
+        self.may_have_last_copy |= self.upstream.link_mut().is_some_and(|link| link.replica.take_is_ahead());
         self.has_streamed |= self.upstream.link().is_some_and(PrimaryLink::is_streaming);
         engine.node_status.is_refusing = self.refuses_dataset() && is_plain(engine);
         if engine.node_status.is_refusing {
@@ -265,7 +266,7 @@ impl Replication {
     /// Notes that the link has come in sync.
     pub(super) fn note_sync(&mut self, engine: &Engine) {
         self.decisions.note_sync();
-        self.has_led_last = false;
+        self.may_have_last_copy = false;
         if is_plain(engine) && self.catch_up.is_none() {
             let name = self.upstream.link_mut().and_then(|link| link.primary_name.take());
             self.note_source(name);
@@ -291,11 +292,11 @@ impl Replication {
         // Without a common past, a replica merely changes to other data, and its former primary has the old.
         let is_related = self.primary.ids().iter().any(|own| theirs.iter().any(|their| their.id == own.id));
         let may_be_last_copy =
-            has_own_writes && (is_related || self.has_led_last) && !self.has_judged_primary();
+            has_own_writes && (is_related || self.may_have_last_copy) && !self.has_judged_primary();
         if may_be_last_copy && !self.may_discard(engine, persistence, effects, theirs) {
             return;
         }
-        self.has_led_last &= has_own_writes;
+        self.may_have_last_copy &= has_own_writes;
         if let Some(link) = self.upstream.link_mut() {
             link.has_own_writes = has_own_writes;
             link.request_difference(changed.filter(|_| engine.config.repl_rewind));
@@ -314,7 +315,7 @@ impl Replication {
         // that it replaces, because an operator may have put them there on purpose.
         let is_unknown = is_plain(engine) && position.id != self.primary.history().id;
         let may_be_last_copy =
-            self.catch_up.is_some() || (self.has_led_last || is_unknown) && !self.has_judged_primary();
+            self.catch_up.is_some() || (self.may_have_last_copy || is_unknown) && !self.has_judged_primary();
         if may_be_last_copy && !self.may_discard(engine, persistence, effects, &[]) {
             return;
         }

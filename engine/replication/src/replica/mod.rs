@@ -61,6 +61,8 @@ const RETRY_DELAY_AFTER_BAD_DATA: Nanos = Nanos::from_secs(10);
 /// Part of the error with which a server that is a primary already answers PSYNC FAILOVER. Only the text
 /// identifies that case.
 const ALREADY_PRIMARY: &str = "can't be sent to a master";
+/// How a restarted primary of a cluster refuses the PSYNC of a replica that is ahead of it.
+pub const STARTED_WITH_LESS: &str = "NOMASTERLINK This primary has started with less than you have";
 
 /// What the server has to do, in order.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -144,6 +146,8 @@ pub struct Replica {
     secured_offset: Option<ReplOffset>,
     /// Since when the link has not been streaming.
     down_since: Mono,
+    /// Whether the primary has said that it lacks writes of this server, since `take_is_ahead`.
+    is_ahead: bool,
     /// The lines that have been logged since the link was last streaming. A failing attempt is repeated each
     /// second, and would log the same lines each time.
     logged: Vec<String>,
@@ -189,6 +193,7 @@ impl Replica {
             durable_offset: None,
             secured_offset: None,
             down_since: now,
+            is_ahead: false,
             logged: Vec::new(),
             events: VecDeque::new(),
         }
@@ -442,6 +447,11 @@ impl Replica {
         matches!(self.state, State::Streaming)
     }
 
+    /// Whether the primary has said since the last call that it lacks writes of this server.
+    pub fn take_is_ahead(&mut self) -> bool {
+        std::mem::take(&mut self.is_ahead)
+    }
+
     pub fn link_state(&self) -> LinkState {
         match self.state {
             State::Idle { .. } => LinkState::Connect,
@@ -663,6 +673,7 @@ impl Replica {
     /// Closes the connection; the next attempt follows after `delay`.
     fn disconnect_for(&mut self, reason: &str, delay: Nanos, now: Mono) {
         self.log(LogLevel::Warning, format!("leaving the primary {}: {reason}", self.primary_name()));
+        self.is_ahead |= reason.contains(STARTED_WITH_LESS);
         self.events.push_back(ReplicaEvent::Disconnect);
         self.wait_for_retry(now + delay, now);
     }
