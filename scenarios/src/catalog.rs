@@ -253,6 +253,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "source-fails-before-trimming",
     "target-fails-within-a-large-key",
     "migration-to-a-slow-disk",
+    "groups-with-snapshots-lose-power-in-a-migration",
     "cluster-client-falls-silent",
     "old-snapshot-against-newer-nodes-conf",
     "two-clusters-merge-by-address-reuse",

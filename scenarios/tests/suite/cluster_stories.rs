@@ -24,6 +24,7 @@ stories! {
     source_fails_before_trimming: "source-fails-before-trimming",
     target_fails_within_a_large_key: "target-fails-within-a-large-key",
     migration_to_a_slow_disk: "migration-to-a-slow-disk",
+    groups_with_snapshots_lose_power_in_a_migration: "groups-with-snapshots-lose-power-in-a-migration",
     cluster_client_falls_silent: "cluster-client-falls-silent",
     old_snapshot_against_newer_nodes_conf: "old-snapshot-against-newer-nodes-conf",
     two_clusters_merge_by_address_reuse: "two-clusters-merge-by-address-reuse",

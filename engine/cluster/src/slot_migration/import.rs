@@ -153,12 +153,8 @@ impl Cluster {
     ///
     /// 1. B secures the keys that it gets from A, with writes that A has not saved yet.
     /// 2. Both lose power. A returns without those writes, and keeps the slots.
-    ///
-    /// A group acknowledges no write that a restart could take.
     fn set_inherited_copy_aside(&mut self, slots: SlotSet) {
-        if self.group.is_none() {
-            self.push_migration_order(MigrationOrder::SetKeysAside { slots });
-        }
+        self.push_migration_order(MigrationOrder::SetKeysAside { slots });
     }
 
     /// Handles ESTABLISH, with which a source begins an attempt.

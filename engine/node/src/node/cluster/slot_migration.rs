@@ -3,11 +3,13 @@
 use bytes::BytesMut;
 use squall_cluster::{JobId, MigrationLink, MigrationMessage, MigrationOrder, MigrationRecord, RecordKind};
 use squall_commands::{CommandError, CommandResult, Engine, Role, Session};
+use squall_group::Kept;
 use squall_replication::ToSecure;
 use squall_resp::Args;
 
 use crate::cluster::slot_migration::{Context, LinkEnd, Recording, SlotMigrator, records, subject_of};
 use crate::effect::LinkId;
+use crate::group;
 use crate::node::subsystems::Subsystems;
 use crate::node::turn::Phase;
 use crate::slice;
@@ -29,7 +31,11 @@ impl Subsystems {
         if let MigrationOrder::Record { job, record } = order {
             self.record_migration(engine, job, record.as_ref());
         } else if let MigrationOrder::SetKeysAside { slots } = order {
+            // A group that syncs each write has acknowledged none that a restart could take.
+            let is_lossless =
+                self.group_state.is_configured() && matches!(group::kept(engine), Kept::Everything);
             if self.persistence.keeps_files(engine)
+                && !is_lossless
                 && slots.iter().any(|slot| engine.data.keys_in_slot(slot) > 0)
                 && let Some(state) = self.cluster_state.running_mut()
             {
