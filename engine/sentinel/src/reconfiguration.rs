@@ -126,7 +126,9 @@ impl ReplicaSet {
         let primary = self.primary();
         // A name that is not known may be another one for the primary. The same data does not prove that, because it also
         // reaches a replica through a former primary. So the primary has to list the replica too.
-        let is_attached = replica.info.replication_id == primary.info.replication_id
+        // A replica that refuses the primary has other data, and would take another address as an order to give that up.
+        let is_attached = (replica.info.replication_id == primary.info.replication_id
+            || replica.info.refuses_primary)
             && primary.info.replicas.iter().any(|listed| replica.is_at(listed));
         follows.is_some_and(|named| primary.is_at(named))
             || follows.is_none_or(|named| self.server_at(named).is_none()) && is_attached

@@ -50,3 +50,18 @@ fn a_file_that_cannot_be_written_is_reported_until_it_can() {
     assert!(!world.ask(0, "INFO").contains("sentinel_config_write_error"));
     assert!(world.ask(0, "SENTINEL CKQUORUM mymaster").starts_with("+OK"));
 }
+
+#[test]
+fn a_replica_that_refuses_the_primary_under_another_name_gets_no_order() {
+    for refuses in [false, true] {
+        let mut world = World::new(1, 1);
+        world.run_for(5);
+        world.server("10.0.0.2").extra_info = format!(
+            "master_host:primary\r\nmaster_replid:{}\r\nmaster_dataset_refused:{}\r\n",
+            "7".repeat(40),
+            u8::from(refuses)
+        );
+        world.run_for(220);
+        assert_eq!(world.servers["10.0.0.2"].orders.is_empty(), refuses);
+    }
+}
