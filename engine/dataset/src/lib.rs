@@ -30,6 +30,7 @@ pub mod edits;
 pub mod element_expiry;
 pub mod error;
 mod expiry;
+mod freeing;
 mod holds;
 pub mod hyperloglog;
 pub mod indexes;
@@ -140,6 +141,8 @@ pub struct Dataset {
     named_subkeys: Vec<Bytes>,
     /// Flushed and removed values that are still to be freed.
     lazy_free_queue: LazyFreeQueue,
+    /// The memory of the keys and of that queue, when the queue got its first content.
+    held_bytes_before_freeing: usize,
     /// Volatile keys that exist on this replica only.
     local_volatile_keys: LocalVolatileKeys,
     cas_numbers: items::CasNumbers,
@@ -223,6 +226,7 @@ impl Dataset {
             notifications: Vec::new(),
             named_subkeys: Vec::new(),
             lazy_free_queue: LazyFreeQueue::default(),
+            held_bytes_before_freeing: 0,
             local_volatile_keys: LocalVolatileKeys::default(),
             cas_numbers: items::CasNumbers::default(),
             delayed_flush: None,

@@ -4,9 +4,8 @@
 
 use bytes::Bytes;
 use squall_clock::UnixMs;
-use squall_config::imitation::Freeing;
 use squall_store::access_clock::adaptive_state;
-use squall_store::{DataType, EntryMut, Inserted, ItemMetadata, LazyFreeQueue, Removed, Value};
+use squall_store::{DataType, EntryMut, ItemMetadata, Value};
 
 use crate::removal::Removal;
 use crate::{CommandError, Dataset, access_clock, string_of};
@@ -138,60 +137,8 @@ impl Dataset {
         self.observer.journal.record_beyond_keys();
         self.observer.unwritten.note_database();
         self.cas_numbers.end_loans();
-        self.lazy_free_queue.append(self.keyspace.flush(db));
-    }
-
-    /// Queues removed entries to be freed in slices.
-    pub fn free_later(&mut self, content: LazyFreeQueue) {
-        self.lazy_free_queue.append(content);
-    }
-
-    /// Queues all entries of a dataset that is given up.
-    pub fn free_dataset_later(&mut self, mut other: Dataset) {
-        self.free_later(other.keyspace.flush_all());
-        self.free_later(other.lazy_free_queue);
-    }
-
-    /// Frees about `budget` removed entries. Returns true if none are left. The node calls it in slices.
-    pub fn free_step(&mut self, budget: usize) -> bool {
-        let before = self.lazy_free_queue.len();
-        let is_done = self.lazy_free_queue.free_step(budget);
-        self.stats.lazyfreed_entries += before.saturating_sub(self.lazy_free_queue.len()) as u64;
-        is_done
-    }
-
-    /// Frees all removed entries at once, if this server imitates one that would.
-    #[inline]
-    pub fn free_if_blocking(&mut self, cause: Freeing) {
-        if self.has_lazy_free_work() && self.config.imitates_blocking_free(cause) {
-            self.free_step(usize::MAX);
-        }
-    }
-
-    #[inline]
-    pub fn has_lazy_free_work(&self) -> bool {
-        !self.lazy_free_queue.is_empty()
-    }
-
-    /// The number of removed entries that are not freed yet.
-    pub fn lazy_free_len(&self) -> usize {
-        self.lazy_free_queue.len()
-    }
-
-    /// Frees a removed entry. A large value is queued and freed in slices.
-    pub(crate) fn free_removed(&mut self, removed: Removed) {
-        if removed.is_object() {
-            self.lazy_free_queue.push(removed.into_value());
-        }
-    }
-
-    /// Frees the value that a new one has replaced.
-    #[inline]
-    fn free_replaced(&mut self, inserted: Inserted) {
-        if let Inserted::Replaced(_, Some(old)) = inserted {
-            self.lazy_free_queue.push(old);
-            self.free_if_blocking(Freeing::Overwrite);
-        }
+        let content = self.keyspace.flush(db);
+        self.free_later(content);
     }
 
     /// Prepares the access word of the next stored value: storing counts as a use.

@@ -12,7 +12,7 @@ use squall_site::{
     Change, Effect, Key, Ledger, Provenance, SlotRange, State, Version, VersionVector, Writer,
     version_share_bytes,
 };
-use squall_store::{LazyFreeQueue, Slot};
+use squall_store::Slot;
 
 use crate::checkpoints;
 use crate::copy::IncomingCopy;
@@ -24,8 +24,6 @@ use crate::pacing::UnstableExpiries;
 
 /// The approximate number of bytes of replaced state that one slice frees.
 const FREED_BYTES: usize = 256 << 10;
-/// The approximate number of entries of expired values that one slice frees.
-const FREED_ENTRIES: usize = 4_096;
 
 /// State that is freed by iterating over it. The size of an item tells roughly how much work it has been.
 pub(crate) type Garbage = Box<dyn Iterator<Item = Vec<u8>> + Send + Sync>;
@@ -61,8 +59,6 @@ pub struct Site {
     pub(crate) minus_zeros: Vec<(usize, Vec<u8>, Vec<u8>)>,
     /// Replaced state, which is freed piece by piece so that dropping it does not stall clients.
     pub(crate) garbage: Vec<Garbage>,
-    /// The values of checkpoints whose expiries have become stable. They are freed in slices, too.
-    expired_values: LazyFreeQueue,
 }
 
 /// A dataset together with its site. Most operations of this crate need both.
@@ -346,27 +342,25 @@ impl Site {
                 || state.discarded.keys_len() > 0
                 || !state.versions.discarded.is_empty()
         };
-        !self.garbage.is_empty()
-            || !self.expired_values.is_empty()
-            || self.all_shared().any(|shared| has_work(&shared.state))
+        !self.garbage.is_empty() || self.all_shared().any(|shared| has_work(&shared.state))
     }
 
-    /// Does one slice of cleaning up: drops stable versions, or else frees expired values and replaced state.
+    /// Does one slice of cleaning up: drops stable versions, or else frees replaced state. The values of checkpoints
+    /// whose expiries have become stable go to the dataset's queue.
     ///
-    /// `frees_keys` says that the dataset frees keys in the same slice. The freeing here then waits, so that
-    /// the slice stays short.
-    pub fn free_step(&mut self, frees_keys: bool) {
+    /// While the dataset frees keys in the same slice, the freeing here waits, so that the slice stays short.
+    pub fn free_step(&mut self, data: &mut Dataset) {
         for state in self.ranges.iter_mut().filter_map(|range| Some(&mut range.shared.as_mut()?.state)) {
             if state.discarded.keys_len() > 0 {
                 self.garbage.push(Box::new(std::mem::take(&mut state.discarded).into_pieces()));
             }
             let expired = state.versions.discarded.drain(..).filter_map(checkpoints::into_value);
-            expired.for_each(|value| self.expired_values.push(value));
+            expired.for_each(|value| data.free_later(value.into()));
             if state.versions.is_sweeping() {
                 return state.versions.sweep();
             }
         }
-        if frees_keys || !self.expired_values.free_step(FREED_ENTRIES) {
+        if data.has_lazy_free_work() {
             return;
         }
         let mut freed = 0;

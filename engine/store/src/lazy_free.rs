@@ -18,23 +18,47 @@ pub struct LazyFreeQueue {
     entries: usize,
     /// Large collections; each counts as one entry.
     values: Vec<Value>,
+    /// The memory of all that has been added since the queue was last empty.
+    added_bytes: usize,
+}
+
+impl From<Value> for LazyFreeQueue {
+    fn from(value: Value) -> LazyFreeQueue {
+        let mut queue = LazyFreeQueue::default();
+        queue.push(value);
+        queue
+    }
 }
 
 impl LazyFreeQueue {
-    pub(crate) fn new(partitions: impl Iterator<Item = Dict>, entries: usize) -> LazyFreeQueue {
+    pub(crate) fn new(partitions: impl Iterator<Item = Dict>, entries: usize, bytes: usize) -> LazyFreeQueue {
         LazyFreeQueue {
             partitions: partitions.map(Dict::into_segments).collect(),
             entries,
             values: Vec::new(),
+            added_bytes: bytes,
         }
     }
 
     /// Adds a removed value. A small one is freed at once, and so is any string: it has no parts to free in steps, and
     /// would only hold memory that `maxmemory` no longer counts.
     pub fn push(&mut self, value: Value) {
-        if value.heap_bytes() > IMMEDIATE_BYTES_MAX && !matches!(value, Value::String(_)) {
-            self.values.push(value);
+        self.added_bytes += self.keep_if_large(value);
+    }
+
+    /// Returns the memory of the value if it is kept.
+    fn keep_if_large(&mut self, value: Value) -> usize {
+        let bytes = value.heap_bytes();
+        if bytes <= IMMEDIATE_BYTES_MAX || matches!(value, Value::String(_)) {
+            return 0;
         }
+        self.values.push(value);
+        bytes
+    }
+
+    /// The memory of all that has been added since the queue was last empty, including what has been freed by now.
+    pub fn added_bytes(&self) -> usize {
+        self.added_bytes
     }
 
     /// Number of waiting entries.
@@ -51,6 +75,7 @@ impl LazyFreeQueue {
         self.partitions.append(&mut other.partitions);
         self.values.append(&mut other.values);
         self.entries += other.entries;
+        self.added_bytes += other.added_bytes;
     }
 
     /// Frees about `budget` entries; returns true when nothing is left.
@@ -64,13 +89,12 @@ impl LazyFreeQueue {
                 }
                 continue;
             }
-            match self.pop() {
-                Some(segment) => {
-                    budget = budget.saturating_sub(segment.len() + 1);
-                    self.queue_large_values(*segment);
-                }
-                None => return true,
-            }
+            let Some(segment) = self.pop() else { break };
+            budget = budget.saturating_sub(segment.len() + 1);
+            self.queue_large_values(*segment);
+        }
+        if self.is_empty() {
+            self.added_bytes = 0;
         }
         self.is_empty()
     }
@@ -83,7 +107,7 @@ impl LazyFreeQueue {
     /// Frees the entries of a segment, and queues their large collections.
     fn queue_large_values(&mut self, segment: Segment) {
         let values = segment.into_entries().into_iter().filter_map(Entry::into_object);
-        values.for_each(|value| self.push(value));
+        values.for_each(|value| _ = self.keep_if_large(value));
     }
 
     pub(crate) fn pop(&mut self) -> Option<BoxedSegment> {

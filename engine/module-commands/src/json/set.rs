@@ -3,10 +3,10 @@
 use squall_config::EventClass;
 use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_resp::one_of;
+use squall_store::Collection;
 use squall_store::document::path::{Missing, Path};
 use squall_store::document::{Document, Number, Precision, View};
 use squall_store::rdb::Author;
-use squall_store::{Collection, LazyFreeQueue};
 
 use super::edit::{Editor, change_each, check_depth, edit, outermost, remove_each, value_at};
 use super::{ARITY, NO_KEY, Parsed, PathArgument, exists, parse_value, utf8, wrong_type};
@@ -110,9 +110,7 @@ pub(super) fn create(data: &mut Dataset, db: usize, key: &[u8], value: Document,
 fn free_later(data: &mut Dataset, replaced: Option<Document>) -> bool {
     let is_replaced = replaced.is_some();
     if let Some(document) = replaced {
-        let mut queue = LazyFreeQueue::default();
-        queue.push(document.into_value());
-        data.free_later(queue);
+        data.free_later(document.into_value().into());
     }
     is_replaced
 }

@@ -61,7 +61,8 @@ impl Db {
 
     /// Takes a flushed database apart: its part of a running snapshot, and its content.
     pub(crate) fn into_parts(self) -> (Option<Box<Capture>>, LazyFreeQueue) {
-        (self.capture, LazyFreeQueue::new(self.partitions.into_dicts(), self.stats.totals.entries))
+        let bytes = self.memory_bytes();
+        (self.capture, LazyFreeQueue::new(self.partitions.into_dicts(), self.stats.totals.entries, bytes))
     }
 }
 
