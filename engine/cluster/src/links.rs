@@ -170,6 +170,19 @@ impl Cluster {
         self.links.add(Direction::Inbound, peer_host, local_host, now)
     }
 
+    /// Closes the oldest connections on which no node has spoken, until at most `max` are left. A node speaks at once.
+    pub fn limit_strangers(&mut self, max: usize) {
+        if self.links.by_id.len() <= max {
+            return;
+        }
+        let is_stranger = |link: &Link| link.direction == Direction::Inbound && link.peer().is_none();
+        let strangers: Vec<BusLink> =
+            self.links.iter().filter(|(_, link)| is_stranger(link)).map(|(id, _)| id).collect();
+        for id in &strangers[..strangers.len().saturating_sub(max)] {
+            self.close(*id);
+        }
+    }
+
     /// Reports that the connection of an [`Event::Connect`] is open.
     pub fn link_opened(&mut self, id: BusLink, now: Now) {
         self.now = now;

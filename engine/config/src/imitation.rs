@@ -66,7 +66,7 @@ impl Config {
         let own_limit = self.stored.get("replica-full-sync-buffer-limit").and_then(|text| text.parse().ok());
         let own_limit = own_limit.filter(|bytes| is_redis && *bytes > 0);
         // Unlike a primary's limit, this one is not raised to the size of the backlog.
-        match own_limit.unwrap_or(self.client_output_buffer_limit.replica.hard_bytes_max) {
+        match own_limit.unwrap_or(self.replica_output_limit().hard_bytes_max) {
             0 => u64::MAX,
             limit if is_redis => limit.checked_next_multiple_of(REDIS_STREAM_BLOCK_BYTES).unwrap_or(u64::MAX),
             limit => limit,

@@ -1,6 +1,6 @@
 //! Defaults that follow from other parameters. A value that the user has named always wins over them.
 
-use crate::{Config, Parameter};
+use crate::{Config, OutputLimits, Parameter};
 
 /// A parameter's default in the configurations to which it applies.
 struct Implied {
@@ -65,6 +65,9 @@ impl Config {
         match AT_THE_START.iter().chain(&LINKS).find(|implied| implied.name == parameter.name) {
             Some(_) if self.names(parameter.name) => false,
             Some(implied) if (implied.applies_to)(self) => parameter.show(self) == implied.value,
+            _ if parameter.name == "client-output-buffer-limit" && self.maxmemory_bytes != 0 => {
+                self.client_output_buffer_limit == OutputLimits::DEFAULT
+            }
             _ => parameter.is_default(self),
         }
     }

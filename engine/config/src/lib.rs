@@ -3,7 +3,7 @@
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`, `server_release`: types of values;
 //! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
-//! - `implied`: defaults that follow from other parameters;
+//! - `implied`, `buffers`: defaults that follow from other parameters;
 //! - `imitation`: what changes while the server imitates Redis or Valkey;
 //! - `tls`: groups of parameters that are applied together;
 //! - `threads`: their number, which may follow the cores; `shards`: several nodes of a cluster in one server;
@@ -12,6 +12,7 @@
 //! - `rewrite`: updates a file and keeps its comments and order.
 #![forbid(unsafe_code)]
 
+mod buffers;
 pub mod choices;
 mod command_line;
 mod compression;
@@ -124,7 +125,7 @@ impl Parameter {
     pub fn all() -> &'static [Parameter] {
         static ALL: LazyLock<Vec<Parameter>> = LazyLock::new(|| {
             let mut all = [PARAMETERS, STORED].concat();
-            // A row of the table sets one field, which cannot hold a percentage or `auto`.
+            // A row of the table sets one field, which cannot hold a percentage or `auto`, nor follow another field.
             for parameter in &mut all {
                 match parameter.name {
                     "maxmemory" => {
@@ -135,6 +136,7 @@ impl Parameter {
                         parameter.set = threads::set_threads;
                         parameter.show = threads::show_threads;
                     }
+                    "client-output-buffer-limit" => parameter.show = buffers::show_output_limits,
                     _ => {}
                 }
             }

@@ -209,7 +209,7 @@ parameters! {
     request_bytes_max: u64 = 0, "request-max-bytes", Memory::any();
     /// Most work that one request may need beyond reading its data once, in milliseconds of counted steps.
     request_work_max_ms: u64 = 1000, "request-max-work", Integer::within(1, 1 << 32);
-    /// For each class of clients: hard and soft limit of unsent bytes, and seconds allowed above the soft one.
+    /// For each class of clients: hard and soft limit of unsent bytes, and seconds allowed above the soft one. By default, replicas get half of `maxmemory`, within 32 and 256 MB.
     client_output_buffer_limit: OutputLimits = OutputLimits::DEFAULT, "client-output-buffer-limit", OutputLimitClasses;
     /// Most keys tracked for client-side caching; beyond it keys are invalidated early. 0 for no limit.
     tracking_table_max_keys: u64 = 1_000_000, "tracking-table-max-keys", LONG;
@@ -348,7 +348,7 @@ parameters! {
     save: Vec<SavePoint> = DEFAULT_SAVE_POINTS.to_vec(), "save", SavePoints;
     /// Refuse writes while the last snapshot has failed and `save` is set.
     stop_writes_on_bgsave_error: bool = true, "stop-writes-on-bgsave-error", YesNo;
-    /// Compress strings in snapshots with LZF. Valkey's `lzf`, `lz4` and `zstd` count as `yes`.
+    /// Compress strings in snapshots with LZF. Valkey's `lzf`, `lz4` and `zstd` count as `yes`. Unless you set it, a full sync stops compressing while its link keeps up.
     rdbcompression: bool = true, "rdbcompression", SnapshotCompression;
     /// Write a CRC-64 at the end of snapshots, and verify it when loading.
     rdbchecksum: bool = true, "rdbchecksum", YesNo, Immutable;
@@ -543,7 +543,7 @@ parameters! {
     cluster_allow_reads_when_down: bool = false, "cluster-allow-reads-when-down", YesNo;
     /// Serve shard channels of this node's slots while the cluster is down.
     cluster_allow_pubsubshard_when_down: bool = true, "cluster-allow-pubsubshard-when-down", YesNo;
-    /// Unsent bytes at which a link of the cluster bus is closed; 0 for no limit.
+    /// Unsent bytes at which a link of the cluster bus is closed; 0 for half of `maxmemory`, within 32 and 256 MB.
     cluster_link_sendbuf_bytes_max: u64 = 0, "cluster-link-sendbuf-limit", Memory::any();
     /// Count refused connections as evidence of failure, and elect at once. `no` gives Redis's timing. Squall only.
     cluster_quick_failover: bool = true, "cluster-quick-failover", YesNo;

@@ -46,17 +46,22 @@ pub struct OutputLimit {
     pub soft_seconds_max: u64,
 }
 
+impl OutputLimit {
+    pub const NONE: OutputLimit = OutputLimit { hard_bytes_max: 0, soft_bytes_max: 0, soft_seconds_max: 0 };
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct OutputLimits {
     pub normal: OutputLimit,
-    pub replica: OutputLimit,
+    /// `None` unless the user has set it. [`Config::replica_output_limit`](crate::Config::replica_output_limit) has the limit in force.
+    pub replica: Option<OutputLimit>,
     pub pubsub: OutputLimit,
 }
 
 impl OutputLimits {
     pub const DEFAULT: OutputLimits = OutputLimits {
-        normal: OutputLimit { hard_bytes_max: 0, soft_bytes_max: 0, soft_seconds_max: 0 },
-        replica: OutputLimit { hard_bytes_max: 256 << 20, soft_bytes_max: 64 << 20, soft_seconds_max: 60 },
+        normal: OutputLimit::NONE,
+        replica: None,
         pubsub: OutputLimit { hard_bytes_max: 32 << 20, soft_bytes_max: 8 << 20, soft_seconds_max: 60 },
     };
 }
@@ -81,7 +86,7 @@ impl Kind<OutputLimits> for OutputLimitClasses {
         for group in words.chunks_exact(4) {
             let class = match group[0].to_ascii_lowercase().as_slice() {
                 b"normal" => &mut changed.normal,
-                b"slave" | b"replica" => &mut changed.replica,
+                b"slave" | b"replica" => changed.replica.insert(OutputLimit::NONE),
                 b"pubsub" => &mut changed.pubsub,
                 _ => return Err("Invalid client class specified in buffer limit configuration.".into()),
             };
@@ -107,9 +112,10 @@ impl Kind<OutputLimits> for OutputLimitClasses {
 
     fn show(&self, limits: &OutputLimits) -> String {
         let mut text = String::new();
-        for (class, limit) in
-            [("normal", limits.normal), ("slave", limits.replica), ("pubsub", limits.pubsub)]
-        {
+        let classes =
+            [("normal", Some(limits.normal)), ("slave", limits.replica), ("pubsub", Some(limits.pubsub))];
+        for (class, limit) in classes {
+            let Some(limit) = limit else { continue };
             let separator = if text.is_empty() { "" } else { " " };
             let OutputLimit { hard_bytes_max, soft_bytes_max, soft_seconds_max } = limit;
             let _ = write!(text, "{separator}{class} {hard_bytes_max} {soft_bytes_max} {soft_seconds_max}");

@@ -1,4 +1,4 @@
-//! Connections that are refused when they open: over `maxclients`, or from another machine in protected mode.
+//! Connections that are refused when they open: over `maxclients` or the limit on open files, or from another machine in protected mode.
 
 use squall_base::is_local;
 use squall_clock::Nanos;
@@ -8,14 +8,16 @@ use crate::effect::{Effect, Effects};
 
 /// Room for two links from each of six other members, and for a few that are being replaced.
 const RESERVED_CONNECTIONS: usize = 16;
+/// So many fit into the files that are set aside for the bus.
+const BUS_STRANGERS_MIN: usize = 32;
 const PROTECTED: &str = "DENIED Squall is running in protected mode: no password is set, so connections are \
 accepted from this machine only. To accept others, set a password with 'requirepass', or turn protected mode \
 off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' in the configuration file, or \
 '--protected-mode no' on the command line.";
 
 /// Why a connection from `peer` is turned away, if it is.
-pub(crate) fn refusal(engine: &Engine, peer: &str) -> Option<&'static str> {
-    if is_full(engine) {
+pub(crate) fn refusal(engine: &Engine, effects: &Effects, peer: &str) -> Option<&'static str> {
+    if is_full(engine) || !has_spare_file(engine, effects) {
         return Some(TOO_MANY_CLIENTS);
     }
     is_shut_out(engine, peer).then_some(PROTECTED)
@@ -35,6 +37,33 @@ pub(crate) fn is_full(engine: &Engine) -> bool {
     let connections = engine.clients.counted_len(&engine.config, &engine.process_info);
     let Some(surplus) = connections.checked_sub(clients_max as usize) else { return false };
     engine.clients.iter().filter(|client| client.has_input_ended).nth(surplus).is_none()
+}
+
+/// Whether a further client, or a link for the requests of one, leaves the server the files that it needs for itself.
+///
+/// Only links can use the files up, because `maxclients` fits into them. A client whose input has ended counts here as
+/// little as there: [`make_room`] closes it when its file is needed.
+pub(crate) fn has_spare_file(engine: &Engine, effects: &Effects) -> bool {
+    let (files, links) = (engine.process_info.clients_max, effects.links.sockets_for_clients());
+    if files == 0 || links == 0 {
+        return true;
+    }
+    let sockets = engine.clients.sockets_len() + links;
+    let Some(surplus) = sockets.checked_sub((files / shards_len(engine)) as usize) else { return true };
+    engine.clients.iter().filter(|client| client.has_input_ended).nth(surplus).is_some()
+}
+
+/// How many connections to the bus may be open on which no node has spoken. `None` if the limit on files is not known.
+pub(crate) fn bus_strangers_max(engine: &Engine) -> Option<usize> {
+    let files = engine.process_info.clients_max;
+    let spare_files = files.saturating_sub(engine.config.maxclients.into()) / shards_len(engine);
+    // Each takes two files, and so all of them a quarter of the spare ones.
+    (files != 0).then_some(((spare_files / 8) as usize).max(BUS_STRANGERS_MIN))
+}
+
+/// The shards of a server share its files.
+fn shards_len(engine: &Engine) -> u64 {
+    engine.config.shard.map_or(1, |shard| u64::from(shard.count))
 }
 
 /// Whether protected mode forbids a connection from `peer`.
@@ -62,10 +91,9 @@ pub(crate) fn make_room(engine: &mut Engine, effects: &mut Effects) {
     }
     let maxclients = u64::from(engine.config.maxclients);
     let connections_max = maxclients + files.saturating_sub(maxclients) / 4;
-    // The shards of a server share its files.
-    let shards = engine.config.shard.map_or(1, |shard| u64::from(shard.count));
     let connections = engine.clients.counted_len(&engine.config, &engine.process_info) as u64;
-    if connections * shards < connections_max {
+    let sockets = (engine.clients.sockets_len() + effects.links.sockets_for_clients()) as u64;
+    if connections * shards_len(engine) < connections_max && sockets * shards_len(engine) < files {
         return;
     }
     // The driver may not have closed those yet that have made room for earlier connections.

@@ -468,7 +468,7 @@ impl Effects {
 
     /// Opens the link, from the address `source` unless that is empty.
     pub fn connect(&mut self, link: LinkId, host: String, port: u16, source: &str, tls: bool) {
-        self.links.add(link);
+        self.links.add_outgoing(link);
         let source = (!source.is_empty()).then(|| source.to_owned());
         self.push(Effect::Connect { link, host, port, source, tls });
     }

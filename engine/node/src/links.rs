@@ -1,7 +1,7 @@
 //! The output buffers of links, which are all connections other than those of clients. The input of a link
 //! goes to the subsystem that owns it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -39,6 +39,8 @@ pub enum LinkId {
 #[derive(Default)]
 pub(crate) struct Links {
     outputs: BTreeMap<LinkId, LinkOutput>,
+    /// The links that take a socket on behalf of clients. All others are few, and have files set aside for them.
+    for_clients: BTreeSet<LinkId>,
 }
 
 /// Bytes that wait to be sent over a link, in order.
@@ -55,8 +57,22 @@ impl Links {
         self.outputs.insert(id, LinkOutput::default());
     }
 
+    /// Adds a link that takes a socket.
+    pub fn add_outgoing(&mut self, id: LinkId) {
+        self.add(id);
+        if matches!(id, LinkId::Shard(_) | LinkId::Migrate(_)) {
+            self.for_clients.insert(id);
+        }
+    }
+
+    /// How many sockets carry the requests of clients to other servers.
+    pub fn sockets_for_clients(&self) -> usize {
+        self.for_clients.len()
+    }
+
     /// Removes a link and its output. Returns false if the link was already gone.
     pub fn remove(&mut self, id: LinkId) -> bool {
+        self.for_clients.remove(&id);
         self.outputs.remove(&id).is_some()
     }
 
@@ -105,6 +121,10 @@ impl Links {
 impl LinkOutput {
     pub fn len(&self) -> usize {
         self.blocks_bytes + self.tail.len()
+    }
+
+    pub fn len_behind_first_block(&self) -> usize {
+        self.len() - self.blocks.front().map_or(0, Bytes::len)
     }
 
     /// The end of the output, for writers of many small pieces.

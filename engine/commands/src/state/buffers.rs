@@ -7,7 +7,7 @@ use squall_dataset::budgets::{OVERSHOOT_BYTES_MIN, request_bytes_max};
 use squall_store::Entry;
 
 use crate::stats::Stats;
-use crate::{Clients, Config, Dataset};
+use crate::{Client, Clients, Config, Dataset, Engine};
 
 /// Between two reviews of loans, so many bytes are sent, left unread or evicted for each client and loan.
 const BYTES_PER_REVIEWED: u64 = 4 << 10;
@@ -89,6 +89,15 @@ impl Buffers {
     /// learn that before it stops. Otherwise the process grows with each write, for as long as the victims are such values.
     pub(crate) fn note_eviction(&mut self, bytes: usize) {
         self.interval_bytes = self.interval_bytes.saturating_sub(bytes as u64);
+    }
+}
+
+impl Engine {
+    /// Whether the buffers of all clients, with those of the one being served, exceed their share of `maxmemory`.
+    pub fn are_buffers_crowded_with(&self, served: &Client) -> bool {
+        let limit = self.config.maxmemory_bytes;
+        let share = (limit / BUFFERS_DIVISOR).max(OVERSHOOT_BYTES_MIN as u64);
+        limit != 0 && self.clients.buffer_bytes() + served.buffer_bytes() > share
     }
 }
 

@@ -46,6 +46,10 @@ impl<V> ClientMap<V> {
         self.table.get_bucket_mut(self.recent_bucket.get()).map(|(_, value)| value)
     }
 
+    pub fn values(&self) -> impl Iterator<Item = &V> {
+        self.table.iter().map(|(_, value)| value)
+    }
+
     pub fn len(&self) -> usize {
         self.table.len()
     }

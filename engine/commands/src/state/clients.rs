@@ -24,6 +24,8 @@ pub struct Client {
     pub has_input_ended: bool,
     /// Number of request batches for which the node skips prefetching.
     pub prefetch_skips_left: u8,
+    /// With more replies to read, the client is not served. The node lowers it while memory is short.
+    pub unread_bytes_max: usize,
     /// The share of `Clients::total_memory` that belongs to this client; zero while the client is being
     /// served.
     counted_memory: ClientMemory,
@@ -47,6 +49,7 @@ impl Client {
             segments: ReplySegments::default(),
             has_input_ended: false,
             prefetch_skips_left: 0,
+            unread_bytes_max: usize::MAX,
             counted_memory: ClientMemory::default(),
         }
     }
@@ -60,6 +63,11 @@ impl Client {
     /// Memory of this connection: the client itself, its output, queued commands and incomplete requests.
     pub fn memory_bytes(&self) -> u64 {
         self.memory().memory_bytes
+    }
+
+    /// Bytes in its buffers that keys may have to make room for.
+    pub(crate) fn buffer_bytes(&self) -> u64 {
+        self.memory().buffer_bytes
     }
 
     /// How many more bytes its incomplete request needs, as far as that is known.
@@ -93,7 +101,9 @@ impl Client {
     #[inline(always)]
     pub fn is_behind(&self) -> bool {
         let Session { frontend, authenticated, .. } = &self.session;
-        !frontend.is_direct() && self.output.len() > frontend.unread_bytes_max(*authenticated)
+        let unread = self.output.len();
+        unread > self.unread_bytes_max
+            || !frontend.is_direct() && unread > frontend.unread_bytes_max(*authenticated)
     }
 }
 
@@ -350,7 +360,7 @@ impl Clients {
 
     /// Memory of the clients for which `counts` is true.
     pub fn memory_bytes(&self, counts: impl Fn(&Session) -> bool) -> u64 {
-        self.iter().filter(|client| counts(&client.session)).map(Client::memory_bytes).sum()
+        self.iter_unordered().filter(|client| counts(&client.session)).map(Client::memory_bytes).sum()
     }
 
     /// All ids in order of arrival, including the client being served.
@@ -361,6 +371,11 @@ impl Clients {
     /// All clients except the one being served, in order of arrival.
     pub fn iter(&self) -> impl Iterator<Item = &Client> {
         self.ids.iter().filter_map(|&id| self.get(id))
+    }
+
+    /// The same in no particular order, which is faster. It is for results that do not depend on the order.
+    pub fn iter_unordered(&self) -> impl Iterator<Item = &Client> {
+        self.by_id.values().filter_map(Option::as_deref)
     }
 
     /// The number of clients, including the one being served.
@@ -391,6 +406,11 @@ impl Clients {
             .filter(|link| !link.is_shard_link() || link.local_address.as_bytes() == client)
             .find(|link| link.blocked.is_some() && link.peer_address.as_bytes() == address)
             .map(|link| link.id)
+    }
+
+    /// The clients that take a socket. The links between the shards of one server take none.
+    pub fn sockets_len(&self) -> usize {
+        self.len() - self.shard_links_len
     }
 
     /// The connections that count against `maxclients`. A link stands for clients that count at another server, so it

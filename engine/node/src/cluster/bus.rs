@@ -3,14 +3,12 @@
 use bytes::Bytes;
 use squall_base::host_of;
 use squall_cluster::{BUS_PASSWORDS_MAX, BusLink, BusPasswords};
-use squall_commands::Engine;
+use squall_commands::{Config, Engine};
 
 use super::ClusterPart;
-use crate::admission::is_shut_out;
+use crate::admission::{bus_strangers_max, is_shut_out};
 use crate::effect::{Effect, Effects, LinkId};
 
-/// `cluster-link-sendbuf-limit 0` means no limit in Redis. Here it means this limit.
-const OUTPUT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 const PROTECTED: &str = "no password is set, so protected mode accepts nodes of this machine only. Give all nodes the same \
     'requirepass' and 'masterauth', or set 'protected-mode no'";
 
@@ -48,6 +46,9 @@ impl ClusterPart {
             return LinkId::Refused;
         }
         state.cluster.set_passwords(passwords(engine));
+        if let Some(strangers_max) = bus_strangers_max(engine) {
+            state.cluster.limit_strangers(strangers_max);
+        }
         let peer = host_of(peer).to_owned();
         let local = host_of(local).to_owned();
         let link = state.cluster.link_accepted(peer, local, engine.data.now);
@@ -56,12 +57,16 @@ impl ClusterPart {
     }
 }
 
-/// Queues a message. Returns false if more than `limit` bytes then wait on the link, which has to be closed.
-pub(crate) fn send(effects: &mut Effects, link: BusLink, message: Bytes, limit: u64) -> bool {
+/// Queues a message. Returns false if too much then waits on the link, which has to be closed.
+///
+/// The default limit leaves out the oldest and the newest message, so that one long message closes no link.
+pub(crate) fn send(effects: &mut Effects, link: BusLink, message: Bytes, config: &Config) -> bool {
     let Some(output) = effects.links.output_mut(LinkId::Bus(link)) else { return true };
+    let has_room = match config.cluster_link_sendbuf_bytes_max {
+        0 => output.len_behind_first_block() as u64 <= config.peer_buffer_bytes_max(),
+        limit => (output.len() + message.len()) as u64 <= limit,
+    };
     output.push_block(message);
-    let waiting_bytes = output.len() as u64;
     effects.push(Effect::WakeLink(LinkId::Bus(link)));
-    let limit = if limit == 0 { OUTPUT_BYTES_MAX } else { limit };
-    waiting_bytes <= limit
+    has_room
 }

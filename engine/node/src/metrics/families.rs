@@ -357,7 +357,11 @@ fn expose_command_logs(engine: &Engine, logs: LogSummary, page: &mut Exposition)
 
 fn expose_output_limits(engine: &Engine, page: &mut Exposition) {
     let limits = engine.config.client_output_buffer_limit;
-    let classes = [("normal", limits.normal), ("slave", limits.replica), ("pubsub", limits.pubsub)];
+    let classes = [
+        ("normal", limits.normal),
+        ("slave", engine.config.replica_output_limit()),
+        ("pubsub", limits.pubsub),
+    ];
     let help = "The limits of client-output-buffer-limit.";
     let mut family = page.family("redis_config_client_output_buffer_limit_bytes", Kind::Gauge, help);
     for (class, limit) in classes {

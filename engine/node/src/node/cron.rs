@@ -5,7 +5,7 @@ use squall_commands::administration::latency::EXPIRE_CYCLE;
 use squall_commands::search::exchange_definition_versions;
 use squall_commands::{Engine, Role};
 
-use super::requests;
+use super::output_limits;
 use super::scheduler::CursorUser;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
@@ -81,7 +81,7 @@ impl Subsystems {
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);
         self.proxy.check_deadlines(engine, &mut self.effects);
         self.certificates.renew_if_due(engine, &mut self.effects);
-        requests::evict_clients(engine, self);
+        output_limits::evict_clients(engine, self);
         self.start_due_copies(engine);
     }
 
@@ -135,7 +135,7 @@ impl Subsystems {
             } else if is_held && has_lingered {
                 self.effects.push(Effect::CloseClient(id));
             } else {
-                requests::close_if_over_limit(engine, self, &mut client);
+                output_limits::close_if_over_limit(engine, self, &mut client);
             }
             engine.clients.put_back(client);
         }

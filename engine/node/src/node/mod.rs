@@ -48,6 +48,7 @@ pub(crate) mod invariants;
 mod log_reload;
 mod loopback;
 mod memcached;
+mod output_limits;
 pub(crate) mod previews;
 mod readiness;
 mod requests;
@@ -85,7 +86,7 @@ use crate::replication::ReplicationStatus;
 pub use requests::{Exchange, Lingering};
 pub use shutdown::Restart;
 use subsystems::Subsystems;
-use turn::Due;
+use turn::{Due, Phase};
 
 /// What a node is made from.
 pub struct NodeOptions {
@@ -543,6 +544,7 @@ impl Node {
     /// Another node of the cluster has connected to the bus port.
     pub fn link_accepted(&mut self, peer: &str, local: &str, now: Now) -> LinkId {
         self.input(now, |engine, subsystems| {
+            subsystems.due.mark(Phase::Cluster);
             subsystems.cluster_state.link_accepted(engine, &mut subsystems.effects, peer, local)
         })
     }

@@ -106,6 +106,8 @@ impl Subsystems {
             Some("writes to some keys wait for a MIGRATE that its target has not confirmed")
         } else if crate::admission::is_full(engine) {
             Some("new clients are refused, because maxclients is reached")
+        } else if !crate::admission::has_spare_file(engine, &self.effects) {
+            Some("new clients are refused, because clients and their links use all open files")
         } else if self.cluster_state.protocol().is_some_and(Cluster::awaits_failed_primary) {
             Some(Cluster::AWAITS_FAILED_PRIMARY)
         } else if self.cluster_state.has_slots_without_primary(engine) {
@@ -114,6 +116,8 @@ impl Subsystems {
             Some(trouble.cause)
         } else if engine.node_status.primary_link_down && !is_catching_up {
             Some("this replica has no link to its primary")
+        } else if engine.exceeds_sizing_rule() {
+            Some("the process takes more memory than the sizing rule allows for maxmemory")
         } else {
             None
         }

@@ -1,14 +1,17 @@
-//! Requests of clients: connections, parsing, execution, output, and the limits on buffers.
+//! Requests of clients: connections, parsing, execution and output.
 
 use std::io::IoSlice;
 
-use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{
     BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
 };
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
+use super::output_limits::{
+    self, SHORT_OUTPUT_BYTES_MAX, close_for_unread_output, close_if_over_limit, evict_client, evict_clients,
+    may_be_evicted,
+};
 use super::subsystems::Subsystems;
 use super::turn::Phase;
 use super::{half_close, memcached};
@@ -97,7 +100,7 @@ pub(crate) fn opened(
     local: String,
 ) -> ClientId {
     admission::make_room(engine, &mut subsystems.effects);
-    let refusal = admission::refusal(engine, &peer);
+    let refusal = admission::refusal(engine, &subsystems.effects, &peer);
     let mut session = engine.open_session(peer, local);
     session.frontend = Frontend::at(session.local_port(), &engine.config);
     if let Frontend::Memcached(_) = session.frontend {
@@ -300,15 +303,15 @@ fn is_read_ahead(engine: &Engine, subsystems: &Subsystems, client: &Client) -> b
             && awaits_primary()
 }
 
-/// Whether a client that has to wait is read up to `client-query-buffer-limit`. That also goes for a client of the
-/// proxy with too many unread replies. Otherwise:
+/// Whether a client that has to wait is read up to `client-query-buffer-limit`. That also goes for a client with
+/// too many unread replies. Otherwise:
 ///
 /// 1. The client sends a whole pipeline before it reads, as many libraries do.
-/// 2. The proxy waits until the client reads, and the client waits until it can send the rest.
+/// 2. The server waits until the client reads, and the client waits until it can send the rest.
 #[inline]
 fn is_read_to_the_limit(engine: &Engine, client: &Client) -> bool {
     is_in_blocking_command(engine, &client.session)
-        || matches!(client.session.frontend, Frontend::Proxy) && client.is_behind()
+        || matches!(client.session.frontend, Frontend::Resp | Frontend::Proxy) && client.is_behind()
 }
 
 /// Whether the client is blocked in a command that may wait for ever, such as BLPOP or WAIT.
@@ -397,59 +400,6 @@ pub(crate) fn output_written(
     is_ordinary && is_drained
 }
 
-/// Closes a client whose unread output exceeds `client-output-buffer-limit`. Replication enforces the limit
-/// for replicas itself.
-#[inline(always)]
-pub(crate) fn close_if_over_limit(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client) {
-    let limit = client.session.output_limit(&engine.config.client_output_buffer_limit);
-    let Some(limit) = limit.filter(|_| !client.session.close_after_reply) else { return };
-    if limit.hard_bytes_max == 0 && limit.soft_bytes_max == 0 && !client.session.has_lost_messages {
-        client.session.over_soft_limit_since = None;
-    } else {
-        enforce_output_limit(engine, subsystems, client, limit);
-    }
-}
-
-/// The rest of [`close_if_over_limit`], which ordinary clients skip because they have no limit by default.
-#[inline(never)]
-fn enforce_output_limit(
-    engine: &mut Engine,
-    subsystems: &mut Subsystems,
-    client: &mut Client,
-    limit: OutputLimit,
-) {
-    let OutputLimit {
-        hard_bytes_max: hard_bytes,
-        soft_bytes_max: soft_bytes,
-        soft_seconds_max: soft_seconds,
-    } = limit;
-    let pending = (client.output.len() + client.session.proxy_bytes) as u64;
-    let session = &mut client.session;
-    let now = engine.data.now.mono;
-    let since = session.over_soft_limit_since;
-    let over_soft = soft_bytes > 0 && pending > soft_bytes;
-    session.over_soft_limit_since = over_soft.then(|| since.unwrap_or(now));
-    let soft_expired =
-        session.over_soft_limit_since.is_some_and(|since| now.since(since).as_secs() >= soft_seconds);
-    if (hard_bytes > 0 && pending > hard_bytes) || soft_expired || session.has_lost_messages {
-        close_for_unread_output(engine, subsystems, client);
-    }
-}
-
-/// Closes a client whose output exceeds its limit, without sending the rest.
-#[cold]
-fn close_for_unread_output(engine: &mut Engine, subsystems: &mut Subsystems, client: &mut Client) {
-    let session = &mut client.session;
-    let pending = client.output.len();
-    subsystems.effects.warning(format!(
-        "Client id={} addr={} closed for overcoming of output buffer limits ({pending} bytes).",
-        session.id.0, session.peer_address
-    ));
-    session.close_after_reply = true;
-    engine.stats.output_buffer_disconnections += 1;
-    subsystems.effects.push(Effect::CloseClient(session.id));
-}
-
 impl Subsystems {
     /// Flushes in the middle of a batch, for a command such as WAIT that needs the offset after its client's
     /// earlier writes.
@@ -484,41 +434,6 @@ impl Subsystems {
     }
 }
 
-/// Closes the clients with the largest buffers until `maxmemory-clients` is met. Replicas, primaries, links
-/// of proxies and clients with `CLIENT NO-EVICT ON` are exempt.
-pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
-    let Some(limit) = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes) else { return };
-    let mut held: Vec<(u64, ClientId)> = engine
-        .clients
-        .iter()
-        .filter(|client| may_be_evicted(&client.session))
-        .map(|client| (client.memory_bytes(), client.session.id))
-        .collect();
-    held.sort_unstable();
-    let mut total: u64 = held.iter().map(|(bytes, _)| bytes).sum();
-    let largest = held.last().map_or(0, |(bytes, _)| *bytes);
-    let (elsewhere, largest_elsewhere) = shards::memory::exchange_client_bytes(engine, total, largest);
-    while total + elsewhere > limit
-        && let Some((bytes, id)) = held.pop()
-        && (total > limit || bytes >= largest_elsewhere)
-    {
-        total -= bytes;
-        evict_client(engine, subsystems, id, bytes);
-    }
-}
-
-fn may_be_evicted(session: &Session) -> bool {
-    let is_link = session.is_primary_link() || session.frontend.is_link() || session.is_shard_link();
-    !is_link && !session.is_replica() && !session.no_evict
-}
-
-#[cold]
-fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id: ClientId, bytes: u64) {
-    engine.stats.evicted_clients += 1;
-    subsystems.effects.warning(format!("Evicting client id={} for maxmemory-clients ({bytes} bytes)", id.0));
-    subsystems.effects.close_client(engine, id);
-}
-
 /// The request loop of all front ends.
 fn execute_requests(
     engine: &mut Engine,
@@ -533,6 +448,9 @@ fn execute_requests(
     let mut rest = input;
     let mut cold_bytes = input.len();
     let whole = Taken { consumed: input.len(), has_to_wait: false, closes: false };
+    if client.output.len() > SHORT_OUTPUT_BYTES_MAX || client.unread_bytes_max != usize::MAX {
+        output_limits::pace(engine, client, input.len());
+    }
     while may_execute(engine, subsystems, client) {
         let step = match client.session.frontend {
             Frontend::Memcached(_) => {
@@ -551,6 +469,9 @@ fn execute_requests(
             Step::Last => return whole,
             Step::Gathered => break,
             Step::Incomplete => return Taken { consumed: input.len() - rest.len(), ..whole },
+        }
+        if client.output.len() > SHORT_OUTPUT_BYTES_MAX {
+            output_limits::review_long_output(engine, subsystems, client, rest.len());
         }
     }
     // The driver keeps reading from such a client, so its input could grow without bound.

@@ -12,7 +12,7 @@ use squall_commands::{Engine, Hold, Session};
 
 use super::scheduler::CursorUser;
 use super::subsystems::Subsystems;
-use super::{requests, shutdown};
+use super::{output_limits, shutdown};
 use crate::effect::Effect;
 use crate::persistence::Recorded;
 use crate::{group, reply_gate};
@@ -275,7 +275,7 @@ impl Subsystems {
                 if log.is_none() {
                     self.effects.push(Effect::WakeClient(id));
                 }
-                requests::close_if_over_limit(engine, self, &mut client);
+                output_limits::close_if_over_limit(engine, self, &mut client);
                 engine.clients.put_back(client);
             }
         }

@@ -242,6 +242,13 @@ impl ShardLinks {
         self.links.get_mut(&id).expect("idle links are open")
     }
 
+    pub fn has_idle(&self, server: ServerId) -> bool {
+        self.idle
+            .range((Some(server), LinkId::Shard(0))..)
+            .next()
+            .is_some_and(|(idle, _)| *idle == Some(server))
+    }
+
     fn take_idle(&mut self, server: Option<ServerId>, fits: impl Fn(&ShardLink) -> bool) -> Option<LinkId> {
         let of_server = (server, LinkId::Shard(0))..=(server, LinkId::Loopback(u64::MAX));
         self.idle.extract_if(of_server, |(_, id)| fits(&self.links[id])).next().map(|(_, id)| id)

@@ -252,6 +252,13 @@ pub(super) enum Finish {
 }
 
 impl ProxyClient {
+    /// A tracking client uses its own link for everything. On another link, an invalidation could overtake
+    /// the reply that it is about, and the client would cache an outdated value.
+    #[inline]
+    pub fn needs_own_link(&self, lane: Lane) -> bool {
+        lane != Lane::Shared || self.is_tracking
+    }
+
     pub fn of(id: ClientId) -> ProxyClient {
         ProxyClient {
             id,

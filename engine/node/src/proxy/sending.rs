@@ -21,6 +21,8 @@ pub(super) const OPTIONAL_WAIT: Nanos = Nanos::from_millis(250);
 /// The most scripts that a link remembers having sent. Beyond that it forgets them, and sends them again.
 const SCRIPTS_MAX: usize = 256;
 
+const NO_FILE: &[u8] =
+    b"-ERR max number of clients reached: this request needs a link of its own, and the limit on open files leaves none\r\n";
 const TIMED_OUT: &[u8] = b"-MASTERDOWN No primary has taken the request within proxy-timeout\r\n";
 
 /// Appends a command or a directive to `out`.
@@ -192,6 +194,9 @@ impl Proxy {
         let target = part.target;
         let lane = part.lane;
         let server = asked.or(self.server_of(target));
+        if server.is_some_and(|server| self.lacks_file(engine, effects, client, server, lane)) {
+            return client.queue.set_state(entry, number, State::Answered(Bytes::from_static(NO_FILE)));
+        }
         let id = server.and_then(|server| self.link_to(engine, effects, client, server, lane));
         let link = id.and_then(|id| self.links.get_mut(id));
         // A server that is already silent would only make each optional part wait for its deadline.
@@ -252,10 +257,25 @@ impl Proxy {
         client.queue.set_state(entry, number, State::InFlight);
     }
 
+    /// Whether a part needs a new link of its own, for which there is no file. Waiting would not help, since the clients
+    /// that hold the links may be blocked for ever.
+    #[inline]
+    fn lacks_file(
+        &self,
+        engine: &Engine,
+        effects: &Effects,
+        client: &ProxyClient,
+        server: ServerId,
+        lane: Lane,
+    ) -> bool {
+        client.needs_own_link(lane)
+            && server != THIS_SERVER
+            && !client.own_links.contains_key(&server)
+            && !self.links.has_idle(server)
+            && !crate::admission::has_spare_file(engine, effects)
+    }
+
     /// The link that a part takes to a server, or `None` if that server cannot be reached now.
-    ///
-    /// A tracking client uses its own link for everything. On another link, an invalidation could overtake
-    /// the reply that it is about, and the client would cache an outdated value.
     #[inline]
     fn link_to(
         &mut self,
@@ -265,7 +285,7 @@ impl Proxy {
         server: ServerId,
         lane: Lane,
     ) -> Option<LinkId> {
-        if lane == Lane::Shared && !client.is_tracking {
+        if !client.needs_own_link(lane) {
             return self.links.shared(engine, effects, &self.routes, server);
         }
         if let Some(id) = client.own_links.get(&server) {

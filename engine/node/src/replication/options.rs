@@ -5,8 +5,6 @@ use squall_commands::config::Config;
 use squall_replication::{OutputLimit, PrimaryOptions, ReplicaOptions};
 use squall_store::rdb::VALKEY_RELEASE;
 
-/// The smallest backlog of a member of a group. With less, a short absence would cost a full sync.
-const GROUP_BACKLOG_BYTES_MIN: u64 = 64 << 20;
 /// In a group, a link is opened again when it has been silent for twice `group-timeout`, and at least this
 /// long.
 const GROUP_SILENCE_MIN: Nanos = Nanos::from_secs(3);
@@ -19,7 +17,7 @@ pub(super) fn primary_options(config: &Config) -> PrimaryOptions {
         return options;
     }
     PrimaryOptions {
-        backlog_bytes: options.backlog_bytes.max(GROUP_BACKLOG_BYTES_MIN),
+        backlog_bytes: config.group_backlog_bytes(),
         // The backlog never expires. Dropping it would change the replication id, which names the term.
         backlog_ttl: Nanos::ZERO,
         ping_period: GROUP_PING_PERIOD,
@@ -34,7 +32,7 @@ fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
     // manager adds a shard's replicas either together or each after the previous one has synchronised.
     let diskless_delay =
         if config.cluster_seeds.is_empty() { config.repl_diskless_sync_delay_seconds } else { 0 };
-    let limit = config.client_output_buffer_limit.replica;
+    let limit = config.replica_output_limit();
     PrimaryOptions {
         backlog_bytes: config.repl_backlog_bytes_max,
         backlog_ttl: Nanos::from_secs(config.repl_backlog_ttl_seconds),

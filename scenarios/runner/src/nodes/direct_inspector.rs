@@ -126,7 +126,7 @@ fn memory_of(node: &Node) -> MemorySample {
         dataset_max: config.maxmemory_bytes,
         never_evicts: config.maxmemory_policy == EvictionPolicy::NoEviction,
         stream: held.stream,
-        replica_output_max: config.client_output_buffer_limit.replica.hard_bytes_max,
+        replica_output_max: config.replica_output_limit().hard_bytes_max,
         clients: held.clients,
         bus_link: held.bus_link,
         bus_link_max: config.cluster_link_sendbuf_bytes_max,

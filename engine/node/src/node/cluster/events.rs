@@ -46,8 +46,7 @@ impl Subsystems {
                 self.effects.connect(LinkId::Bus(link), host, port, source, tls);
             }
             Event::Send { link, bytes } => {
-                let limit = engine.config.cluster_link_sendbuf_bytes_max;
-                if !bus::send(&mut self.effects, link, bytes, limit) {
+                if !bus::send(&mut self.effects, link, bytes, &engine.config) {
                     cluster_state.overfull_links += 1;
                     self.effects.warning("Freeing a cluster link: too much waits to be sent over it");
                     self.effects.close_link(LinkId::Bus(link));
