@@ -3,11 +3,17 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 use squall_net::Host;
 
 use crate::driver::Driver;
 use crate::notify::{Either, Notify, select};
+
+/// After the other tasks have kept due work waiting, it gets their time divided by this. With one slice in each round
+/// of the tasks, a snapshot would get ever less as the clients get more.
+const SHARE_DIVISOR: u64 = 4;
+/// The wait may also have been a stop of the whole process, after which the clients are overdue themselves.
+const SHARE_MAX: Nanos = Nanos::from_millis(25);
 
 #[derive(Default)]
 pub(crate) struct Timer {
@@ -62,21 +68,38 @@ impl Timer {
 
 pub(crate) async fn run<H: Host>(driver: Rc<Driver<H>>) {
     let timer = &driver.timer;
+    let mut share = Nanos::ZERO;
     loop {
         if !timer.sleep(&driver.host).await {
             continue;
         }
-        timer.armed.set(None);
-        timer.invalidate();
-        driver
-            .turn_after_pause(|node, now| {
-                // The deadline may have moved into the future during the sleep: see `Timer::armed`.
-                if node.poll_timeout().is_some_and(|deadline| deadline <= now.mono) {
-                    node.timeout(now);
-                }
-            })
-            .await;
+        driver.pause_over().await;
+        let yielded = run_due_work(&driver, share);
         // The node may want to be called again at once, to continue work in slices.
+        let continues = timer.armed.get().is_some_and(|deadline| deadline <= yielded);
         driver.host.yield_now().await;
+        let waited = if continues { driver.host.now().mono.since(yielded) } else { Nanos::ZERO };
+        share = Nanos(waited.0 / SHARE_DIVISOR).min(SHARE_MAX);
+    }
+}
+
+/// Calls the node once, and again while work is due and `share` lasts. Returns the time at the end.
+fn run_due_work<H: Host>(driver: &Rc<Driver<H>>, share: Nanos) -> Mono {
+    let mut first = None;
+    loop {
+        driver.timer.armed.set(None);
+        let began = driver.turn(|node, now| {
+            // The deadline may have moved into the future during the sleep: see `Timer::armed`.
+            if node.poll_timeout().is_some_and(|deadline| deadline <= now.mono) {
+                node.timeout(now);
+            }
+            now.mono
+        });
+        let now = driver.host.now().mono;
+        let is_due = driver.timer.armed.get().is_some_and(|deadline| deadline <= now) && !driver.is_paused();
+        // A clock that stands still within a task, as a simulated one does, would never end the share.
+        if !is_due || now == began || now.since(*first.get_or_insert(began)) >= share {
+            return now;
+        }
     }
 }
