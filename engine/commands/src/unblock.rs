@@ -20,14 +20,11 @@ impl Engine {
     pub fn serve_blocked_clients(&mut self, node: &mut dyn NodeControl) {
         while let Some((db, key)) = self.data.blocked_clients.pop_ready_key() {
             let mut data_type = kind_of(&self.data, db, &key);
-            for (client, wait) in self.data.blocked_clients.clients_blocked_on(db, &key) {
-                let may_be_served = data_type == Some(wait.kind) || wait.unblocks_on_key_loss;
+            let mut from = 0;
+            while let Some(client) = self.data.blocked_clients.next_to_serve(db, &key, data_type, &mut from) {
                 // The reply would never reach a client that is about to be closed.
                 let is_leaving = self.clients.get(client).is_some_and(|it| it.session.close_after_reply);
-                if may_be_served
-                    && !is_leaving
-                    && let Some(blocked) = self.data.blocked_clients.get(client)
-                {
+                if !is_leaving && let Some(blocked) = self.data.blocked_clients.get(client) {
                     if !self.migrating_keys.is_empty()
                         && Request::single(self.table.row(blocked.row), blocked.request.as_args())
                             .writes_to_migrating_keys(&self.migrating_keys, &self.data, blocked.db)

@@ -25,8 +25,10 @@ pub struct KeyWait {
 /// All clients that are blocked on keys.
 pub struct BlockedClients {
     by_client: BTreeMap<ClientId, BlockedClient>,
-    /// For each database: the keys with blocked clients, and the clients in order of arrival.
-    by_key: Vec<BTreeMap<Bytes, VecDeque<ClientId>>>,
+    /// For each database: the keys with blocked clients.
+    by_key: Vec<BTreeMap<Bytes, Queue>>,
+    /// How many clients have blocked so far.
+    arrivals: u64,
     deadlines: BTreeSet<(Mono, ClientId)>,
     /// When clients are to be served although no key has changed.
     retries: BTreeSet<(Mono, ClientId)>,
@@ -37,6 +39,14 @@ pub struct BlockedClients {
     deferred: BTreeSet<(usize, Bytes)>,
 }
 
+/// The clients that are blocked on one key.
+#[derive(Clone, Default)]
+struct Queue {
+    by_arrival: BTreeMap<u64, ClientId>,
+    /// How many of them the loss of the key unblocks.
+    needing_key: usize,
+}
+
 pub struct BlockedClient {
     pub db: usize,
     pub row: CommandId,
@@ -44,6 +54,7 @@ pub struct BlockedClient {
     pub wait: KeyWait,
     keys: BTreeSet<Bytes>,
     retry_at: Option<Mono>,
+    arrival: u64,
 }
 
 impl BlockedClient {
@@ -61,6 +72,7 @@ impl BlockedClient {
             wait,
             keys: keys.map(Bytes::copy_from_slice).collect(),
             retry_at: None,
+            arrival: 0,
         }
     }
 }
@@ -70,6 +82,7 @@ impl BlockedClients {
         BlockedClients {
             by_client: BTreeMap::new(),
             by_key: vec![BTreeMap::new(); databases],
+            arrivals: 0,
             deadlines: BTreeSet::new(),
             retries: BTreeSet::new(),
             ready: VecDeque::new(),
@@ -175,11 +188,8 @@ impl BlockedClients {
     /// For INFO: the number of keys with blocked clients, of those whose deletion unblocks them, and of
     /// clients with a deadline.
     pub fn counts(&self) -> (usize, usize, usize) {
-        let needed = |clients: &VecDeque<ClientId>| {
-            clients.iter().any(|id| self.by_client[id].wait.unblocks_on_key_loss)
-        };
         let keys = || self.by_key.iter().flat_map(BTreeMap::values);
-        (keys().count(), keys().filter(|clients| needed(clients)).count(), self.deadlines.len())
+        (keys().count(), keys().filter(|queue| queue.needing_key > 0).count(), self.deadlines.len())
     }
 
     /// Removes a disconnected client.
@@ -187,9 +197,13 @@ impl BlockedClients {
         self.remove(client);
     }
 
-    pub fn insert(&mut self, client: ClientId, blocked: BlockedClient) {
+    pub fn insert(&mut self, client: ClientId, mut blocked: BlockedClient) {
+        blocked.arrival = self.arrivals;
+        self.arrivals += 1;
         for key in &blocked.keys {
-            self.by_key[blocked.db].entry(key.clone()).or_default().push_back(client);
+            let queue = self.by_key[blocked.db].entry(key.clone()).or_default();
+            queue.by_arrival.insert(blocked.arrival, client);
+            queue.needing_key += usize::from(blocked.wait.unblocks_on_key_loss);
         }
         if let Some(deadline) = blocked.wait.deadline {
             self.deadlines.insert((deadline, client));
@@ -208,10 +222,10 @@ impl BlockedClients {
     pub fn remove(&mut self, client: ClientId) -> Option<BlockedClient> {
         let blocked = self.by_client.remove(&client)?;
         for key in &blocked.keys {
-            let clients =
-                self.by_key[blocked.db].get_mut(key).expect("a key with blocked clients has a list");
-            clients.retain(|&other| other != client);
-            if clients.is_empty() {
+            let queue = self.by_key[blocked.db].get_mut(key).expect("a key with blocked clients has a queue");
+            queue.by_arrival.remove(&blocked.arrival);
+            queue.needing_key -= usize::from(blocked.wait.unblocks_on_key_loss);
+            if queue.by_arrival.is_empty() {
                 self.by_key[blocked.db].remove(key);
             }
         }
@@ -238,10 +252,23 @@ impl BlockedClients {
         Some(ready_key)
     }
 
-    /// The clients blocked on a key, in order of arrival.
-    pub fn clients_blocked_on(&self, db: usize, key: &[u8]) -> Vec<(ClientId, KeyWait)> {
-        let clients = self.by_key[db].get(key).into_iter().flatten();
-        clients.map(|&client| (client, self.by_client[&client].wait)).collect()
+    /// The next client that a key with this type of value may serve, among those that have arrived `from` on. Moves
+    /// `from` past it.
+    pub fn next_to_serve(
+        &self,
+        db: usize,
+        key: &[u8],
+        kind: Option<DataType>,
+        from: &mut u64,
+    ) -> Option<ClientId> {
+        // Usually the first client takes the only element, and the others need not be looked at.
+        let queue = self.by_key[db].get(key).filter(|queue| kind.is_some() || queue.needing_key > 0)?;
+        let (arrival, client) = queue.by_arrival.range(*from..).find(|(_, client)| {
+            let wait = self.by_client[client].wait;
+            kind == Some(wait.kind) || wait.unblocks_on_key_loss
+        })?;
+        *from = arrival + 1;
+        Some(*client)
     }
 
     pub fn next_timed_out(&self, now: Mono) -> Option<ClientId> {

@@ -13,8 +13,14 @@ pub struct Watches {
     heap_bytes: usize,
 }
 
-/// The clients that watch a key, and whether the key was absent when they called WATCH.
-type Watchers = BTreeMap<ClientId, bool>;
+/// The clients that watch a key.
+#[derive(Clone, Default)]
+struct Watchers {
+    /// Whether the key was absent when each called WATCH.
+    clients: BTreeMap<ClientId, bool>,
+    /// The transactions of all of them fail already, so further changes need not visit them.
+    are_broken: bool,
+}
 
 /// The keys that one client watches.
 #[derive(Default)]
@@ -56,11 +62,13 @@ impl Watches {
         let watching = self.by_client.entry(client).or_default();
         let keys = &mut self.by_key[watched.db];
         let watchers = keys.get(&watched.key);
-        if watchers.is_some_and(|watchers| watchers.contains_key(&client)) {
+        if watchers.is_some_and(|watchers| watchers.clients.contains_key(&client)) {
             return;
         }
         self.heap_bytes -= share_of(keys, &watched.key) + watching.keys.buffer_bytes();
-        keys.entry(watched.key.clone()).or_default().insert(client, watched.was_absent);
+        let watchers = keys.entry(watched.key.clone()).or_default();
+        watchers.clients.insert(client, watched.was_absent);
+        watchers.are_broken = false;
         self.heap_bytes += share_of(keys, &watched.key) + watched.key.buffer_bytes();
         watching.key_bytes += watched.key.len();
         watching.keys.push(watched);
@@ -75,8 +83,8 @@ impl Watches {
             let keys = &mut self.by_key[watched.db];
             self.heap_bytes -= share_of(keys, &watched.key) + watched.key.buffer_bytes();
             let watchers = keys.get_mut(&watched.key).expect("a watched key has watchers");
-            watchers.remove(&client);
-            if watchers.is_empty() {
+            watchers.clients.remove(&client);
+            if watchers.clients.is_empty() {
                 keys.remove(&watched.key);
             }
             self.heap_bytes += share_of(keys, &watched.key);
@@ -85,8 +93,11 @@ impl Watches {
 
     /// Marks the watches of a key as failed. `exists` returns whether the key exists after the change.
     pub(crate) fn mark_changed(&mut self, db: usize, key: &[u8], exists: impl FnOnce() -> bool) {
-        let Some(watchers) = self.by_key[db].get(key) else { return };
+        let Some(watchers) = self.by_key[db].get_mut(key).filter(|watchers| !watchers.are_broken) else {
+            return;
+        };
         let exists = exists();
+        watchers.are_broken = exists;
         break_where(&mut self.by_client, watchers, |was_absent| exists || !was_absent);
     }
 
@@ -119,8 +130,9 @@ impl Watches {
 
 /// Memory of the map itself and of one key's entry in it.
 fn share_of(keys: &BTreeMap<Vec<u8>, Watchers>, key: &[u8]) -> usize {
-    let own =
-        |watchers: &Watchers| allocation_bytes(key.len()) + btree_bytes::<ClientId, bool>(watchers.len());
+    let own = |watchers: &Watchers| {
+        allocation_bytes(key.len()) + btree_bytes::<ClientId, bool>(watchers.clients.len())
+    };
     btree_bytes::<Vec<u8>, Watchers>(keys.len()) + keys.get(key).map_or(0, own)
 }
 
@@ -129,7 +141,7 @@ fn break_where(
     watchers: &Watchers,
     changed: impl Fn(bool) -> bool,
 ) {
-    for (client, _) in watchers.iter().filter(|(_, was_absent)| changed(**was_absent)) {
+    for (client, _) in watchers.clients.iter().filter(|(_, was_absent)| changed(**was_absent)) {
         by_client.get_mut(client).expect("a watching client has an entry").broken = true;
     }
 }
