@@ -18,6 +18,10 @@ const EXPONENT_MAX: i32 = 16_320;
 const DECIMAL_EXPONENT_MAX: i64 = 4_940;
 const DECIMAL_EXPONENT_MIN: i64 = -4_970;
 const FRACTION_DIGITS: usize = 17;
+/// So many digits fit into 123 bits.
+const SHORT_TEXT_BYTES_MAX: usize = 37;
+/// This power of five has 59 bits, which leaves 66 for a quotient.
+const SHORT_PLACES_MAX: u32 = 25;
 
 /// `mantissa * 2^exponent`, or an infinity. There is no NaN: no accepted text spells one, and operations
 /// return an infinity instead, which the callers reject as well.
@@ -50,6 +54,7 @@ impl Float80 {
             return Some(Float80 { negative, ..Float80::INFINITE });
         }
         let number = match unsigned {
+            digits if let Some(number) = parse_short_decimal(digits) => number,
             [b'0', b'x' | b'X', digits @ ..] => parse_hexadecimal(digits)?,
             digits => parse_decimal(digits)?,
         };
@@ -85,6 +90,7 @@ impl Float80 {
     }
 
     /// Compares two numbers. Zeros are equal, whatever their sign.
+    #[inline]
     pub fn compare(self, other: Float80) -> Ordering {
         let size = |number: Float80| (!number.finite, number.exponent, number.mantissa);
         let is_zero = |number: Float80| number.finite && number.mantissa == 0;
@@ -100,19 +106,22 @@ impl Float80 {
     /// Formats the number without exponent and with up to 17 decimal places.
     pub fn to_text(self) -> String {
         assert!(self.finite, "an infinity has no digits");
-        let digits = match self.exponent {
-            0.. => Natural::from(self.mantissa).shifted_left(self.exponent as u32).to_decimal(),
-            _ => {
-                let scaled = u128::from(self.mantissa) * 10u128.pow(FRACTION_DIGITS as u32);
-                let digits = format!("{:018}", round_shift_right(scaled, self.exponent.unsigned_abs()));
-                let (whole, fraction) = digits.split_at(digits.len() - FRACTION_DIGITS);
-                format!("{whole}.{fraction}").trim_end_matches('0').trim_end_matches('.').to_owned()
-            }
-        };
-        if self.negative && digits != "0" { format!("-{digits}") } else { digits }
+        let sign = if self.negative { "-" } else { "" };
+        if self.exponent >= 0 {
+            return [sign, &Natural::from(self.mantissa).shifted_left(self.exponent as u32).to_decimal()]
+                .concat();
+        }
+        const SCALE: u128 = 10_u128.pow(FRACTION_DIGITS as u32);
+        let scaled = round_shift_right(u128::from(self.mantissa) * SCALE, self.exponent.unsigned_abs());
+        let (mut whole, mut fraction) = (itoa::Buffer::new(), itoa::Buffer::new());
+        // The added one makes the fraction keep the zeros at its beginning.
+        let fraction = fraction.format((scaled % SCALE + SCALE) as u64)[1..].trim_end_matches('0');
+        let (sign, point) = (if scaled == 0 { "" } else { sign }, if fraction.is_empty() { "" } else { "." });
+        [sign, whole.format((scaled / SCALE) as u64), point, fraction].concat()
     }
 
     /// The number without its fraction; `None` beyond 64 bits.
+    #[inline]
     pub fn truncated(self) -> Option<i64> {
         let size = match self.exponent {
             _ if !self.finite => return None,
@@ -214,6 +223,15 @@ impl Float80 {
     }
 }
 
+impl From<i64> for Float80 {
+    #[inline]
+    fn from(number: i64) -> Float80 {
+        let size = number.unsigned_abs();
+        let Some(mantissa) = size.checked_shl(size.leading_zeros()) else { return Float80::ZERO };
+        Float80 { negative: number < 0, mantissa, exponent: -(size.leading_zeros() as i32), finite: true }
+    }
+}
+
 impl Add for Float80 {
     type Output = Float80;
 
@@ -240,6 +258,34 @@ impl Add for Float80 {
             }
         }
     }
+}
+
+/// Parses the digits of an everyday number, with an optional point, in the arithmetic of 128 bits. `None` for any other text.
+fn parse_short_decimal(text: &[u8]) -> Option<Float80> {
+    if text.len() > SHORT_TEXT_BYTES_MAX {
+        return None;
+    }
+    let (mut number, mut point) = (0_u128, None);
+    for (index, byte) in text.iter().enumerate() {
+        match byte {
+            b'0'..=b'9' => number = number.wrapping_mul(10) + u128::from(byte - b'0'),
+            b'.' if point.is_none() => point = Some(index),
+            _ => return None,
+        }
+    }
+    let places = point.map_or(0, |point| text.len() - point - 1) as u32;
+    if text.len() == usize::from(point.is_some()) || places > SHORT_PLACES_MAX {
+        return None;
+    }
+    if places == 0 || number == 0 {
+        return Some(Float80::rounded(number, 0));
+    }
+    // A power of ten is a power of five with an exponent. The quotient has more bits than a mantissa, so one additional
+    // bit for the remainder suffices.
+    let (shift, divisor) = (number.leading_zeros() - 2, u128::from(5_u64.pow(places)));
+    let quotient = (number << shift) / divisor;
+    let lost = u128::from(quotient * divisor != number << shift);
+    Some(Float80::rounded(quotient << 1 | lost, -((shift + places + 1) as i32)))
 }
 
 /// Parses decimal digits with an optional point and an exponent after `e`.

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use squall_dataset::arguments::float80::Float80;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_store::Array;
+use squall_store::listpack::Item;
 
 use super::parse_index;
 
@@ -29,9 +30,7 @@ pub(super) fn arop(context: &mut DataContext<'_>) -> CommandResult {
     let array = context.data.read::<Array>(context.db, context.args.at(1))?;
     let values = array.into_iter().flat_map(|array| array.range(start.min(end), start.max(end)));
     let values = values.map(|(_, value)| value);
-    let mut digits = itoa::Buffer::new();
-    // Text that is no number is ignored.
-    let mut numbers = values.clone().filter_map(|value| Float80::parse(value.as_bytes(&mut digits)));
+    let numbers = values.clone().filter_map(number_of);
     let result = match operation {
         Operation::Used => {
             context.reply.integer(values.count() as i64);
@@ -48,18 +47,12 @@ pub(super) fn arop(context: &mut DataContext<'_>) -> CommandResult {
             }
             return Ok(());
         }
-        Operation::Sum => numbers.reduce(|sum, number| sum + number),
+        Operation::Sum => sum(values),
         Operation::Min => {
             numbers.reduce(|one, other| if other.compare(one) == Ordering::Less { other } else { one })
         }
         Operation::Max => {
-            let first = numbers.next();
-            first.map(|first| {
-                numbers.fold(
-                    first,
-                    |one, other| if other.compare(one) == Ordering::Greater { other } else { one },
-                )
-            })
+            numbers.reduce(|one, other| if other.compare(one) == Ordering::Greater { other } else { one })
         }
     };
     match result {
@@ -67,6 +60,33 @@ pub(super) fn arop(context: &mut DataContext<'_>) -> CommandResult {
         None => context.reply.null(),
     }
     Ok(())
+}
+
+/// Text that is no number is ignored.
+#[inline]
+fn number_of(value: Item<'_>) -> Option<Float80> {
+    match value {
+        Item::Int(number) => Some(number.into()),
+        Item::Bytes(text) => Float80::parse(text),
+    }
+}
+
+fn sum<'a>(values: impl Iterator<Item = Item<'a>>) -> Option<Float80> {
+    // A sum that fits into 64 bits is never rounded, so the integers at the beginning are added as such.
+    let (mut exact, mut rounded) = (None, None);
+    values.for_each(|value| match value {
+        Item::Int(number)
+            if rounded.is_none()
+                && let Some(sum) = number.checked_add(exact.unwrap_or(0)) =>
+        {
+            exact = Some(sum)
+        }
+        _ => {
+            let Some(number) = number_of(value) else { return };
+            rounded = Some(rounded.or(exact.map(Float80::from)).map_or(number, |sum| sum + number));
+        }
+    });
+    rounded.or(exact.map(Float80::from))
 }
 
 impl<'a> Operation<'a> {
