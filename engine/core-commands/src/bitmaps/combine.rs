@@ -1,10 +1,14 @@
 //! BITOP: combines strings bit by bit. Shorter strings are padded with zeros.
 
 use bytes::Bytes;
+use fearless_simd::{Level, dispatch};
 use squall_config::EventClass;
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
 use squall_store::work::{self, Work};
 use squall_store::{StringValue, Value};
+
+/// All strings are combined for so many bytes at a time, which stay in the processor's nearest cache meanwhile.
+const BLOCK_BYTES: usize = 8 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Operation {
@@ -84,50 +88,64 @@ impl Operation {
 
     pub fn combine(self, strings: &[Bytes]) -> Vec<u8> {
         let len = strings.iter().map(Bytes::len).max().unwrap_or(0);
-        let mut first = strings[0].to_vec();
-        first.resize(len, 0);
         work::count(Work::ScannedByte, len.saturating_mul(strings.len()));
+        let (mut combined, mut scratch) = (Vec::with_capacity(len), Vec::new());
+        for start in (0..len).step_by(BLOCK_BYTES) {
+            let end = len.min(start + BLOCK_BYTES);
+            let mut blocks =
+                strings.iter().map(|string| &string[start.min(string.len())..end.min(string.len())]);
+            combined.extend_from_slice(blocks.next().expect("there is a source"));
+            combined.resize(end, 0);
+            self.combine_block(&mut combined[start..], blocks, &mut scratch);
+        }
+        combined
+    }
+
+    fn combine_block<'a>(
+        self,
+        first: &mut [u8],
+        others: impl Iterator<Item = &'a [u8]>,
+        scratch: &mut Vec<u8>,
+    ) {
+        scratch.clear();
         match self {
             Operation::Not => first.iter_mut().for_each(|byte| *byte = !*byte),
             Operation::And => {
-                for other in &strings[1..] {
-                    zip(&mut first, other, |one, other| one & other);
+                for other in others {
+                    zip(first, other, |one, other| one & other);
                     first[other.len()..].fill(0);
                 }
             }
-            Operation::Or => union(&mut first, &strings[1..]),
-            Operation::Xor => {
-                strings[1..].iter().for_each(|other| zip(&mut first, other, |one, other| one ^ other))
-            }
+            Operation::Or => others.for_each(|other| zip(first, other, |one, other| one | other)),
+            Operation::Xor => others.for_each(|other| zip(first, other, |one, other| one ^ other)),
             Operation::Diff | Operation::Diff1 | Operation::AndOr => {
-                let mut others = vec![0; len];
-                union(&mut others, &strings[1..]);
+                scratch.resize(first.len(), 0);
+                others.for_each(|other| zip(scratch, other, |one, other| one | other));
                 match self {
-                    Operation::Diff => zip(&mut first, &others, |one, others| one & !others),
-                    Operation::Diff1 => zip(&mut first, &others, |one, others| !one & others),
-                    _ => zip(&mut first, &others, |one, others| one & others),
+                    Operation::Diff => zip(first, scratch, |one, others| one & !others),
+                    Operation::Diff1 => zip(first, scratch, |one, others| !one & others),
+                    _ => zip(first, scratch, |one, others| one & others),
                 }
             }
             Operation::One => {
-                let mut repeated = vec![0; len];
-                for other in &strings[1..] {
-                    for ((seen, repeated), byte) in first.iter_mut().zip(&mut repeated).zip(&other[..]) {
+                scratch.resize(first.len(), 0);
+                for other in others {
+                    for ((seen, repeated), byte) in first.iter_mut().zip(&mut *scratch).zip(other) {
                         *repeated |= *seen & byte;
                         *seen |= byte;
                     }
                 }
-                zip(&mut first, &repeated, |seen, repeated| seen & !repeated);
+                zip(first, scratch, |seen, repeated| seen & !repeated);
             }
         }
-        first
     }
-}
-
-fn union(target: &mut [u8], others: &[Bytes]) {
-    others.iter().for_each(|other| zip(target, other, |one, other| one | other));
 }
 
 /// Applies `combine` to the common length of both strings.
 fn zip(target: &mut [u8], other: &[u8], combine: impl Fn(u8, u8) -> u8) {
-    target.iter_mut().zip(other).for_each(|(byte, other)| *byte = combine(*byte, *other));
+    dispatch!(Level::new(), _ => {
+        for (byte, other) in target.iter_mut().zip(other) {
+            *byte = combine(*byte, *other);
+        }
+    });
 }

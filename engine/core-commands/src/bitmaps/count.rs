@@ -1,5 +1,6 @@
 //! BITCOUNT and BITPOS: count the bits in a range of a string, and find the first one that is set or clear.
 
+use fearless_simd::{Level, dispatch};
 use squall_dataset::{CommandError, CommandResult, DataContext, string_of};
 use squall_resp::one_of;
 use squall_store::work::{self, Work};
@@ -111,9 +112,19 @@ pub fn count_ones(bytes: &[u8], range: BitRange) -> u64 {
     let count_partial = |end: PartialByte| end.map_or(0, |(at, mask)| (bytes[at] & mask).count_ones());
     let (words, rest) = bytes[whole].as_chunks::<8>();
     work::count(Work::ScannedByte, size_of_val(words));
-    let in_words: u64 = words.iter().map(|word| u64::from(u64::from_ne_bytes(*word).count_ones())).sum();
+    let in_words = dispatch!(Level::new(), _ => ones_in(words));
     let in_rest: u32 = rest.iter().map(|byte| byte.count_ones()).sum();
     in_words + u64::from(in_rest + count_partial(head) + count_partial(tail))
+}
+
+#[inline(always)]
+fn ones_in(words: &[[u8; 8]]) -> u64 {
+    // A check for overflow would keep the loop from using vector instructions.
+    let mut sum = 0_u64;
+    for word in words {
+        sum = sum.wrapping_add(u64::from_ne_bytes(*word).count_ones().into());
+    }
+    sum
 }
 
 /// The first bit in the range with the value `wanted`.
@@ -133,10 +144,22 @@ pub fn find_first_bit(bytes: &[u8], range: BitRange, wanted: bool) -> Option<u64
     count_partial(head).or_else(within).or_else(|| count_partial(tail))
 }
 
-/// The position of the first byte that is not `boring`. Compares eight bytes at a time.
+/// The position of the first byte that is not `filler`.
 fn position_unequal(bytes: &[u8], filler: u8) -> Option<usize> {
-    let (words, _) = bytes.as_chunks::<8>();
-    let skipped = words.iter().take_while(|word| **word == [filler; 8]).count() * 8;
+    let skipped = dispatch!(Level::new(), _ => filled_len(bytes, filler));
     work::count(Work::ScannedByte, skipped);
     Some(skipped + bytes[skipped..].iter().position(|byte| *byte != filler)?)
+}
+
+/// The length of the whole blocks at the beginning that have only `filler`.
+#[inline(always)]
+fn filled_len(bytes: &[u8], filler: u8) -> usize {
+    const BLOCK_BYTES: usize = 128;
+    let blocks = bytes.as_chunks::<BLOCK_BYTES>().0;
+    for (index, block) in blocks.iter().enumerate() {
+        if block.iter().fold(0, |differing, byte| differing | byte ^ filler) != 0 {
+            return index * BLOCK_BYTES;
+        }
+    }
+    size_of_val(blocks)
 }

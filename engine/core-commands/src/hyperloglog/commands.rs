@@ -3,8 +3,9 @@
 use rand_core::Rng;
 use squall_config::EventClass;
 use squall_dataset::hyperloglog::{
-    Encoding, REGISTERS, Registers, cache_cardinality, cached_cardinality, dense, empty, encoding_of,
-    estimate, invalidate_cardinality, make_dense, merge_registers, sparse, update_register,
+    Encoding, REGISTERS, Registers, cache_cardinality, cached_cardinality, cardinality, dense, empty,
+    encoding_of, estimate, invalidate_cardinality, make_dense, merge_registers, raise_to, sparse,
+    update_register, write_dense,
 };
 use squall_dataset::{CommandError, CommandResult, DataContext, Role, Writer, string_of};
 
@@ -62,9 +63,7 @@ pub(super) fn pfcount(context: &mut DataContext<'_>) -> CommandResult {
         context.reply.integer(cardinality as i64);
         return Ok(());
     }
-    let mut registers = [0; REGISTERS];
-    merge_registers(&mut registers, bytes)?;
-    let cardinality = estimate::cardinality(&registers);
+    let cardinality = cardinality(bytes)?;
     context.reply.integer(cardinality as i64);
     // Caches the result in the string. That is a write, which a replica makes only when its primary has.
     // Where keys are shared, a read must not outlast a concurrent delete.
@@ -87,11 +86,10 @@ pub(super) fn pfmerge(context: &mut DataContext<'_>) -> CommandResult {
     let sparse_bytes_max = context.data.config.hll_sparse_bytes_max as usize;
     let mut entry = context.data.lookup_write(db, key).expect("the key exists, or was created above");
     let bytes = entry.string_bytes_mut(0);
-    if becomes_dense && encoding_of(bytes)? == Encoding::Sparse {
-        make_dense(bytes)?;
-    }
-    for (index, count) in registers.into_iter().enumerate().filter(|(_, count)| *count > 0) {
-        update_register(bytes, index, count, sparse_bytes_max)?;
+    if becomes_dense {
+        write_dense(bytes, &registers);
+    } else {
+        raise_to(bytes, &registers, sparse_bytes_max)?;
     }
     invalidate_cardinality(bytes);
     drop(entry);

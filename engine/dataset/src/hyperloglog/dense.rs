@@ -4,6 +4,7 @@
 //! byte 0: 11000000   byte 1: 22221111   byte 2: 33333322   ...
 //! ```
 
+use fearless_simd::{Level, dispatch};
 use squall_store::work::{self, Work};
 
 use super::{HEADER_BYTES, REGISTERS, Registers};
@@ -28,28 +29,28 @@ pub fn update_register(bytes: &mut [u8], index: usize, count: u8) -> bool {
 /// Raises `registers` to the values in `bytes`.
 pub fn merge_registers(registers: &mut Registers, bytes: &[u8]) {
     work::count(Work::TableCell, registers.len());
-    const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
-    let (groups, _) = bytes[HEADER_BYTES..].as_chunks::<6>();
-    let (targets, _) = registers.as_chunks_mut::<8>();
-    // Eight registers at a time, each in a byte of a number.
-    for (&[a, b, c, d, e, f], target) in groups.iter().zip(targets) {
-        let bits = u64::from_le_bytes([a, b, c, 0, d, e, f, 0]);
-        let bits = bits & 0x0000_0fff_0000_0fff | (bits & 0x00ff_f000_00ff_f000) << 4;
-        let new = bits & 0x003f_003f_003f_003f | (bits & 0x0fc0_0fc0_0fc0_0fc0) << 2;
-        let old = u64::from_le_bytes(*target);
-        let keeps = (((old | HIGH_BITS).wrapping_sub(new) & HIGH_BITS) >> 7).wrapping_mul(0xff);
-        *target = (old & keeps | new & !keeps).to_le_bytes();
+    dispatch!(Level::new(), _ => raise(registers, &bytes[HEADER_BYTES..]));
+}
+
+#[inline(always)]
+fn raise(registers: &mut Registers, packed: &[u8]) {
+    for (&[a, b, c], targets) in packed.as_chunks().0.iter().zip(registers.as_chunks_mut::<4>().0) {
+        let counts = [a & 0x3f, (a >> 6 | b << 2) & 0x3f, (b >> 4 | c << 4) & 0x3f, c >> 2];
+        for index in 0..4 {
+            targets[index] = targets[index].max(counts[index]);
+        }
     }
 }
 
 pub(super) fn push_registers(out: &mut Vec<u8>, registers: &Registers) {
     let at = out.len();
     out.resize(at + BYTES, 0);
-    for (group, counts) in out[at..].as_chunks_mut::<6>().0.iter_mut().zip(registers.as_chunks::<8>().0) {
-        let bits = u64::from_le_bytes(*counts);
-        let bits = bits & 0x003f_003f_003f_003f | (bits & 0x3f00_3f00_3f00_3f00) >> 2;
-        let [a, b, c, _, d, e, f, _] =
-            (bits & 0x0000_0fff_0000_0fff | (bits & 0x0fff_0000_0fff_0000) >> 4).to_le_bytes();
-        *group = [a, b, c, d, e, f];
+    dispatch!(Level::new(), _ => pack(registers, &mut out[at..]));
+}
+
+#[inline(always)]
+fn pack(registers: &Registers, packed: &mut [u8]) {
+    for (group, &[a, b, c, d]) in packed.as_chunks_mut().0.iter_mut().zip(registers.as_chunks().0) {
+        *group = [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
     }
 }

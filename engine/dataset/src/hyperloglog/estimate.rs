@@ -20,13 +20,29 @@ pub fn hash_element(element: &[u8]) -> (usize, u8) {
     (hash as usize % REGISTERS, rest.trailing_zeros() as u8 + 1)
 }
 
+/// How many registers have each value. A register has six bits, so its value may exceed the maximum of real elements.
+pub(super) type Histogram = [u32; 64];
+
 /// The estimated number of distinct elements.
 pub fn cardinality(registers: &Registers) -> u64 {
     work::count(Work::TableCell, registers.len());
-    // How many registers have each value. A register has six bits, so its value may exceed the maximum of
-    // real elements.
-    let mut held = [0u32; 64];
-    registers.iter().for_each(|count| held[usize::from(*count) % 64] += 1);
+    // Neighbours often have the same value. With one counter for it, each addition would wait for the one before.
+    let (mut histograms, mut zeros) = ([[0_u32; 64]; 8], 0);
+    for counts in registers.as_chunks::<8>().0 {
+        if u64::from_ne_bytes(*counts) == 0 {
+            zeros += 8;
+            continue;
+        }
+        for (histogram, count) in histograms.iter_mut().zip(counts) {
+            let held = &mut histogram[usize::from(*count) % 64];
+            *held = held.wrapping_add(1);
+        }
+    }
+    histograms[0][0] += zeros;
+    cardinality_of_histogram(&std::array::from_fn(|count| histograms.iter().map(|held| held[count]).sum()))
+}
+
+pub(super) fn cardinality_of_histogram(held: &Histogram) -> u64 {
     let all = REGISTERS as f64;
     let full = held[COUNTED_BITS as usize + 1];
     let mut sum = all * tau((all - f64::from(full)) / all);

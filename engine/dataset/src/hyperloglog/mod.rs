@@ -89,16 +89,46 @@ pub fn merge_registers(registers: &mut Registers, bytes: &[u8]) -> Result<(), Co
     Ok(())
 }
 
+/// The estimated number of distinct elements, whatever the cache says.
+pub fn cardinality(bytes: &[u8]) -> Result<u64, CommandError> {
+    if encoding_of(bytes)? == Encoding::Sparse {
+        return Ok(estimate::cardinality_of_histogram(&sparse::histogram(bytes)?));
+    }
+    let mut registers = [0; REGISTERS];
+    dense::merge_registers(&mut registers, bytes);
+    Ok(estimate::cardinality(&registers))
+}
+
+/// Raises all registers of a sparse string to `registers`, of which none may be lower. The result is that of
+/// [`update_register`] for each of them in turn.
+pub fn raise_to(
+    bytes: &mut Vec<u8>,
+    registers: &Registers,
+    sparse_bytes_max: usize,
+) -> Result<(), CommandError> {
+    if bytes[HEADER_BYTES..] == empty()[HEADER_BYTES..] {
+        write_shortest(bytes, registers, sparse_bytes_max);
+    } else {
+        // The runs depend on the order of the changes, and a replica has to arrive at the same bytes.
+        let mut own = [0; REGISTERS];
+        sparse::merge_registers(&mut own, bytes)?;
+        let words = registers.as_chunks::<8>().0.iter().zip(own.as_chunks::<8>().0).enumerate();
+        for (at, (counts, own)) in words.filter(|(_, (counts, own))| counts != own) {
+            for index in (0..8).filter(|index| counts[*index] > own[*index]) {
+                update_register(bytes, 8 * at + index, counts[index], sparse_bytes_max)?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The HyperLogLog that counts what all of these count. Its bytes depend neither on their order nor on the configuration.
 pub fn union(sketches: &[&[u8]]) -> Result<Vec<u8>, CommandError> {
     const SPARSE_BYTES_MAX: usize = 1_000;
     let mut registers = [0; REGISTERS];
     sketches.iter().try_for_each(|sketch| merge_registers(&mut registers, sketch))?;
     let mut bytes = empty();
-    bytes.truncate(HEADER_BYTES);
-    if !sparse::push_registers(&mut bytes, &registers, SPARSE_BYTES_MAX) {
-        write_dense(&mut bytes, &registers);
-    }
+    write_shortest(&mut bytes, &registers, SPARSE_BYTES_MAX);
     invalidate_cardinality(&mut bytes);
     Ok(bytes)
 }
@@ -128,7 +158,16 @@ pub fn make_dense(bytes: &mut Vec<u8>) -> Result<(), Corrupt> {
     Ok(())
 }
 
-fn write_dense(bytes: &mut Vec<u8>, registers: &Registers) {
+/// Replaces the registers of a sparse string, which stays sparse if they fit.
+fn write_shortest(bytes: &mut Vec<u8>, registers: &Registers, sparse_bytes_max: usize) {
+    bytes.truncate(HEADER_BYTES);
+    if !sparse::push_registers(bytes, registers, sparse_bytes_max) {
+        write_dense(bytes, registers);
+    }
+}
+
+/// Replaces the registers of a string, and makes it dense.
+pub fn write_dense(bytes: &mut Vec<u8>, registers: &Registers) {
     bytes.truncate(HEADER_BYTES);
     bytes[ENCODING_AT] = DENSE;
     dense::push_registers(bytes, registers);

@@ -6,6 +6,7 @@
 //! 1cccccll            l + 1 registers (up to 4) hold c + 1 (up to 32)
 //! ```
 
+use super::estimate::Histogram;
 use super::{Corrupt, HEADER_BYTES, REGISTERS, Registers};
 
 const SHORT_ZEROS_MAX: usize = 64;
@@ -44,6 +45,19 @@ pub fn merge_registers(registers: &mut Registers, bytes: &[u8]) -> Result<(), Co
         first += run.len;
     }
     if first == REGISTERS { Ok(()) } else { Err(Corrupt) }
+}
+
+pub(super) fn histogram(bytes: &[u8]) -> Result<Histogram, Corrupt> {
+    let (mut held, mut len) = ([0; 64], 0);
+    for run in runs(bytes) {
+        let run = run?;
+        len += run.len;
+        if len > REGISTERS {
+            return Err(Corrupt);
+        }
+        held[usize::from(run.count)] += run.len as u32;
+    }
+    if len == REGISTERS { Ok(held) } else { Err(Corrupt) }
 }
 
 /// Raises a register to `count`.
