@@ -21,7 +21,7 @@
 //! [`Collection`] comes with the trait. Commands use it through `read`, `edit` and `edit_or_create` of their engine,
 //! which delete empty collections. They are a family of their own, with a row in the registry of `commands`.
 //!
-//! `unsafe` code is in `entry/block.rs`, `defrag.rs` and `cpu_cache.rs`, in `hnsw/products.rs` and
+//! `unsafe` code is in `entry/block.rs`, `defrag.rs` and `cpu_cache.rs`, in
 //! `tag_masks.rs` for wide instructions, and one line of it in `listpack/slice.rs`.
 #![deny(unsafe_code)]
 #![allow(clippy::len_without_is_empty, reason = "hidden modules are public for the tests alone")]
@@ -39,6 +39,7 @@ mod defrag;
 #[doc(hidden)]
 pub mod dict;
 mod digest;
+mod distinct;
 #[doc(hidden)]
 pub mod entry;
 mod hash;
@@ -73,6 +74,7 @@ pub use collection::{Collection, ExpiringCollection, ReadableCollection};
 pub use db::{Cursor, Db, EntryMut, Inserted, Prefetch, SegmentWalk, StoredDocument, SweepProgress};
 pub use defrag::{Defrag, Moves, SizeClasses};
 pub use digest::{Digest, Mixer};
+pub use distinct::DistinctItems;
 pub use entry::{DataType, Entry, INLINE_BYTES_MAX, ItemMetadata, Removed, StringRef, StringValue, Value};
 pub use hash::{FIELD_EXPIRY_MAX, Hash, HashView};
 pub use hash_position::POSITION_END;
@@ -93,4 +95,4 @@ pub use types::vector_set::{
     VectorSetOptions,
 };
 pub use types::{ModuleType, ModuleValue, document, probabilistic, suggestions, time_series};
-pub use zset::{ZSet, ZSetIter};
+pub use zset::{UnsortedMembers, ZSet, ZSetIter};

@@ -1,9 +1,10 @@
 //! GEOSEARCH, GEOSEARCHSTORE, and the four forms of GEORADIUS.
 
 use squall_dataset::{CommandError, CommandResult, DataContext};
-use squall_store::ZSet;
 use squall_store::budget::Budget;
+use squall_store::listpack::Item;
 use squall_store::work;
+use squall_store::{UnsortedMembers, ZSet};
 
 use super::area::Area;
 use super::coordinates::Coordinates;
@@ -126,12 +127,11 @@ fn store_found(
     found: Vec<Match>,
     event: &'static str,
 ) -> CommandResult {
-    let mut result = ZSet::default();
-    let limits = context.data.keyspace.limits();
-    for member in &found {
-        let score = if query.stores_distance { member.distance_m / query.unit.0 } else { member.score };
-        result.insert(&member.member, score, limits);
-    }
+    let score =
+        |member: &Match| if query.stores_distance { member.distance_m / query.unit.0 } else { member.score };
+    let members: UnsortedMembers<'_> =
+        found.iter().map(|member| (Item::Bytes(&member.member), score(member))).collect();
+    let result = ZSet::of_sorted(members.sorted().iter().copied(), context.data.keyspace.limits());
     // Each stored member counts as a change.
     context.data.dirty += found.len().saturating_sub(1) as u64;
     // Other servers may choose other members with ANY, miss those at longitude 180, or not know the shape.

@@ -107,7 +107,7 @@ pub(super) fn smembers(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn reply_set(reply: &mut Reply<'_>, set: &Set) {
+fn reply_set(reply: &mut Reply<'_>, set: &Set) {
     reply.set(set.len());
     set.iter().for_each(|member| reply_item(reply, member));
 }

@@ -2,11 +2,11 @@
 
 use squall_config::EventClass;
 use squall_dataset::arguments::counts::count_or;
+use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandError, CommandResult, DataContext};
+use squall_resp::Reply;
 use squall_store::listpack::Item;
-use squall_store::{Collection, EncodingLimits, Set, parse_i64};
-
-use super::members::reply_set;
+use squall_store::{Collection, DistinctItems, EncodingLimits, Set, parse_i64};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Operation {
@@ -26,9 +26,9 @@ pub(super) fn reply_result(context: &mut DataContext<'_>, operation: Operation) 
     let limits = context.data.keyspace.limits();
     if context.slow_from().is_slow(visited, visited) {
         let limits = limits.clone();
-        context.reply_slowly(move |reply| reply_set(reply, &compute(&sets, operation, &limits)));
+        context.reply_slowly(move |reply| reply_members(reply, &compute(&sets, operation, &limits)));
     } else {
-        reply_set(&mut context.reply, &compute(&sets, operation, limits));
+        reply_members(&mut context.reply, &compute(&sets, operation, limits));
     }
     Ok(())
 }
@@ -38,8 +38,24 @@ pub(super) fn store_result(
     operation: Operation,
     event: &'static str,
 ) -> CommandResult {
-    let sets = frozen_sets(context, 2..context.args.len())?;
-    let result = compute(&sets, operation, context.data.keyspace.limits());
+    let mut sets = frozen_sets(context, 2..context.args.len())?;
+    let limits = context.data.keyspace.limits();
+    let result = match &mut sets[..] {
+        // A clone shares the members of a large set, so adding a few to it costs little.
+        [first, others @ ..]
+            if operation == Operation::Union && others.iter().map(Set::len).sum::<usize>() < first.len() =>
+        {
+            let mut digits = itoa::Buffer::new();
+            others
+                .iter()
+                .flat_map(Set::iter)
+                .for_each(|member| _ = first.add(member.as_bytes(&mut digits), limits));
+            std::mem::take(first)
+        }
+        sets => Set::of_distinct(&compute(sets, operation, limits), limits),
+    };
+    // While a source is shared, replacing it could not free it in slices.
+    drop(sets);
     let (db, key, len) = (context.db, context.arg(1), result.len());
     context.data.check_size(db, key, Collection::heap_bytes(&result))?;
     context.data.store_result(db, key, result, EventClass::Set, event);
@@ -47,43 +63,39 @@ pub(super) fn store_result(
     Ok(())
 }
 
-fn compute(sets: &[Set], operation: Operation, limits: &EncodingLimits) -> Set {
+fn reply_members(reply: &mut Reply<'_>, members: &[Item<'_>]) {
+    reply.set(members.len());
+    members.iter().for_each(|member| reply_item(reply, *member));
+}
+
+fn compute<'a>(sets: &'a [Set], operation: Operation, limits: &EncodingLimits) -> Vec<Item<'a>> {
     let (first, others) = sets.split_first().expect("there is at least one key");
-    match operation {
-        Operation::Union => {
-            let mut union = first.clone();
-            for set in others {
-                add_all(&mut union, set, limits);
-            }
-            union
-        }
-        Operation::Intersection => {
-            let mut intersection = Set::default();
-            for_each_common(sets, |member| {
-                intersection.add(member, limits);
-                true
-            });
-            intersection
-        }
+    let mut members = match operation {
+        Operation::Union => union(sets.iter(), limits),
+        Operation::Intersection => common(sets).collect(),
         Operation::Difference => {
             // Looking each member up in each of many small sets would multiply their numbers.
-            let (small, large): (Vec<&Set>, Vec<&Set>) =
+            let (small, mut large): (Vec<&Set>, Vec<&Set>) =
                 others.iter().partition(|set| others.len() > 4 && set.len() < first.len() / 4);
-            let mut joined = Set::default();
-            small.into_iter().for_each(|set| add_all(&mut joined, set, limits));
-            let others: Vec<&Set> =
-                large.into_iter().chain([&joined]).filter(|set| !set.is_empty()).collect();
-            let mut difference = Set::default();
-            let mut digits = itoa::Buffer::new();
-            for member in first.iter() {
-                let member = member.as_bytes(&mut digits);
-                if !others.iter().any(|set| set.contains(member)) {
-                    difference.add(member, limits);
-                }
-            }
-            difference
+            let joined =
+                (!small.is_empty()).then(|| Set::of_distinct(&union(small.into_iter(), limits), limits));
+            large.extend(&joined);
+            first.iter().filter(|member| !large.iter().any(|set| set.contains_item(*member))).collect()
         }
+    };
+    // As in Redis, a few integers come in ascending order.
+    if members.len() <= limits.set_intset_entries_max
+        && members.iter().all(|member| matches!(member.canonical(), Item::Int(_)))
+    {
+        members.sort_unstable_by_key(|member| member.canonical());
     }
+    members
+}
+
+fn union<'a>(sets: impl Iterator<Item = &'a Set> + Clone, limits: &EncodingLimits) -> Vec<Item<'a>> {
+    let mut distinct = DistinctItems::new(sets.clone().map(Set::len).max().unwrap_or(0), &limits.hasher);
+    sets.flat_map(Set::iter).for_each(|member| _ = distinct.add(member));
+    distinct.into_items()
 }
 
 /// Snapshots of the sets at the given keys. Taking them is cheap. A missing key is an empty set.
@@ -103,36 +115,19 @@ fn frozen_sets(
     .collect()
 }
 
-fn add_all(union: &mut Set, set: &Set, limits: &EncodingLimits) {
-    let mut digits = itoa::Buffer::new();
-    for member in set.iter() {
-        union.add(member.as_bytes(&mut digits), limits);
-    }
-}
-
-/// Calls `visit` for each member of the intersection until it returns false.
-fn for_each_common(sets: &[Set], mut visit: impl FnMut(&[u8]) -> bool) {
-    let smallest = (0..sets.len()).min_by_key(|&index| sets[index].len()).expect("there is at least one set");
-    let mut digits = itoa::Buffer::new();
-    for member in sets[smallest].iter() {
-        let member = member.as_bytes(&mut digits);
-        let everywhere =
-            sets.iter().enumerate().all(|(index, set)| index == smallest || set.contains(member));
-        if everywhere && !visit(member) {
-            return;
-        }
-    }
+/// The members of the intersection.
+fn common(sets: &[Set]) -> impl Iterator<Item = Item<'_>> {
+    // A small set is the most likely to lack a member.
+    let mut others: Vec<&Set> = sets.iter().collect();
+    others.sort_by_key(|set| set.len());
+    let smallest = others.remove(0);
+    smallest.iter().filter(move |member| others.iter().all(|set| set.contains_item(*member)))
 }
 
 /// `SINTERCARD numkeys key [key ...] [LIMIT limit]`
 pub(super) fn sintercard(context: &mut DataContext<'_>) -> CommandResult {
     let (sets, limit) = count_arguments(context, false)?;
-    let mut common = 0;
-    for_each_common(&sets, |_| {
-        common += 1;
-        common < limit
-    });
-    context.reply.integer(common as i64);
+    context.reply.integer(common(&sets).take(limit).count() as i64);
     Ok(())
 }
 
@@ -165,12 +160,7 @@ pub(super) fn sdiffcard(context: &mut DataContext<'_>) -> CommandResult {
 
 /// The number of members that no other set has, at most `limit`.
 fn count_outside(set: &Set, others: &[Set], limit: usize) -> usize {
-    let mut digits = itoa::Buffer::new();
-    let is_outside = |member: &Item<'_>| {
-        let member = member.as_bytes(&mut digits);
-        !others.iter().any(|other| other.contains(member))
-    };
-    set.iter().filter(is_outside).take(limit).count()
+    set.iter().filter(|member| !others.iter().any(|other| other.contains_item(*member))).take(limit).count()
 }
 
 /// Parses the arguments of a command that counts. Returns the sets and the largest count.

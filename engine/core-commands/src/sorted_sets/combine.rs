@@ -7,7 +7,7 @@ use squall_dataset::element_expiry::sets::LiveSet;
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::Args;
 use squall_store::listpack::Item;
-use squall_store::{DataType, EncodingLimits, Value, ZSet};
+use squall_store::{DataType, EncodingLimits, UnsortedMembers, Value, ZSet};
 
 use super::{reply_members, store, store_as_members};
 
@@ -74,9 +74,9 @@ pub(super) fn zintercard(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 pub(super) fn reply_combined(context: &mut DataContext<'_>, operation: Operation) -> CommandResult {
-    let (sources, options) = read_sources(context, 1, operation, Purpose::Reply)?;
-    let result = operation.combine(sources, options.aggregate, context.data.keyspace.limits());
-    reply_members(&mut context.reply, result.iter(), options.with_scores);
+    let (mut sources, options) = read_sources(context, 1, operation, Purpose::Reply)?;
+    let result = operation.combine(&mut sources, options.aggregate, context.data.keyspace.limits()).sorted();
+    reply_members(&mut context.reply, result.into_iter(), options.with_scores);
     Ok(())
 }
 
@@ -85,28 +85,20 @@ pub(super) fn store_combined(
     operation: Operation,
     event: &'static str,
 ) -> CommandResult {
-    let (sources, options) = read_sources(context, 2, operation, Purpose::Store)?;
+    let (mut sources, options) = read_sources(context, 2, operation, Purpose::Store)?;
     let limits = context.data.keyspace.limits();
-    let result = with_encoding(operation.combine(sources, options.aggregate, limits), limits);
+    let result = ZSet::of_sorted(
+        operation.combine(&mut sources, options.aggregate, limits).sorted().iter().copied(),
+        limits,
+    );
+    // While a source is shared, replacing it could not free it in slices.
+    drop(sources);
     context.data.check_size(context.db, context.arg(1), squall_store::Collection::heap_bytes(&result))?;
     // Older servers do not know AGGREGATE COUNT.
     if options.aggregate == Aggregate::Count {
         return store_as_members(context, context.arg(1), result, event);
     }
     store(context, context.arg(1), result, event)
-}
-
-/// The same set as a listpack, if it is small enough for one.
-fn with_encoding(large: ZSet, limits: &EncodingLimits) -> ZSet {
-    let is_short = |member: Item<'_>| member.text_len() <= limits.zset_listpack_value_bytes_max;
-    if large.len() > limits.zset_listpack_entries_max || !large.iter().all(|(member, _)| is_short(member)) {
-        return large;
-    }
-    let mut packed = ZSet::default();
-    for (member, score) in large.iter() {
-        packed.insert(member.as_bytes(&mut itoa::Buffer::new()), score, limits);
-    }
-    packed
 }
 
 /// Parses `numkeys key [key ...]` at the argument `first`, and the options after the keys.
@@ -174,64 +166,56 @@ impl Options {
 }
 
 impl Operation {
-    /// The result is no listpack, because a listpack does not store the sign of zero.
-    fn combine(self, mut sources: Vec<Source>, aggregate: Aggregate, limits: &EncodingLimits) -> ZSet {
-        let limits = &EncodingLimits { zset_listpack_entries_max: 0, ..limits.clone() };
-        let mut result = ZSet::default();
-        let mut digits = itoa::Buffer::new();
+    fn combine<'a>(
+        self,
+        sources: &'a mut [Source],
+        aggregate: Aggregate,
+        limits: &EncodingLimits,
+    ) -> UnsortedMembers<'a> {
         if self != Operation::Difference {
             // Sums of floating-point numbers depend on their order. Redis begins with the smallest set.
             sources.sort_by_key(Source::len);
         }
+        let sources = &*sources;
+        let (first, others) = sources.split_first().expect("at least one key");
+        let mut digits = itoa::Buffer::new();
         match self {
             Operation::Union => {
-                for source in &sources {
-                    for (member, score) in source.iter() {
-                        let member = member.as_bytes(&mut digits);
-                        let score = source.weigh(score, aggregate);
-                        let other = result.score(member);
-                        let combined = other.map_or(score, |other| aggregate.combine_scores(other, score));
-                        if combined == 0.0 && other == Some(0.0) {
-                            // Inserting does not change the sign of a stored zero, so remove the member
-                            // first.
-                            result.remove(member);
-                        }
-                        result.insert(member, combined, limits);
-                    }
-                }
+                let weighed = sources.iter().flat_map(|source| {
+                    source.iter().map(move |(member, score)| (member, source.weigh(score, aggregate)))
+                });
+                let longest = others.last().unwrap_or(first).len();
+                UnsortedMembers::merged(weighed, longest, &limits.hasher, |one, other| {
+                    aggregate.combine_scores(one, other)
+                })
             }
             Operation::Intersection => {
-                let (first, others) = sources.split_first().expect("at least one key");
-                for (member, score) in first.iter() {
-                    let member = member.as_bytes(&mut digits);
-                    let combined =
-                        others.iter().try_fold(first.weigh(score, aggregate), |combined, other| {
-                            // As in Redis, a product that is NaN is not replaced by zero before it is added. The
-                            // sum then becomes zero.
-                            let product = other.product(other.score(member)?, aggregate);
-                            Some(aggregate.combine_scores(combined, product))
-                        });
-                    if let Some(score) = combined {
-                        result.insert(member, score, limits);
-                    }
-                }
+                let combined = first.iter().filter_map(|(member, score)| {
+                    let text = member.as_bytes(&mut digits);
+                    let score = others.iter().try_fold(first.weigh(score, aggregate), |combined, other| {
+                        // As in Redis, a product that is NaN is not replaced by zero before it is added. The
+                        // sum then becomes zero.
+                        let product = other.product(other.score(text)?, aggregate);
+                        Some(aggregate.combine_scores(combined, product))
+                    });
+                    Some((member, score?))
+                });
+                combined.collect()
             }
             Operation::Difference => {
-                let (first, others) = sources.split_first().expect("at least one key");
                 // Looking each member up in each of many small sets would multiply their numbers.
                 let (small, others): (Vec<&Source>, Vec<&Source>) =
                     others.iter().partition(|other| others.len() > 4 && other.len() < first.len() / 4);
-                let joined: std::collections::BTreeSet<Vec<u8>> =
-                    small.into_iter().flat_map(Source::iter).map(|(member, _)| member.to_vec()).collect();
-                for (member, score) in first.iter() {
-                    let member = member.as_bytes(&mut digits);
-                    if !joined.contains(member) && others.iter().all(|other| other.score(member).is_none()) {
-                        result.insert(member, score, limits);
-                    }
-                }
+                let joined: std::collections::BTreeSet<Item<'_>> =
+                    small.into_iter().flat_map(Source::iter).map(|(member, _)| member.canonical()).collect();
+                let outside = first.iter().filter(|(member, _)| {
+                    let text = member.as_bytes(&mut digits);
+                    !joined.contains(&member.canonical())
+                        && others.iter().all(|other| other.score(text).is_none())
+                });
+                outside.collect()
             }
         }
-        result
     }
 }
 

@@ -61,14 +61,10 @@ pub(super) fn zrevrangebylex(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn zrangestore(context: &mut DataContext<'_>) -> CommandResult {
     let query = Query::parse(context.args.skip(3), RangeForm { by: None, backwards: None, replies: false })?;
     let (db, target, source) = (context.db, context.arg(1), context.arg(2));
-    let mut result = ZSet::default();
-    if let Some(zset) = context.data.read::<ZSet>(db, source)?.map(Cow::into_owned) {
-        let limits = context.data.keyspace.limits();
-        let mut digits = itoa::Buffer::new();
-        for (member, score) in zset.range(query.ranks(&zset), false) {
-            result.insert(member.as_bytes(&mut digits), score, limits);
-        }
-    }
+    let result = match context.data.read::<ZSet>(db, source)?.map(Cow::into_owned) {
+        Some(zset) => ZSet::of_sorted(zset.range(query.ranks(&zset), false), context.data.keyspace.limits()),
+        None => ZSet::default(),
+    };
     // Servers disagree on a negative offset, and on a range of names among different scores.
     if query.limit.0 < 0 || matches!(query.bounds, Bounds::Lex(..)) {
         return store_as_members(context, target, result, "zrangestore");

@@ -159,7 +159,12 @@ impl Entry {
     pub fn append(&mut self, tail: &[u8]) {
         match self.string_len() + tail.len() > BUFFER_BYTES_MAX {
             true => self.long_buffer_mut().extend_from_slice(tail),
-            false => self.buffer_mut(tail.len()).extend_from_slice(tail),
+            false => {
+                let buffer = self.buffer_mut(tail.len());
+                // Size classes grow by up to a quarter, which is enough to keep appending linear.
+                crate::allocation::reserve_to_class(buffer, tail.len());
+                buffer.extend_from_slice(tail);
+            }
         }
     }
 

@@ -135,12 +135,12 @@ impl Quicklist {
     pub fn set(&mut self, index: usize, element: &[u8], size: NodeSize) {
         self.join_front();
         let location = self.locate(index).expect("the caller has checked the index");
-        let fits = self.nodes[location.node].block().is_some_and(|block| size.has_room(block, element.len()));
-        if fits {
-            self.change(location.node, |block| {
-                let at = block.nth(location.index).expect("the element exists");
-                block.replace(at, Item::of(element));
-            });
+        let place = self.nodes[location.node].block().and_then(|block| {
+            let at = block.nth(location.index).expect("the element exists");
+            size.has_room_to_replace(block, block.get(at), element.len()).then_some(at)
+        });
+        if let Some(at) = place {
+            self.change(location.node, |block| block.replace(at, Item::of(element)));
         } else {
             self.remove_range(index, 1, size);
             self.insert(index, element, size);

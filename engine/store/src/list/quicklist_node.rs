@@ -51,7 +51,14 @@ impl NodeSize {
         listpack.byte_len() + text_bytes <= self.bytes_max && listpack.len() < self.elements_max
     }
 
-    /// The same for a block in two parts.
+    /// The same for an element that takes the place of `old`.
+    pub fn has_room_to_replace(self, listpack: &Listpack, old: Item<'_>, text_bytes: usize) -> bool {
+        let old_bytes = listpack::item::encoded_len(old);
+        text_bytes <= old.text_len().min(old_bytes)
+            || listpack.byte_len() + text_bytes <= self.bytes_max + old_bytes
+    }
+
+    /// [`NodeSize::has_room`] for a block in two parts.
     pub fn has_room_in_parts(self, front: &Listpack, rest: &Listpack, text_bytes: usize) -> bool {
         let bytes = front.byte_len() + rest.byte_len() - listpack::EMPTY_BYTES;
         bytes + text_bytes <= self.bytes_max && front.len() + rest.len() < self.elements_max

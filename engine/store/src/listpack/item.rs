@@ -31,6 +31,12 @@ impl<'a> Item<'a> {
         }
     }
 
+    /// How the element is stored. A table or a tree yields numbers as text too.
+    #[inline]
+    pub fn canonical(self) -> Item<'a> {
+        if let Item::Bytes(text) = self { Item::of(text) } else { self }
+    }
+
     /// The element as text; a number is printed into `digits`.
     #[inline]
     pub fn as_bytes<'b>(&self, digits: &'b mut itoa::Buffer) -> &'b [u8]

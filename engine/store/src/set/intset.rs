@@ -21,6 +21,23 @@ impl IntSet {
         IntSet { bytes: vec![2, 0, 0, 0, 0, 0, 0, 0] }
     }
 
+    /// A set of different numbers in ascending order.
+    pub fn of_sorted(numbers: &[i64]) -> IntSet {
+        let width = numbers
+            .first()
+            .into_iter()
+            .chain(numbers.last())
+            .map(|number| width_of(*number))
+            .max()
+            .unwrap_or(2);
+        let mut bytes = Vec::with_capacity(allocation_bytes(HEADER_BYTES + numbers.len() * width));
+        bytes.extend_from_slice(&(width as u64).to_le_bytes());
+        numbers.iter().for_each(|number| bytes.extend_from_slice(&number.to_le_bytes()[..width]));
+        let mut set = IntSet { bytes };
+        set.set_len(numbers.len());
+        set
+    }
+
     /// Checks every byte of a block from a file; returns `None` if it is invalid.
     pub fn from_block(bytes: &[u8]) -> Option<IntSet> {
         let header = bytes.get(..HEADER_BYTES)?;
@@ -38,6 +55,7 @@ impl IntSet {
         &self.bytes
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
         u32::from_le_bytes(self.bytes[4..HEADER_BYTES].try_into().expect("four bytes")) as usize
     }
@@ -62,12 +80,14 @@ impl IntSet {
     }
 
     /// The integer with this index, in ascending order.
+    #[inline]
     pub fn get(&self, index: usize) -> i64 {
-        let width = self.width();
-        let at = HEADER_BYTES + index * width;
-        let mut number = [0; 8];
-        number[8 - width..].copy_from_slice(&self.bytes[at..at + width]);
-        i64::from_le_bytes(number) >> (64 - 8 * width)
+        let integers = &self.bytes[HEADER_BYTES..];
+        match self.width() {
+            2 => i16::from_le_bytes(integers.as_chunks().0[index]).into(),
+            4 => i32::from_le_bytes(integers.as_chunks().0[index]).into(),
+            _ => i64::from_le_bytes(integers.as_chunks().0[index]),
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = i64> {
@@ -114,20 +134,18 @@ impl IntSet {
     /// The index of a number, or the index at which it would be inserted.
     fn search(&self, number: i64) -> Result<usize, usize> {
         work::count(Work::PackedElement, 1);
-        let (mut low, mut high) = (0, self.len());
-        // Numbers are often added in ascending order.
-        if high > 0 && self.get(high - 1) < number {
-            return Err(high);
+        let integers = &self.bytes[HEADER_BYTES..];
+        match self.width() {
+            2 => integers
+                .as_chunks()
+                .0
+                .binary_search_by_key(&number, |bytes| i16::from_le_bytes(*bytes).into()),
+            4 => integers
+                .as_chunks()
+                .0
+                .binary_search_by_key(&number, |bytes| i32::from_le_bytes(*bytes).into()),
+            _ => integers.as_chunks().0.binary_search_by_key(&number, |bytes| i64::from_le_bytes(*bytes)),
         }
-        while low < high {
-            let middle = low.midpoint(high);
-            match self.get(middle).cmp(&number) {
-                std::cmp::Ordering::Less => low = middle + 1,
-                std::cmp::Ordering::Equal => return Ok(middle),
-                std::cmp::Ordering::Greater => high = middle,
-            }
-        }
-        Err(low)
     }
 
     fn widen(&mut self, width: usize) {
@@ -138,6 +156,7 @@ impl IntSet {
         self.bytes = wide;
     }
 
+    #[inline]
     fn width(&self) -> usize {
         usize::from(self.bytes[0])
     }

@@ -57,6 +57,27 @@ impl Set {
         Set { form }
     }
 
+    /// A set of different members, in the smallest encoding that they fit.
+    pub fn of_distinct(members: &[Item<'_>], limits: &EncodingLimits) -> Set {
+        let integer =
+            |member: &Item<'_>| if let Item::Int(number) = member.canonical() { Some(number) } else { None };
+        if members.len() <= limits.set_intset_entries_max
+            && let Some(mut numbers) = members.iter().map(integer).collect::<Option<Vec<i64>>>()
+        {
+            numbers.sort_unstable();
+            return Set::of_integers(IntSet::of_sorted(&numbers));
+        }
+        let mut listpack = Listpack::empty();
+        if members.len() <= limits.set_listpack_entries_max
+            && members.iter().all(|member| member.text_len() <= limits.set_listpack_value_bytes_max)
+            && listpack.has_room_for(members.len(), members.iter().map(Item::text_len).sum())
+        {
+            listpack.extend(members.iter().map(|member| member.canonical()));
+            return Set::of_listpack(listpack);
+        }
+        Set { form: SetForm::Table(table_of(members.len(), members.iter().copied(), limits)) }
+    }
+
     /// Converts the set to a table if `more` new members would not fit into its small encoding.
     #[inline]
     pub fn reserve(&mut self, more: usize, limits: &EncodingLimits) {
@@ -94,12 +115,20 @@ impl Set {
         self.len() == 0
     }
 
+    #[inline]
     pub fn contains(&self, member: &[u8]) -> bool {
+        self.contains_item(Item::Bytes(member))
+    }
+
+    /// The same for a member of another collection, which need not be printed if it is a number.
+    pub fn contains_item(&self, member: Item<'_>) -> bool {
         match &self.form {
-            SetForm::Intset(integers) => parse_i64(member).is_some_and(|number| integers.contains(number)),
-            SetForm::Listpack(listpack) => listpack.find(listpack.first(), Item::of(member), 1).is_some(),
-            SetForm::Table(table) => table.contains(member),
-            SetForm::Expiring(set) => set.members.contains(member),
+            SetForm::Intset(integers) => {
+                matches!(member.canonical(), Item::Int(number) if integers.contains(number))
+            }
+            SetForm::Listpack(listpack) => listpack.find(listpack.first(), member.canonical(), 1).is_some(),
+            SetForm::Table(table) => table.contains(member.as_bytes(&mut itoa::Buffer::new())),
+            SetForm::Expiring(set) => set.members.contains_item(member),
         }
     }
 
@@ -293,13 +322,15 @@ impl Set {
     }
 
     fn convert_to_table(&mut self, limits: &EncodingLimits) {
-        let mut table = Table::empty(&limits.hasher);
-        let mut digits = itoa::Buffer::new();
-        for member in self.iter() {
-            table.insert(member.as_bytes(&mut digits), b"");
-        }
-        self.form = SetForm::Table(Box::new(table));
+        self.form = SetForm::Table(table_of(self.len(), self.iter(), limits));
     }
+}
+
+fn table_of<'a>(len: usize, members: impl Iterator<Item = Item<'a>>, limits: &EncodingLimits) -> Box<Table> {
+    let mut table = Box::new(Table::with_capacity(len, &limits.hasher));
+    let mut digits = itoa::Buffer::new();
+    members.for_each(|member| _ = table.insert(member.as_bytes(&mut digits), b""));
+    table
 }
 
 readable_when_packed!(Set);

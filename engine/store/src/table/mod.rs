@@ -71,6 +71,15 @@ impl Table {
         }
     }
 
+    /// An empty table that takes `len` records without moving any.
+    pub fn with_capacity(len: usize, hasher: &SeededHasher) -> Table {
+        let mut table = Table::empty(hasher);
+        while len > table.chunks * CHUNK_RECORDS_MAX {
+            table.push_chunk(Chunk::default());
+        }
+        table
+    }
+
     #[inline]
     pub fn len(&self) -> usize {
         self.len
@@ -290,14 +299,19 @@ impl Table {
             let half = if hash as usize & bit == 0 { &mut lower } else { &mut upper };
             half.push(hash, record.key, record.value);
         }
-        self.heap_bytes += lower.heap_bytes() + upper.heap_bytes() + CHUNK_OVERHEAD_BYTES;
+        self.heap_bytes += lower.heap_bytes();
         self.put_chunk(number, lower);
+        self.push_chunk(upper);
+    }
+
+    fn push_chunk(&mut self, chunk: Chunk) {
+        self.heap_bytes += chunk.heap_bytes() + CHUNK_OVERHEAD_BYTES;
         if self.chunks.is_multiple_of(PAGE_CHUNKS) {
             self.pages.push(Arc::default());
         }
         let page = Arc::make_mut(self.pages.last_mut().expect("there is a page"));
         reserve_to_class(&mut page.chunks, 1);
-        page.chunks.push(Arc::new(upper));
+        page.chunks.push(Arc::new(chunk));
         self.chunks += 1;
     }
 

@@ -6,6 +6,7 @@
 //! ```
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use crate::allocation::{Buffer, reserve_to_class, shrink_if_sparse};
 use crate::cpu_cache::prefetch;
@@ -24,6 +25,23 @@ pub struct Leaf {
     scores: Vec<f64>,
     ends: Vec<u32>,
     texts: Vec<u8>,
+}
+
+/// Whether a node or a member is the first or the last of its level.
+#[derive(Clone, Copy)]
+pub struct TreeEnds {
+    pub is_first: bool,
+    pub is_last: bool,
+}
+
+impl TreeEnds {
+    pub const BOTH: TreeEnds = TreeEnds { is_first: true, is_last: true };
+
+    /// The same for one of the node's `len` children or members.
+    #[inline]
+    pub fn of_part(self, index: usize, len: usize) -> TreeEnds {
+        TreeEnds { is_first: self.is_first && index == 0, is_last: self.is_last && index + 1 == len }
+    }
 }
 
 /// The order of two members: by score, then by text.
@@ -108,13 +126,13 @@ impl Leaf {
         self.texts[start..start + text.len()].copy_from_slice(text);
     }
 
-    pub fn remove(&mut self, index: usize) {
-        let (start, end) = (self.start(index), self.ends[index] as usize);
+    pub fn remove(&mut self, indexes: Range<usize>) {
+        let (start, end) = (self.start(indexes.start), self.start(indexes.end));
         self.texts.drain(start..end);
-        self.scores.remove(index);
-        self.ends.remove(index);
+        self.scores.drain(indexes.clone());
+        self.ends.drain(indexes.clone());
         let len = (end - start) as u32;
-        for later_end in &mut self.ends[index..] {
+        for later_end in &mut self.ends[indexes.start..] {
             *later_end = later_end.wrapping_sub(len);
         }
         shrink_if_sparse(&mut self.scores);
@@ -140,10 +158,12 @@ impl Leaf {
             && (self.texts.len() + other.texts.len()) * 4 <= LEAF_TEXT_BYTES_MAX * 3
     }
 
-    /// Splits off the upper half; if members are added in order, only the last one, so that leaves stay full.
-    pub fn split(&mut self, comes_in_order: bool) -> Leaf {
+    /// Splits off the upper half. If the new member lies at an end of the tree, it is split from all others instead, so
+    /// that leaves stay full while members are added in order.
+    pub fn split(&mut self, ends: TreeEnds) -> Leaf {
         let at = match self.len() > LEAF_MEMBERS_MAX {
-            _ if comes_in_order => self.len() - 1,
+            _ if ends.is_last => self.len() - 1,
+            _ if ends.is_first => 1,
             true => self.len() / 2,
             // Few long members: splits at half of the text.
             false => {

@@ -4,6 +4,19 @@ use super::leaf::order;
 use super::score::{ListpackScore, score_of};
 use crate::listpack::{Item, Iter, Listpack, Position};
 
+/// A listpack of members that are in order. `None` if they exceed what any listpack can hold.
+pub(super) fn of_sorted<'a>(members: impl Iterator<Item = (Item<'a>, f64)>) -> Option<Listpack> {
+    let mut listpack = Listpack::empty();
+    for (member, score) in members {
+        let score = ListpackScore::of(score);
+        if !listpack.has_room_for(2, member.text_len() + score.item().text_len()) {
+            return None;
+        }
+        listpack.extend([member.canonical(), score.item()].into_iter());
+    }
+    Some(listpack)
+}
+
 /// The position of a member, and its score.
 pub(super) fn find(listpack: &Listpack, member: &[u8]) -> Option<(Position, f64)> {
     let at = listpack.find(listpack.first(), Item::of(member), 2)?;
@@ -12,27 +25,16 @@ pub(super) fn find(listpack: &Listpack, member: &[u8]) -> Option<(Position, f64)
 
 /// The rank of a member, and its score.
 pub(super) fn rank(listpack: &Listpack, member: &[u8]) -> Option<(usize, f64)> {
-    let rank = pairs(listpack).position(|(other, _)| other.is(member))?;
-    let at = listpack.nth(2 * rank).expect("there is a member of this rank");
-    Some((rank, score_at(listpack, at)))
+    let (wanted, mut items) = (Item::of(member), listpack.iter());
+    let mut unparsed = std::iter::from_fn(|| items.next().zip(items.next())).enumerate();
+    unparsed.find(|(_, (other, _))| *other == wanted).map(|(rank, (_, score))| (rank, decode_score(score)))
 }
 
 /// Inserts a member that does not exist.
 pub(super) fn insert(listpack: &mut Listpack, member: &[u8], score: f64) {
     let listpack_score = ListpackScore::of(score);
-    let next = {
-        let mut digits = itoa::Buffer::new();
-        let mut at = listpack.first();
-        loop {
-            let Some(position) = at else { break None };
-            let other = listpack.get(position);
-            let order = order((score_at(listpack, position), other.as_bytes(&mut digits)), (score, member));
-            if order.is_gt() {
-                break Some(position);
-            }
-            at = listpack.next(score_position(listpack, position));
-        }
-    };
+    let (_, next) =
+        bisect(listpack, |other_score, other| order((other_score, other), (score, member)).is_le());
     match next {
         Some(position) => {
             listpack.insert_before(position, listpack_score.item());
@@ -45,10 +47,26 @@ pub(super) fn insert(listpack: &mut Listpack, member: &[u8], score: f64) {
     }
 }
 
-/// How many members at the beginning `is_before` is true for.
-pub(super) fn partition_point(listpack: &Listpack, is_before: impl Fn(f64, &[u8]) -> bool) -> usize {
+/// How many members at the beginning `is_before` is true for, and the position of the next one. Passing an element takes
+/// much less time than parsing a score, so this is a binary search even though it has to walk.
+pub(super) fn bisect(
+    listpack: &Listpack,
+    is_before: impl Fn(f64, &[u8]) -> bool,
+) -> (usize, Option<Position>) {
     let mut digits = itoa::Buffer::new();
-    pairs(listpack).take_while(|(member, score)| is_before(*score, member.as_bytes(&mut digits))).count()
+    let (mut low, mut high, mut at_low) = (0, listpack.len() / 2, listpack.first());
+    let next_member = |at| listpack.next(score_position(listpack, at));
+    while low < high {
+        let middle = (low + high) / 2;
+        let at =
+            (low..middle).fold(at_low, |at, _| next_member(at?)).expect("there is a member of this rank");
+        if is_before(score_at(listpack, at), listpack.get(at).as_bytes(&mut digits)) {
+            (low, at_low) = (middle + 1, next_member(at));
+        } else {
+            high = middle;
+        }
+    }
+    (low, at_low)
 }
 
 /// Members with their scores, in order.

@@ -1,7 +1,7 @@
 //! Sorted sets: members with scores, in the order of the scores; members with the same score in the order of
 //! their bytes. A small set is a listpack (`listpack_pairs.rs`). A large one is stored twice: by score, in a
 //! B+-tree that counts its members (`tree/`, `leaf.rs`), and by member, in a hash table. `score.rs` converts
-//! scores to text; `rdb.rs` has the RDB format.
+//! scores to text; `unsorted.rs` collects the members of a new set; `rdb.rs` has the RDB format.
 //!
 //! Ranks are counted from zero in ascending order. Ranges by score and by text are converted to ranges of ranks: see
 //! [`ZSet::partition_point`].
@@ -11,6 +11,7 @@ mod listpack_pairs;
 pub mod rdb;
 pub mod score;
 pub mod tree;
+mod unsorted;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -30,6 +31,7 @@ use crate::table::Table;
 use score::ListpackScore;
 use tree::RangeIter;
 pub use tree::Tree;
+pub use unsorted::UnsortedMembers;
 
 /// A sorted set.
 #[derive(Clone, Debug)]
@@ -52,6 +54,22 @@ struct Large {
 }
 
 impl ZSet {
+    /// A set of different members that are in order already.
+    pub fn of_sorted<'a>(
+        members: impl ExactSizeIterator<Item = (Item<'a>, f64)> + Clone,
+        limits: &EncodingLimits,
+    ) -> ZSet {
+        let is_short =
+            |(member, _): (Item<'_>, f64)| member.text_len() <= limits.zset_listpack_value_bytes_max;
+        let is_small = members.len() <= limits.zset_listpack_entries_max && members.clone().all(is_short);
+        match is_small.then(|| listpack_pairs::of_sorted(members.clone())).flatten() {
+            Some(packed) => ZSet { form: ZSetForm::Listpack(packed) },
+            None => {
+                ZSet { form: ZSetForm::Large(Box::new(Large::of_members(members.len(), members, limits))) }
+            }
+        }
+    }
+
     pub(crate) fn table(&self) -> Option<&Table> {
         match &self.form {
             ZSetForm::Large(large) => Some(&large.scores),
@@ -150,10 +168,10 @@ impl ZSet {
                 }
             }
             ZSetForm::Large(large) => {
-                let removed = large.tree.range(ranks, false).map(|(score, member)| (score, member.to_vec()));
-                for (score, member) in removed.collect::<Vec<_>>() {
-                    large.remove(&member, score);
+                for (_, member) in large.tree.range(ranks.clone(), false) {
+                    assert!(large.scores.remove(member), "tree and table have the same members");
                 }
+                large.tree.remove_range(ranks);
             }
         }
     }
@@ -162,7 +180,7 @@ impl ZSet {
     /// for the rest.
     pub fn partition_point(&self, is_before: impl Fn(f64, &[u8]) -> bool) -> usize {
         match &self.form {
-            ZSetForm::Listpack(packed) => listpack_pairs::partition_point(packed, is_before),
+            ZSetForm::Listpack(packed) => listpack_pairs::bisect(packed, is_before).0,
             ZSetForm::Large(large) => large.tree.partition_point(is_before),
         }
     }
@@ -290,9 +308,17 @@ impl ZSet {
 
 impl Large {
     fn of(packed: &Listpack, limits: &EncodingLimits) -> Large {
-        let mut large = Large { tree: Tree::default(), scores: Table::empty(&limits.hasher) };
+        Large::of_members(packed.len() / 2, listpack_pairs::pairs(packed), limits)
+    }
+
+    fn of_members<'a>(
+        len: usize,
+        members: impl Iterator<Item = (Item<'a>, f64)>,
+        limits: &EncodingLimits,
+    ) -> Large {
+        let mut large = Large { tree: Tree::default(), scores: Table::with_capacity(len, &limits.hasher) };
         let mut digits = itoa::Buffer::new();
-        for (member, score) in listpack_pairs::pairs(packed) {
+        for (member, score) in members {
             large.insert(member.as_bytes(&mut digits), score);
         }
         large
@@ -372,8 +398,10 @@ impl PartialEq for ZSet {
 }
 
 /// Members with their scores in order.
+#[derive(Clone)]
 pub struct ZSetIter<'a>(IterForm<'a>);
 
+#[derive(Clone)]
 enum IterForm<'a> {
     Listpack { items: Iter<'a>, left: usize, backwards: bool },
     Large(RangeIter<'a>),

@@ -40,6 +40,6 @@ pub fn score_of(item: Item<'_>) -> Option<f64> {
 
 /// Parses a decimal number as a score.
 pub fn parse_score(text: &[u8]) -> Option<f64> {
-    let number: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
+    let number: f64 = fast_float2::parse(text).ok()?;
     (!number.is_nan()).then_some(number)
 }

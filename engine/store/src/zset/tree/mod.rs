@@ -12,7 +12,7 @@
 pub mod node;
 mod range_iter;
 
-use super::leaf::Leaf;
+use super::leaf::{Leaf, TreeEnds};
 use crate::defrag::Defrag;
 use crate::work::{self, Work};
 use node::{Branch, Child, LEAF_OVERHEAD_BYTES, Node, Separator};
@@ -50,7 +50,7 @@ impl Tree {
     pub fn insert(&mut self, score: f64, text: &[u8]) {
         work::count(Work::TreeSearch, 1);
         self.len += 1;
-        if let Some(split) = self.root.insert(score, text, true, &mut self.heap_bytes) {
+        if let Some(split) = self.root.insert(score, text, TreeEnds::BOTH, &mut self.heap_bytes) {
             let first = Separator { score: f64::NEG_INFINITY, text: Box::default() };
             let root = std::mem::replace(&mut self.root, Node::Branch(Arc::default()));
             let children = vec![Child::of(first, root), Child::of(split.separator, split.node)];
@@ -65,6 +65,23 @@ impl Tree {
             return false;
         }
         self.len -= 1;
+        self.lower_root();
+        true
+    }
+
+    /// Removes the members with these ranks, which have to exist.
+    pub fn remove_range(&mut self, mut ranks: Range<usize>) {
+        while !ranks.is_empty() {
+            work::count(Work::TreeSearch, 1);
+            let removed = self.root.remove_run(ranks.start, ranks.len(), &mut self.heap_bytes);
+            ranks.end -= removed;
+            self.len -= removed;
+            self.lower_root();
+        }
+    }
+
+    /// Removes the branches at the top that have fewer than two children.
+    fn lower_root(&mut self) {
         while let Node::Branch(branch) = &self.root {
             match &branch.children[..] {
                 [only] => self.root = only.node.clone(),
@@ -72,7 +89,6 @@ impl Tree {
                 _ => break,
             }
         }
-        true
     }
 
     /// Changes a member's score if its place stays the same; otherwise returns false.
@@ -136,16 +152,7 @@ impl Tree {
         loop {
             match node {
                 Node::Leaf(leaf) => return (leaf, rank),
-                Node::Branch(branch) => {
-                    let mut children = branch.children.iter();
-                    node = loop {
-                        let child = children.next().expect("the rank is below the number of members");
-                        match rank.checked_sub(child.len) {
-                            Some(rest) => rank = rest,
-                            None => break &child.node,
-                        }
-                    };
-                }
+                Node::Branch(branch) => node = &branch.children[branch.child_with(&mut rank)].node,
             }
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::allocation::{arc_bytes, reserve_to_class, shrink_if_sparse};
 use crate::defrag::Defrag;
-use crate::zset::leaf::{Leaf, order};
+use crate::zset::leaf::{Leaf, TreeEnds, order};
 
 /// A branch with more children is split; one with fewer than the minimum is merged with a neighbour if possible.
 pub const BRANCH_CHILDREN_MAX: usize = 64;
@@ -54,12 +54,12 @@ impl Node {
         }
     }
 
-    /// `is_last`: this is the last node of its level, so members may be arriving in order.
+    /// At the `ends` of the tree, members may be arriving in order.
     pub fn insert(
         &mut self,
         score: f64,
         text: &[u8],
-        is_last: bool,
+        ends: TreeEnds,
         heap_bytes: &mut usize,
     ) -> Option<Split> {
         match self {
@@ -69,8 +69,7 @@ impl Node {
                 let before = leaf.heap_bytes();
                 let at = leaf.find(score, text).expect_err("the member does not exist");
                 leaf.insert(at, score, text);
-                let comes_in_order = is_last && at + 1 == leaf.len();
-                let upper = leaf.is_overfull().then(|| leaf.split(comes_in_order));
+                let upper = leaf.is_overfull().then(|| leaf.split(ends.of_part(at, leaf.len())));
                 *heap_bytes = *heap_bytes + leaf.heap_bytes() - before;
                 upper.map(|upper| {
                     *heap_bytes += upper.heap_bytes() + LEAF_OVERHEAD_BYTES;
@@ -81,16 +80,16 @@ impl Node {
             Node::Branch(branch) => {
                 let branch = Arc::make_mut(branch);
                 let at = branch.child_for(score, text);
-                let is_last = is_last && at + 1 == branch.children.len();
+                let ends = ends.of_part(at, branch.children.len());
                 let child = &mut branch.children[at];
                 child.len += 1;
-                let split = child.node.insert(score, text, is_last, heap_bytes)?;
+                let split = child.node.insert(score, text, ends, heap_bytes)?;
                 let upper = Child::of(split.separator, split.node);
                 child.len -= upper.len;
                 reserve_to_class(&mut branch.children, 1);
                 branch.children.insert(at + 1, upper);
                 let is_too_large = branch.children.len() > BRANCH_CHILDREN_MAX;
-                is_too_large.then(|| branch.split(is_last && at + 2 == branch.children.len()))
+                is_too_large.then(|| branch.split(ends.is_last))
             }
         }
     }
@@ -102,7 +101,7 @@ impl Node {
                 let Ok(at) = leaf.find(score, text) else { return false };
                 let leaf = Arc::make_mut(leaf);
                 let before = leaf.heap_bytes();
-                leaf.remove(at);
+                leaf.remove(at..at + 1);
                 *heap_bytes = *heap_bytes + leaf.heap_bytes() - before;
                 true
             }
@@ -117,6 +116,29 @@ impl Node {
                 branch.rebalance(at, heap_bytes);
                 shrink_if_sparse(&mut branch.children);
                 true
+            }
+        }
+    }
+
+    /// Removes up to `count` members from this rank on, as far as they lie in one leaf. Returns their number.
+    pub fn remove_run(&mut self, mut rank: usize, count: usize, heap_bytes: &mut usize) -> usize {
+        match self {
+            Node::Leaf(leaf) => {
+                let leaf = Arc::make_mut(leaf);
+                let (before, removed) = (leaf.heap_bytes(), count.min(leaf.len() - rank));
+                leaf.remove(rank..rank + removed);
+                *heap_bytes = *heap_bytes + leaf.heap_bytes() - before;
+                removed
+            }
+            Node::Branch(branch) => {
+                let branch = Arc::make_mut(branch);
+                let at = branch.child_with(&mut rank);
+                let child = &mut branch.children[at];
+                let removed = child.node.remove_run(rank, count, heap_bytes);
+                child.len -= removed;
+                branch.rebalance(at, heap_bytes);
+                shrink_if_sparse(&mut branch.children);
+                removed
             }
         }
     }
@@ -194,6 +216,13 @@ impl Branch {
             return by_score;
         }
         self.last_child_where(|separator| order((separator.score, &separator.text), (score, text)).is_le())
+    }
+
+    /// The child for the member of this rank, which becomes the rank within the child.
+    #[inline]
+    pub fn child_with(&self, rank: &mut usize) -> usize {
+        let is_within = |child: &Child| rank.checked_sub(child.len).map(|rest| *rank = rest).is_none();
+        self.children.iter().position(is_within).expect("the rank is below the number of members")
     }
 
     pub fn len_before(&self, child: usize) -> usize {

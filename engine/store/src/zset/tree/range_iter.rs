@@ -5,6 +5,7 @@ use crate::work::{self, Work};
 use crate::zset::leaf::Leaf;
 
 /// Members of a range of ranks.
+#[derive(Clone)]
 pub struct RangeIter<'a> {
     tree: &'a Tree,
     leaf: Option<&'a Leaf>,
