@@ -177,6 +177,15 @@ impl Keyspace {
         }
     }
 
+    /// Sets whether the running snapshot compresses its further strings.
+    pub fn set_snapshot_compression(&mut self, compress: bool) {
+        self.snapshot.iter_mut().for_each(|snapshot| snapshot.options.compress = compress);
+        self.dbs
+            .iter_mut()
+            .filter_map(Db::capture_mut)
+            .for_each(|capture| capture.options.compress = compress);
+    }
+
     /// Continues the snapshot by about `budget_bytes` of output.
     pub fn snapshot_step(&mut self, budget_bytes: usize) -> SnapshotState {
         let Some(snapshot) = &mut self.snapshot else { return SnapshotState::Done };

@@ -14,6 +14,7 @@ use squall_store::{Keyspace, SnapshotOptions, SnapshotState};
 
 use super::Replication;
 use super::snapshot_file::{FileProgress, SnapshotFile};
+use super::sync_compression::Stretch;
 use crate::effect::{DiskDone, DiskTicket, Effects};
 use crate::persistence::test_delays;
 use crate::{slice, snapshot};
@@ -26,6 +27,8 @@ pub(super) struct FullSync {
     format: DatasetFormat,
     started: Mono,
     keys: u64,
+    /// `None` if `rdbcompression` decides alone, and for a dataset that goes through a file.
+    stretch: Option<Stretch>,
 }
 
 enum Source {
@@ -73,6 +76,7 @@ impl Replication {
     /// new one has to queue for the snapshot cursor.
     pub fn advance_full_sync(&mut self, engine: &mut Engine, effects: &mut Effects) -> bool {
         let needs_keys = self.wanted_dataset(engine).is_some_and(|wanted| !wanted.without_keys);
+        let mut sent_bytes = 0;
         let format = self.full_sync.as_ref().map(|sync| sync.format).unwrap_or_default();
         match self.full_sync.as_mut().map(|sync| &mut sync.source) {
             None if needs_keys => return true,
@@ -95,12 +99,23 @@ impl Replication {
                 if reads_keys && self.abort_unreadable_transfer(engine, format) {
                     self.abort_full_sync(engine, effects);
                 } else {
+                    sent_bytes = pieces.iter().map(Bytes::len).sum();
                     self.send_slice(pieces, state, engine.data.now.mono);
                 }
             }
         }
         self.serve(engine, effects);
+        self.review_compression(engine, sent_bytes);
         false
+    }
+
+    fn review_compression(&mut self, engine: &mut Engine, sent_bytes: usize) {
+        let has_to_wait = !self.window_is_open(engine);
+        let stretch = self.full_sync.as_mut().and_then(|sync| sync.stretch.as_mut());
+        if let Some(compresses) = stretch.and_then(|it| it.add(sent_bytes, has_to_wait, engine.data.now.mono))
+        {
+            engine.data.keyspace.set_snapshot_compression(compresses);
+        }
     }
 
     fn send_slice(&mut self, pieces: Vec<Bytes>, state: SnapshotState, now: Mono) {
@@ -196,8 +211,10 @@ impl Replication {
         // Replicas that start with this dataset have no database selected.
         engine.data.propagation.force_select();
         let keys = if wanted.without_keys { 0 } else { engine.data.keyspace.len() as u64 };
-        self.full_sync =
-            Some(FullSync { source, format: wanted.format, started: engine.data.now.mono, keys });
+        let (config, started) = (&engine.config, engine.data.now.mono);
+        let is_left_open = options.compress && !config.names("rdbcompression") && config.imitated.is_none();
+        let stretch = (is_left_open && matches!(source, Source::Cursor)).then(|| Stretch::new(started));
+        self.full_sync = Some(FullSync { source, format: wanted.format, started, keys, stretch });
         self.serve(engine, effects);
     }
 

@@ -68,6 +68,7 @@ mod snapshot_file;
 mod start;
 mod status;
 mod stream;
+mod sync_compression;
 mod upstream;
 mod wait;
 mod write_delay;

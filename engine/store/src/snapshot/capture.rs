@@ -29,7 +29,7 @@ pub(crate) struct Capture {
     pub(super) volatile: usize,
     /// Marks captured entries.
     epoch: u32,
-    options: SnapshotOptions,
+    pub options: SnapshotOptions,
     /// Entries in RDB format.
     pub(super) encoded: Encoded,
     /// Entries whose values still have to be encoded.

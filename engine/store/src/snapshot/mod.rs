@@ -65,7 +65,7 @@ pub enum SnapshotState {
 
 /// A running snapshot, without what each database has captured for it.
 pub(crate) struct Snapshot {
-    options: SnapshotOptions,
+    pub options: SnapshotOptions,
     stream: Stream,
     /// The database that is selected in the stream.
     selected: Option<usize>,
