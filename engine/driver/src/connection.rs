@@ -25,6 +25,8 @@ use crate::watchdog::SharedWriter;
 
 /// The most that one read takes. A connection with more input waits until the others have had their turn.
 const READ_BYTES_MAX: usize = 32 * 1024;
+/// The same within one argument, where the input is only copied.
+const LONG_READ_BYTES_MAX: usize = 512 * 1024;
 
 /// If a request has caused more than this many effects, its reply leaves before the output of other connections.
 const AUDIENCE_MAX: usize = 64;
@@ -44,6 +46,8 @@ pub(crate) struct Connection<H: Host, S: Stream> {
     stream: S,
     /// Input that the node has not taken yet. It needs no memory while it is empty.
     buffered_input: BytesMut,
+    /// How many bytes are missing of a long argument at its end.
+    wanted_bytes: usize,
     /// Whether the node accepts input.
     accepts_input: bool,
     /// Whether output may be waiting.
@@ -102,6 +106,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
             notify,
             stream,
             buffered_input: BytesMut::new(),
+            wanted_bytes: 0,
             accepts_input: true,
             has_output: true,
             has_reported_end: false,
@@ -158,21 +163,30 @@ impl<H: Host, S: Stream> Connection<H, S> {
         }
         let driver = self.driver.clone();
         let mut scratch = driver.read_buffer.borrow_mut();
-        scratch.reserve(READ_BYTES_MAX);
-        let count = match socket::receive(&mut self.stream, cx, &mut scratch, READ_BYTES_MAX) {
+        // The rest of a long argument goes straight to the room that was reserved for it.
+        let room = self.buffered_input.capacity() - self.buffered_input.len();
+        let (buffer, bytes_max) = match self.wanted_bytes.min(room) {
+            wanted @ 1.. => (&mut self.buffered_input, wanted.min(LONG_READ_BYTES_MAX)),
+            _ => {
+                scratch.reserve(READ_BYTES_MAX);
+                (&mut *scratch, READ_BYTES_MAX)
+            }
+        };
+        let count = match socket::receive(&mut self.stream, cx, buffer, bytes_max) {
             // A lingering client has closed only its sending side, and is still owed replies.
             Err(error) if socket::is_end_of_input(&error) && self.linger() => None,
             Err(_) if self.outlasts_failed_read() && self.linger() => None,
             received => received?,
         };
         let count = count.ok_or(Interrupt::Idle)?;
+        self.wanted_bytes = self.wanted_bytes.saturating_sub(count);
         // The certificate can log the client in. Reporting it a second time would undo a later AUTH.
         if !self.is_certificate_known {
             self.report_certificate();
         }
         // After a full read, the connection yields until the other sockets have been looked at. `AfterOthers` would wake
         // it sooner, and one client with a long pipeline could then starve the others. So it sends its replies now.
-        let sending = if count == READ_BYTES_MAX { SendWhen::Now } else { SendWhen::AfterOthers };
+        let sending = if count == bytes_max { SendWhen::Now } else { SendWhen::AfterOthers };
         // If no earlier input has to come first, the node reads the shared buffer, which saves a copy.
         if self.accepts_input && self.buffered_input.is_empty() {
             let outcome = self.exchange(cx, &mut scratch, sending);
@@ -189,7 +203,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
                 self.exchange_buffered(cx, sending)?;
             }
         }
-        Ok(count == READ_BYTES_MAX)
+        Ok(count == bytes_max)
     }
 
     /// Handles the end of the input. Returns whether the connection stays for the requests and replies that are left.
@@ -245,6 +259,7 @@ impl<H: Host, S: Stream> Connection<H, S> {
         let wanted = self.kind.bytes_wanted(&self.driver.node(), input.len());
         input.reserve(long_input::room_for(input.len(), wanted, READ_BYTES_MAX));
         self.buffered_input = input;
+        self.wanted_bytes = if wanted >= READ_BYTES_MAX || self.wanted_bytes > 0 { wanted } else { 0 };
     }
 
     /// Gives `input` to the node and sends the output, and repeats that while sending makes room for more input.
