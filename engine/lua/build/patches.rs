@@ -7,6 +7,8 @@ const STRINGS: &[Patch] = &[
     // As released, Lua hashes at most 32 bytes of a string. Names that differ in few places then collide, and a script
     // that holds many of them takes quadratic time.
     ("step = (l>>5)+1;", "step = 1;"),
+    ("#include \"lstring.h\"", "#include \"lstring.h\"\n#include \"long_strings.h\""),
+    ("for (l1=l; l1>=step;", "for (l1=hash_long_end(str, l, &h); l1>=step;"),
     // Different hashes spare the comparison of the bytes.
     ("if (ts->tsv.len == l &&", "if (ts->tsv.hash == h && ts->tsv.len == l &&"),
 ];
