@@ -8,11 +8,25 @@ use crate::work::{self, Work};
 
 /// Whether the whole of `text` matches `pattern`. As in Redis, an empty text matches only an empty pattern,
 /// not even `*`; callers that treat `*` as "everything" check for it first.
+#[inline]
 pub fn glob_match(pattern: &[u8], text: &[u8]) -> bool {
     work::count(Work::MatchedByte, text.len());
     if text.is_empty() {
         return pattern.is_empty();
     }
+    // Most patterns begin with literal bytes, in which most texts differ from them.
+    for (at, (wanted, byte)) in pattern.iter().zip(text).enumerate() {
+        if matches!(wanted, b'*' | b'?' | b'[' | b'\\') {
+            return match_with_wildcards(&pattern[at..], &text[at..]);
+        }
+        if wanted != byte {
+            return false;
+        }
+    }
+    pattern.get(text.len()..).is_some_and(|rest| rest.iter().all(|byte| *byte == b'*'))
+}
+
+fn match_with_wildcards(pattern: &[u8], text: &[u8]) -> bool {
     let (mut p, mut t) = (0, 0);
     // Where to continue if the text after the last star does not match: the pattern after the star, and the
     // next start in the text.

@@ -71,22 +71,31 @@ impl Engine {
         if session.is_tracking && dispatched == Dispatched::Done {
             session.reset_caching_choice(self.table, &mut self.data);
         }
-        self.notify_clients(node);
+        self.serve_ready_keys(node);
+        // Other clients get one message for all changes of a batch, when it is flushed.
+        if session.is_tracking && self.data.tracking.has_broadcasts() {
+            self.broadcast_invalidations();
+        }
         self.clients.deliver_pending(session, output);
         dispatched
     }
 
     /// Tells other clients what has changed for them: keys that they are blocked for, and keys that they have cached. To be
-    /// called after each command, and after changes that no command has made.
+    /// called after each batch of commands, and after changes that no command has made.
     #[inline]
     pub fn notify_clients(&mut self, node: &mut dyn NodeControl) {
+        self.serve_ready_keys(node);
+        if self.data.tracking.has_broadcasts() {
+            self.broadcast_invalidations();
+        }
+    }
+
+    #[inline]
+    fn serve_ready_keys(&mut self, node: &mut dyn NodeControl) {
         // What a suspended script has done so far is not for others yet. What a load pushes may have been popped long ago.
         if self.data.blocked_clients.has_ready_keys() && !self.scripts.is_suspended() && !self.data.loading {
             self.waker = self.data.caller;
             self.serve_blocked_clients(node);
-        }
-        if self.data.tracking.has_broadcasts() {
-            self.broadcast_invalidations();
         }
     }
 

@@ -6,11 +6,11 @@ use std::ops::Bound::{Included, Unbounded};
 use bytes::Bytes;
 
 /// None of them begins with another one. So the only one that a key can begin with is the last one that is not greater.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Prefixes {
-    sorted: BTreeSet<Bytes>,
-    /// The sum of their lengths.
+    /// The sum of their lengths. It comes first, so that most comparisons end with it.
     bytes: usize,
+    sorted: BTreeSet<Bytes>,
 }
 
 impl Prefixes {

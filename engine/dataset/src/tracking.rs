@@ -195,20 +195,26 @@ impl Tracking {
         }
     }
 
-    /// For each broadcasting client, the changed keys with one of its prefixes.
-    pub fn take_broadcasts(&mut self) -> Vec<(ClientId, Vec<Bytes>)> {
+    /// The changed keys with each prefix, and the broadcasting clients that have to be told of them.
+    pub fn take_broadcasts(&mut self) -> Vec<(Vec<ClientId>, Vec<Bytes>)> {
         let changed = std::mem::take(&mut self.changed);
-        let mut messages = Vec::new();
+        let writers: BTreeSet<ClientId> = changed.values().flatten().copied().collect();
+        // Clients with the same prefixes share their messages, unless one is not to be told of its own changes.
+        let mut audiences: BTreeMap<(&Prefixes, Option<ClientId>), Vec<ClientId>> = BTreeMap::new();
         for (client, options) in &self.by_client {
             let Some(prefixes) = &options.prefixes else { continue };
+            let ignored = Some(*client).filter(|client| options.no_loop && writers.contains(client));
+            audiences.entry((prefixes, ignored)).or_default().push(*client);
+        }
+        let mut messages = Vec::new();
+        for ((prefixes, ignored), clients) in audiences {
             let mut by_prefix: BTreeMap<&Bytes, Vec<Bytes>> = BTreeMap::new();
-            for (key, by) in &changed {
-                let is_ignored = options.no_loop && *by == Some(*client);
-                if !is_ignored && let Some(prefix) = prefixes.of_key(key) {
+            for (key, _) in changed.iter().filter(|(_, by)| ignored.is_none() || **by != ignored) {
+                if let Some(prefix) = prefixes.of_key(key) {
                     by_prefix.entry(prefix).or_default().push(key.clone());
                 }
             }
-            messages.extend(by_prefix.into_values().map(|keys| (*client, keys)));
+            messages.extend(by_prefix.into_values().map(|keys| (clients.clone(), keys)));
         }
         messages
     }

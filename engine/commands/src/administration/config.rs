@@ -48,13 +48,15 @@ const SUBCOMMANDS: &[Command] = &[
 
 fn get(context: &mut Context<'_>) -> CommandResult {
     let config = &context.engine.config;
-    let patterns: Vec<Vec<u8>> = context.args.iter().skip(2).map(<[u8]>::to_ascii_lowercase).collect();
     // An exact name is found in any case. A pattern matches names and aliases.
     let mut found = BTreeMap::new();
-    for parameter in Parameter::all() {
-        for name in parameter.aliases.iter().copied().chain([parameter.name]) {
-            if patterns.iter().any(|pattern| squall_store::glob_match(pattern, name.as_bytes())) {
-                found.insert(name, parameter.show(config));
+    for pattern in context.args.iter().skip(2).map(<[u8]>::to_ascii_lowercase) {
+        let candidates = Parameter::by_name(&pattern).map_or(Parameter::all(), std::slice::from_ref);
+        for parameter in candidates {
+            for name in parameter.aliases.iter().copied().chain([parameter.name]) {
+                if squall_store::glob_match(&pattern, name.as_bytes()) {
+                    found.entry(name).or_insert_with(|| parameter.show(config));
+                }
             }
         }
     }

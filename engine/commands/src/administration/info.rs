@@ -11,11 +11,10 @@ use crate::connection::{mode_name, shows_cluster};
 use crate::modules::modules_section;
 use crate::node_control::NodeSection;
 use crate::search::statistics::describe_indexes;
+use crate::state::census::Census;
 use crate::stats::IoThreadStats;
 use crate::table::{Argument, Category, Flag};
-use crate::{
-    BlockedOn, Command, CommandResult, Context, Engine, NodeControl, REDIS_VERSION, SQUALL_VERSION, Session,
-};
+use crate::{Command, CommandResult, Context, Engine, NodeControl, REDIS_VERSION, SQUALL_VERSION};
 
 pub(super) const INFO: Command = server("info", -1, info, &[Flag::Loading, Flag::Stale])
     .acl(&[Category::Dangerous])
@@ -85,7 +84,7 @@ const SECTIONS: &[Section] = &[
 
 /// The text of all sections.
 pub fn all_sections(engine: &Engine, node: &dyn NodeControl) -> String {
-    let source = InfoSource { engine, node, caller: None };
+    let source = InfoSource::new(engine, node, None);
     SECTIONS.iter().fold(String::new(), |mut text, section| {
         (section.write)(&source, &mut text);
         text
@@ -97,7 +96,7 @@ fn info(context: &mut Context<'_>) -> CommandResult {
     let named = |name: &str| wanted.iter().any(|arg| arg == name.as_bytes());
     let every = named("all") || named("everything");
     let defaults = wanted.is_empty() || named("default");
-    let source = InfoSource { engine: context.engine, node: context.node, caller: Some(context.session) };
+    let source = InfoSource::new(context.engine, context.node, Some(context.session));
     // Enough for the usual sections.
     let mut text = Vec::with_capacity(4096);
     let is_site = !source.engine.config.site_id.is_empty();
@@ -214,13 +213,9 @@ fn listeners(config: &Config, text: &mut String) {
 
 fn clients_section(source: &InfoSource<'_>, text: &mut String) {
     let engine = source.engine;
-    let sessions = || engine.clients.iter().map(|client| &client.session);
-    let replicas = sessions().filter(|session| session.is_replica()).count();
-    // A client of the proxy that waits for another node's reply has sent no blocking command.
-    let is_blocked = |session: &Session| !matches!(session.blocked, None | Some(BlockedOn::Proxy));
     // As for `maxclients`, a client that has closed does not count while its last requests are finished.
-    let closed = engine.clients.iter().filter(|client| client.has_input_ended).count();
-    let blocked = sessions().filter(|session| is_blocked(session) || session.is_postponed).count();
+    let Census { replicas, closed, blocked, active, input_bytes_max, output_bytes_max, .. } =
+        *source.census();
     // Links between shards repeat the state of their clients.
     let links = || engine.clients.shard_links().filter_map(|id| engine.clients.get(id)).map(|it| &it.session);
     let tracking = engine.data.tracking.clients().saturating_sub(links().filter(|it| it.is_tracking).count());
@@ -234,14 +229,12 @@ fn clients_section(source: &InfoSource<'_>, text: &mut String) {
          total_watched_keys:{watched_keys}\r\ntotal_blocking_keys:{blocking_keys}\r\ntotal_blocking_keys_on_nokey:{blocking_keys_on_nokey}\r\n",
         engine.clients.counted_len(&engine.config, &engine.process_info).saturating_sub(replicas + closed),
         engine.config.maxclients,
-        sessions().map(|session| session.pending_input_bytes).max().unwrap_or(0),
-        engine.clients.iter().map(|client| client.output.len()).max().unwrap_or(0),
+        input_bytes_max,
+        output_bytes_max,
         engine.subscriptions.clients().saturating_sub(links().filter(|it| it.is_subscribed).count()),
     );
-    // The client that asks is not among the sessions.
-    let active =
-        sessions().filter(|session| engine.data.now.mono.since(session.last_interaction).as_secs() == 0);
-    InfoFields(text).add("active_clients", active.filter(|it| !it.is_shard_link()).count() + 1);
+    // The client that asks is not in the census.
+    InfoFields(text).add("active_clients", active + 1);
     source.node.info(engine, NodeSection::BusLinks, text);
     let mut fields = InfoFields(text);
     held_requests(engine, &mut fields);
@@ -286,10 +279,14 @@ fn threads_section(source: &InfoSource<'_>, text: &mut String) {
         reads: engine.stats.reads_processed - threaded.reads,
         writes: engine.stats.writes_processed - threaded.writes,
     };
-    for number in 0..engine.config.io_threads as usize {
-        let sessions = engine.clients.iter().map(|client| &client.session).chain(source.caller);
-        let clients =
-            sessions.filter(|session| session.io_thread == number && !session.is_shard_link()).count();
+    let mut clients_by_thread = vec![0; engine.config.io_threads as usize];
+    let sessions = engine.clients.iter_unordered().map(|client| &client.session).chain(source.caller);
+    for session in sessions.filter(|session| !session.is_shard_link()) {
+        if let Some(clients) = clients_by_thread.get_mut(session.io_thread) {
+            *clients += 1;
+        }
+    }
+    for (number, clients) in clients_by_thread.into_iter().enumerate() {
         let thread = if number == 0 { Some(&main) } else { engine.stats.io_threads.get(number) };
         let IoThreadStats { reads, writes } = thread.copied().unwrap_or_default();
         let _ = write!(text, "io_thread_{number}:clients={clients},reads={reads},writes={writes}\r\n");

@@ -1,8 +1,10 @@
 //! Writes the lines of INFO and CLUSTER INFO. Monitoring calls them often and most values are numbers, so
 //! they are written without `fmt`.
 
+use std::cell::OnceCell;
 use std::fmt::{self, Write};
 
+use crate::state::census::Census;
 use crate::{Engine, NodeControl, Session};
 
 /// Appends lines of `name:value`.
@@ -71,4 +73,19 @@ pub(super) struct InfoSource<'a> {
     pub node: &'a dyn NodeControl,
     /// The session that has sent INFO. It is not among the engine's clients meanwhile.
     pub(super) caller: Option<&'a Session>,
+    census: OnceCell<Census>,
+}
+
+impl<'a> InfoSource<'a> {
+    pub(super) fn new(
+        engine: &'a Engine,
+        node: &'a dyn NodeControl,
+        caller: Option<&'a Session>,
+    ) -> InfoSource<'a> {
+        InfoSource { engine, node, caller, census: OnceCell::new() }
+    }
+
+    pub(super) fn census(&self) -> &Census {
+        self.census.get_or_init(|| Census::of(&self.engine.clients, self.engine.data.now.mono))
+    }
 }

@@ -4,6 +4,7 @@ use super::info_fields::{InfoFields, InfoSource};
 use crate::config::Choice;
 use crate::engine::Engine;
 use crate::state::buffers::Buffers;
+use crate::state::census::Census;
 
 /// With a limit, `used_memory` leaves out this much of what is allocated beside the data: the caches of the allocator
 /// and the buffers of ordinary traffic, which would make a full server seem to be above its limit.
@@ -26,6 +27,10 @@ pub(super) struct MemoryUsage {
 
 impl MemoryUsage {
     pub fn of(engine: &Engine) -> MemoryUsage {
+        MemoryUsage::with_census(engine, &Census::of(&engine.clients, engine.data.now.mono))
+    }
+
+    fn with_census(engine: &Engine, census: &Census) -> MemoryUsage {
         let dataset = engine.counted_bytes() as u64;
         let (process, limited) =
             (&engine.process_info, dataset + Buffers::excess_bytes(&engine.clients, &engine.config));
@@ -42,9 +47,8 @@ impl MemoryUsage {
             not_limited: if engine.config.maxmemory_bytes == 0 { 0 } else { used - limited },
             overhead: used - dataset,
             // The calling client is not in the table while it is being served.
-            clients: engine.clients.memory_bytes(|session| !session.is_replica())
-                + size_of::<crate::Client>() as u64,
-            replicas: engine.clients.memory_bytes(|session| session.is_replica()),
+            clients: census.client_bytes + size_of::<crate::Client>() as u64,
+            replicas: census.replica_bytes,
             keys: engine.data.keyspace.len() as u64,
         }
     }
@@ -52,7 +56,7 @@ impl MemoryUsage {
 
 pub(super) fn memory_section(source: &InfoSource<'_>, text: &mut String) {
     let (process, config) = (&source.engine.process_info, &source.engine.config);
-    let usage = MemoryUsage::of(source.engine);
+    let usage = MemoryUsage::with_census(source.engine, source.census());
     let resident = process.resident_bytes;
     let allocated = process.allocator_allocated_bytes;
     let active = process.allocator_active_bytes;

@@ -2,22 +2,26 @@
 
 use squall_resp::Reply;
 
+use super::FinishedReply;
 use crate::table::{Argument, ArgumentKind, CommandTable, Row};
 use crate::{CommandResult, Context};
 
 /// `COMMAND DOCS [name ...]`. Unknown names are omitted.
 pub(super) fn docs(context: &mut Context<'_>) -> CommandResult {
+    static ALL: FinishedReply = FinishedReply::new();
     let table = context.engine.table;
-    let rows: Vec<&Row> = if context.args.len() == 2 {
-        table.commands().iter().collect()
+    if context.args.len() == 2 {
+        ALL.send(&mut context.reply, |reply| write_rows(reply, table, table.commands().iter().collect()));
     } else {
-        context.args.iter().skip(2).filter_map(|name| table.by_full_name(name)).collect()
-    };
-    context.reply.map(rows.len());
-    for row in rows {
-        write_row(&mut context.reply, table, row);
+        let rows = context.args.iter().skip(2).filter_map(|name| table.by_full_name(name));
+        write_rows(&mut context.reply, table, rows.collect());
     }
     Ok(())
+}
+
+fn write_rows(reply: &mut Reply<'_>, table: &CommandTable, rows: Vec<&Row>) {
+    reply.map(rows.len());
+    rows.into_iter().for_each(|row| write_row(reply, table, row));
 }
 
 fn write_row(reply: &mut Reply<'_>, table: &CommandTable, row: &Row) {

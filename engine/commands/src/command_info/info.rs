@@ -2,15 +2,17 @@
 
 use squall_resp::Reply;
 
+use super::FinishedReply;
 use crate::table::{BeginSearch, CommandTable, FindKeys, Flag, KeySpec, Row};
 use crate::{CommandResult, Context};
 
 pub(super) fn all(context: &mut Context<'_>) -> CommandResult {
+    static ALL: FinishedReply = FinishedReply::new();
     let table = context.engine.table;
-    context.reply.array(table.commands().len());
-    for row in table.commands() {
-        write_row(&mut context.reply, table, row);
-    }
+    ALL.send(&mut context.reply, |reply| {
+        reply.array(table.commands().len());
+        table.commands().iter().for_each(|row| write_row(reply, table, row));
+    });
     Ok(())
 }
 

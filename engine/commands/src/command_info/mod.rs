@@ -3,7 +3,10 @@
 mod docs;
 mod info;
 
-use squall_resp::Args;
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+use squall_resp::{Args, Output, Reply};
 
 use crate::modules::is_of_module;
 use crate::table::{Argument, Category, CommandLookup, Flag, FoundKey, Group, KeyFlag, Row};
@@ -66,6 +69,25 @@ const SUBCOMMANDS: &[Command] = &[
         .token("FILTERBY")
         .optional()]),
 ];
+
+/// A reply about the whole table, in RESP2 and in RESP3. Many clients ask for one each time they connect, and the table
+/// never changes.
+struct FinishedReply([OnceLock<Bytes>; 2]);
+
+impl FinishedReply {
+    const fn new() -> FinishedReply {
+        FinishedReply([OnceLock::new(), OnceLock::new()])
+    }
+
+    fn send(&self, reply: &mut Reply<'_>, write: impl FnOnce(&mut Reply<'_>)) {
+        let encoded = self.0[usize::from(reply.is_resp3())].get_or_init(|| {
+            let mut output = Output::new();
+            write(&mut Reply::new(&mut output, reply.protocol()));
+            Bytes::copy_from_slice(output.contiguous())
+        });
+        reply.output().push_bytes(encoded.clone());
+    }
+}
 
 fn count(context: &mut Context<'_>) -> CommandResult {
     context.reply.integer(context.engine.table.commands().len() as i64);

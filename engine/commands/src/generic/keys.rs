@@ -57,13 +57,13 @@ pub(super) fn keys(context: &mut DataContext<'_>) -> CommandResult {
     let pattern = context.arg(1);
     let deferred = context.reply.deferred_array();
     let mut count = 0;
-    for entry in context.data.keyspace.db(context.db).iter() {
-        let is_shown = !context.data.hides(entry) && !context.data.is_in_hidden_slot(context.db, entry.key());
-        if is_shown && (pattern == b"*" || glob_match(pattern, entry.key())) {
+    let is_wanted = |entry: &&Entry| pattern == b"*" || glob_match(pattern, entry.key());
+    context.data.keyspace.db(context.db).iter().filter(is_wanted).for_each(|entry| {
+        if !context.data.hides(entry) && !context.data.is_in_hidden_slot(context.db, entry.key()) {
             context.reply.bulk(entry.key());
             count += 1;
         }
-    }
+    });
     context.reply.set_length(deferred, count);
     Ok(())
 }

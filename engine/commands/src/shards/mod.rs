@@ -63,7 +63,7 @@ pub fn receive(
             engine.siblings.send(from, Body::RedirectionBroken { client, target })
         }
         Body::Invalidate { target, keys, .. } => {
-            tracking::invalidate_at(engine, target, true, keys.as_deref())
+            tracking::invalidate_at(engine, target, true, &tracking::Invalidation::of(keys.as_deref()))
         }
         Body::RedirectionBroken { client, target } => {
             if engine.data.tracking.options(client)?.redirect == Some(target) {

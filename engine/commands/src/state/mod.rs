@@ -2,6 +2,7 @@
 
 pub mod acl;
 pub(crate) mod buffers;
+pub(crate) mod census;
 mod client_map;
 pub mod clients;
 pub(crate) mod command_log;

@@ -269,6 +269,8 @@ impl WholeDatabases {
     #[inline]
     pub fn differing_note<'n>(&self, notes: &'n BTreeMap<String, String>) -> Option<&'n str> {
         let noted = notes.get(WHOLE_DATABASES_NOTE).map_or("", String::as_str);
-        (noted != self.configured).then_some(noted)
+        // Each write asks. Comparing the bytes of two empty strings is slow on some processors, as their pointers dangle.
+        let is_same = noted.is_empty() && self.configured.is_empty() || noted == self.configured;
+        (!is_same).then_some(noted)
     }
 }

@@ -1,13 +1,15 @@
 //! Client-side caching (CLIENT TRACKING): notifies clients when keys that they have read change.
 //!
 //! In the default mode, the server remembers every key that a client reads, and notifies the client once when
-//! the key changes. A broadcasting client is notified of all keys with its prefixes, once per request that
+//! the key changes. A broadcasting client is notified of all keys with its prefixes, once per batch of requests that
 //! changes them. With RESP3 the messages go to the client itself. With RESP2 they go to another client
 //! (`REDIRECT`) that must be subscribed to `CHANNEL`.
 //!
 //! - `commands.rs`: the commands; `squall_dataset::tracking`: which clients have read which keys.
 
 mod commands;
+
+use std::cell::OnceCell;
 
 use bytes::Bytes;
 use squall_dataset::tracking::TrackingOptions;
@@ -22,6 +24,19 @@ pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
 
 /// The channel of invalidation messages in RESP2.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
+
+/// The keys that clients have to forget, or `None` for all. The message is encoded once for each protocol.
+pub(crate) struct Invalidation<'a> {
+    keys: Option<&'a [Bytes]>,
+    push: OnceCell<Message>,
+    publication: OnceCell<Message>,
+}
+
+impl<'a> Invalidation<'a> {
+    pub fn of(keys: Option<&'a [Bytes]>) -> Invalidation<'a> {
+        Invalidation { keys, push: OnceCell::new(), publication: OnceCell::new() }
+    }
+}
 
 impl Engine {
     /// Tracks the keys that a command has read, if its client uses tracking.
@@ -53,29 +68,35 @@ impl Engine {
     /// Notifies broadcasting clients of the changes since the last call.
     #[cold]
     pub fn broadcast_invalidations(&mut self) {
-        for (client, keys) in self.data.tracking.take_broadcasts() {
-            self.send_invalidations(&[client], Some(&keys));
+        for (clients, keys) in self.data.tracking.take_broadcasts() {
+            self.send_invalidations(&clients, Some(&keys));
         }
     }
 
     /// Notifies clients or their redirection targets. `None` invalidates all keys.
     pub(crate) fn send_invalidations(&mut self, clients: &[ClientId], keys: Option<&[Bytes]>) {
+        let invalidation = Invalidation::of(keys);
         for &client in clients {
             if self.subscriptions.hears(client, false) {
-                self.deliver_invalidation(client, keys);
+                self.deliver(client, &invalidation);
             }
         }
     }
 
     /// The same, also for a client of `proxy-port`, whose keys are tracked where they are.
     pub fn deliver_invalidation(&mut self, client: ClientId, keys: Option<&[Bytes]>) {
+        self.deliver(client, &Invalidation::of(keys));
+    }
+
+    fn deliver(&mut self, client: ClientId, invalidation: &Invalidation<'_>) {
         let Some(options) = self.data.tracking.options(client) else { return };
         let target = options.redirect.unwrap_or(client);
         if self.clients.contains(target) {
             let is_redirected = options.redirect.is_some();
-            invalidate_at(self, target, is_redirected, keys);
+            invalidate_at(self, target, is_redirected, invalidation);
         } else if let Some(shard) = self.clients.other_shard_of(target) {
-            self.siblings.send(shard, Body::Invalidate { client, target, keys: keys.map(<[_]>::to_vec) });
+            let keys = invalidation.keys.map(<[_]>::to_vec);
+            self.siblings.send(shard, Body::Invalidate { client, target, keys });
         } else {
             break_redirection(self, client, target);
         }
@@ -99,13 +120,19 @@ pub(crate) fn invalidate_at(
     engine: &mut Engine,
     target: ClientId,
     is_redirected: bool,
-    keys: Option<&[Bytes]>,
+    invalidation: &Invalidation<'_>,
 ) {
+    let Invalidation { keys, push, publication } = invalidation;
     let is_subscribed = || engine.subscriptions.has(target, SubscriptionKind::Channel, CHANNEL);
     match engine.protocol_of(target) {
-        Some(Protocol::Resp3) => engine.clients.push_message(target, &Message::invalidation(None, keys)),
+        Some(Protocol::Resp3) => {
+            engine.clients.push_message(target, push.get_or_init(|| Message::invalidation(None, *keys)))
+        }
         Some(Protocol::Resp2) if is_redirected && is_subscribed() => {
-            engine.clients.push_message(target, &Message::invalidation(Some(CHANNEL), keys));
+            engine.clients.push_message(
+                target,
+                publication.get_or_init(|| Message::invalidation(Some(CHANNEL), *keys)),
+            );
         }
         _ => {}
     }

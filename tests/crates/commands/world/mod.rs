@@ -72,6 +72,7 @@ impl World {
         let mut served = self.engine.clients.take(client).expect("a connected client");
         let dispatched =
             self.engine.dispatch(&mut served.session, &mut served.output, request.as_args(), &mut self.node);
+        self.engine.notify_clients(&mut self.node);
         let reply = drain(&mut served.output);
         self.engine.clients.put_back(served);
         (dispatched, reply)
