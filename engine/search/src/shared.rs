@@ -260,6 +260,11 @@ impl CowOrderedMap {
         result
     }
 
+    /// The numbers in order, in blocks of which none is empty.
+    pub fn blocks(&self) -> &[Arc<Vec<u32>>] {
+        &self.blocks
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         self.iter_from((0, 0))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::error::Result;
 use crate::meter::Meter;
 use crate::query::{Node, Tree};
-use crate::text::{DISTANCE_STEPS, distance_within, lowercase};
+use crate::text::{DISTANCE_STEPS, FuzzyWord, lowercase};
 use crate::view::IndexView;
 
 /// Words, each with the number of documents that have it.
@@ -38,9 +38,9 @@ impl IndexView<'_> {
         if dictionary.find(word).is_some() {
             return Ok(NearWords::from([(word.to_vec(), 0)]));
         }
-        let is_near =
-            |term: &u32| distance_within(&dictionary.term(*term).text, word, distance_max).is_some();
-        let terms = self.meter.each(DISTANCE_STEPS, dictionary.iter());
+        let word = FuzzyWord::new(word, distance_max);
+        let is_near = |term: &u32| word.distance(&dictionary.term(*term).text).is_some();
+        let terms = self.meter.each(DISTANCE_STEPS, dictionary.maybe_near(&word));
         let near: NearWords =
             terms.take_while(|_| !self.meter.has_timed_out()).filter(is_near).filter_map(counted).collect();
         self.meter.budget.spend_bytes(near.keys().map(|word| near_word_bytes(word)).sum())?;
@@ -56,8 +56,9 @@ pub fn add_near_words(
     listed: &[Vec<u8>],
     meter: &Meter<'_>,
 ) -> Result<()> {
+    let fuzzy = FuzzyWord::new(word, distance_max);
     for other in meter.each(DISTANCE_STEPS + word.len(), listed) {
-        if distance_within(&lowercase(other), word, distance_max).is_some() && !near.contains_key(other) {
+        if fuzzy.distance(&lowercase(other)).is_some() && !near.contains_key(other) {
             meter.budget.spend_bytes(near_word_bytes(other))?;
             near.insert(other.clone(), 0);
         }

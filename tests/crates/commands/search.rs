@@ -380,3 +380,23 @@ fn incomplete_schemas_and_shapes_are_refused() {
     }
     assert_eq!(world.engine.data.indexes.len(), 1);
 }
+
+#[test]
+fn fuzzy_words_find_their_neighbours_in_a_large_vocabulary() {
+    let (mut world, client) = world();
+    for number in 1000..2500 {
+        world.ask(client, &format!("HSET d:{number} t w{number}"));
+        world.ask(client, &format!("FT.SUGADD s w{number}suffix 1"));
+    }
+    let near: Vec<_> = (0..10).map(|digit| format!("24{digit}7")).collect();
+    let numbers = |reply: String, before: &str| {
+        let lines = reply.lines().filter_map(|line| Some(line.strip_prefix(before)?[..4].to_owned()));
+        lines.filter(|number| !number.contains('x')).collect::<Vec<_>>()
+    };
+    assert_eq!(numbers(found(&mut world, client, "%w24x7%").join("\n"), "d:"), near);
+    assert_eq!(
+        numbers(world.ask(client, "FT.SPELLCHECK i w24x7") + &await_reply(&mut world, client), "w"),
+        near
+    );
+    assert_eq!(numbers(world.ask(client, "FT.SUGGET s w24x7su FUZZY MAX 100"), "w"), near);
+}

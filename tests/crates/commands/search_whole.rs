@@ -23,7 +23,7 @@ fn a_timeout_is_an_error_by_default() {
         "FT.AGGREGATE i * GROUPBY 1 @g TIMEOUT 1 -> error: Timeout limit was reached
         FT.SEARCH i * SORTBY g TIMEOUT 1 -> error: Timeout limit was reached
         CONFIG SET search-timeout 1
-        FT.SPELLCHECK i 'x1 x2 x3 x4 x5 x6 x7 x8 x9 ent' -> error: Timeout limit was reached
+        FT.SPELLCHECK i 'wordx1 wordx2 wordx3 wordx4 wordx5 ent' DISTANCE 4 -> error: Timeout limit was reached
         HELLO 3
         FT.AGGREGATE i * GROUPBY 1 @g -> error: Timeout limit was reached
         CONFIG SET search-on-timeout return

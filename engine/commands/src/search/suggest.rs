@@ -1,6 +1,6 @@
 //! FT.SUGADD, SUGGET, SUGDEL and SUGLEN: completions of what a user types. They are keys of their own, without an index.
 
-use squall_search::text::distance_within;
+use squall_search::text::{Extent, FuzzyWord};
 use squall_store::suggestions::{Suggestion, Suggestions, folded};
 
 use super::ARITY;
@@ -94,7 +94,9 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
     let mut found: Vec<(f64, &Suggestion)> = match is_fuzzy {
         false => all.with_prefix(&prefix).map(|one| (score(one, &prefix, 0), one)).collect(),
         true => {
-            let near = all.iter().filter_map(|one| Some((distance(&one.folded, &prefix)?, one)));
+            let fuzzy = FuzzyWord::new(&prefix, 1);
+            let candidates = fuzzy.candidates(Extent::AnyBeginning, all.chunks(), |one| &one.folded);
+            let near = candidates.filter_map(|one| Some((distance(&one.folded, &fuzzy)?, one)));
             near.map(|(distance, one)| (score(one, &prefix, distance), one)).collect()
         }
     };
@@ -119,15 +121,15 @@ pub(super) fn get(context: &mut DataContext<'_>) -> CommandResult {
 }
 
 /// Whether a beginning of the text differs from the prefix in one letter at most.
-fn distance(text: &[u8], prefix: &[u8]) -> Option<usize> {
-    if text.starts_with(prefix) {
+fn distance(text: &[u8], prefix: &FuzzyWord) -> Option<usize> {
+    if text.starts_with(prefix.text()) {
         return Some(0);
     }
     let is_start = |byte: &u8| byte & 0xc0 != 0x80;
-    let letters = prefix.iter().filter(|byte| is_start(byte)).count();
+    let letters = prefix.text().iter().filter(|byte| is_start(byte)).count();
     let ends = (0..=text.len()).filter(|end| text.get(*end).is_none_or(is_start));
     let beginnings = ends.take(letters + 2).skip(letters.saturating_sub(1)).map(|end| &text[..end]);
-    beginnings.filter_map(|beginning| distance_within(beginning, prefix, 1)).min()
+    beginnings.filter_map(|beginning| prefix.distance(beginning)).min()
 }
 
 /// The longer a text is than what was typed, the less likely it was meant.

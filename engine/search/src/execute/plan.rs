@@ -228,6 +228,7 @@ impl<'i> Planner<'i, '_> {
         let terms = match pattern {
             Pattern::Exact(word) => dictionary.find(word).into_iter().collect(),
             Pattern::Prefix(prefix) => self.fitting(pattern, dictionary.with_prefix(prefix), text_of),
+            Pattern::Fuzzy(word) => self.fitting(pattern, dictionary.maybe_near(word), text_of),
             _ => self.fitting(pattern, dictionary.iter(), text_of),
         };
         let mut found: Vec<(u32, f32)> = Vec::new();

@@ -8,7 +8,7 @@ use squall_store::cpu_cache::prefetch;
 
 use crate::postings::Postings;
 use crate::shared::{CowHashMap, CowOrderedMap, CowVec, vacate};
-use crate::text::{Language, Sound};
+use crate::text::{Extent, FuzzyWord, Language, Sound};
 
 const NO_SOUND: [u8; 8] = [0; 8];
 
@@ -209,6 +209,11 @@ impl Dictionary {
     pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = u32> + 'a {
         let from = self.ordered.place_of(prefix, |term| &self.terms[term].text);
         self.ordered.iter_from(from).take_while(move |term| self.term(*term).text.starts_with(prefix))
+    }
+
+    /// Some words in order, among which are all that a fuzzy word stands for.
+    pub fn maybe_near(&self, word: &FuzzyWord) -> impl Iterator<Item = u32> {
+        word.candidates(Extent::Whole, self.ordered.blocks(), |term| &self.term(*term).text).copied()
     }
 
     pub(super) fn free_part(&mut self) -> bool {

@@ -185,7 +185,7 @@ impl Pattern {
             Pattern::Suffix(suffix) => format!("SUFFIX{{*{}}}", text(suffix)),
             Pattern::Infix(infix) => format!("INFIX{{*{}*}}", text(infix)),
             Pattern::Wildcard(pattern) => format!("WILDCARD{{{}}}", text(&crate::text::unescape(pattern))),
-            Pattern::Fuzzy(word, _) => format!("FUZZY{{{}}}", text(word)),
+            Pattern::Fuzzy(word) => format!("FUZZY{{{}}}", text(word.text())),
         }
     }
 }

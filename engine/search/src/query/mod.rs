@@ -18,7 +18,7 @@ use crate::geo::Place;
 use crate::index::Index;
 use crate::schema::{Field, FieldKind};
 use crate::shapes::{Relation, Shape};
-use crate::text::{DISTANCE_STEPS, Sound, distance_within, fits_wildcard};
+use crate::text::{DISTANCE_STEPS, FuzzyWord, Sound, fits_wildcard};
 
 pub use nearest::{Nearest, Wanted};
 pub use parser::ReadOptions;
@@ -141,8 +141,8 @@ pub enum Pattern {
     Infix(Vec<u8>),
     /// `*` for any characters, `?` for one.
     Wildcard(Vec<u8>),
-    /// Differs in at most so many letters.
-    Fuzzy(Vec<u8>, usize),
+    /// Differs in few letters.
+    Fuzzy(FuzzyWord),
 }
 
 impl Pattern {
@@ -153,7 +153,7 @@ impl Pattern {
             Pattern::Suffix(suffix) => word.ends_with(suffix),
             Pattern::Infix(infix) => memchr::memmem::find(word, infix).is_some(),
             Pattern::Wildcard(pattern) => fits_wildcard(word, pattern),
-            Pattern::Fuzzy(text, distance) => distance_within(word, text, *distance).is_some(),
+            Pattern::Fuzzy(fuzzy) => fuzzy.distance(word).is_some(),
         }
     }
 

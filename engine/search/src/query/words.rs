@@ -4,7 +4,7 @@ use super::lexer::{Kind, Token};
 use super::parser::Parser;
 use super::{Expander, Node, Pattern, Tree, Word};
 use crate::error::{Result, SearchError};
-use crate::text::{Language, lowercase, lowered, tokens, unescape_punctuation};
+use crate::text::{FuzzyWord, Language, lowercase, lowered, tokens, unescape_punctuation};
 
 impl Parser<'_> {
     /// A word or a phrase, with stars or percent signs.
@@ -105,7 +105,7 @@ impl Parser<'_> {
         for _ in 0..distance {
             self.expect(b'%')?;
         }
-        Ok(Tree::new(Node::Pattern(Pattern::Fuzzy(text, distance))))
+        Ok(Tree::new(Node::Pattern(Pattern::Fuzzy(FuzzyWord::new(&text, distance)))))
     }
 
     fn phrase(&self, quoted: &Token) -> Result<Tree> {

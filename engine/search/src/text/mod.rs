@@ -1,14 +1,16 @@
 //! Texts as words: what parts them, which of them count, their stems and their sounds.
 
 mod case;
+mod fuzzy;
 mod language;
 mod patterns;
 mod sound;
 mod tokens;
 
 pub use case::{lowercase, readable_lowercase, uppercase};
+pub use fuzzy::{DISTANCE_STEPS, Extent, FuzzyWord};
 pub use language::Language;
-pub use patterns::{DISTANCE_STEPS, distance_within, fits_wildcard};
+pub use patterns::fits_wildcard;
 pub use sound::Sound;
 pub use tokens::{Token, is_separator, lowered, tokens, unescape, unescape_punctuation};
 

@@ -1,5 +1,6 @@
 //! The tests of this crate, as one program.
 
+mod fuzzy;
 mod languages;
 mod long_lists;
 mod model;

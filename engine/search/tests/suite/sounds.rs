@@ -1,8 +1,8 @@
-//! PHONETIC, with what RediSearch finds, and the letters in which words differ.
+//! PHONETIC, with what RediSearch finds.
 
 use squall_search::execute::Scorer;
 use squall_search::query::Parameters;
-use squall_search::text::{Sound, distance_within};
+use squall_search::text::Sound;
 
 use crate::store::Store;
 
@@ -76,25 +76,4 @@ fn any_word_has_a_sound_or_none() {
     }
     assert_eq!(Sound::of(b"international").map(Sound::code).as_deref(), Some("ANTR"));
     assert_eq!(Sound::of(b"123"), None);
-}
-
-#[test]
-fn the_distance_of_words_is_the_least_number_of_edits() {
-    fn edits(one: &[u8], other: &[u8]) -> usize {
-        let ([first, one_rest @ ..], [second, other_rest @ ..]) = (one, other) else {
-            return one.len() + other.len();
-        };
-        match first == second {
-            true => edits(one_rest, other_rest),
-            false => 1 + edits(one_rest, other_rest).min(edits(one, other_rest)).min(edits(one_rest, other)),
-        }
-    }
-    let words = words(&["a", "b"], 6);
-    for (one, other) in words.iter().flat_map(|one| words.iter().map(move |other| (one, other))) {
-        let distance = edits(one.as_bytes(), other.as_bytes());
-        for most in 0..=3 {
-            let expected = (distance <= most).then_some(distance);
-            assert_eq!(distance_within(one.as_bytes(), other.as_bytes(), most), expected, "{one}, {other}");
-        }
-    }
 }

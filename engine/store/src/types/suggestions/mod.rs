@@ -69,6 +69,11 @@ impl Suggestions {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
+    /// The same in chunks, of which none is empty.
+    pub fn chunks(&self) -> &[Arc<Vec<Suggestion>>] {
+        &self.chunks
+    }
+
     /// The texts that begin with a folded prefix.
     pub fn with_prefix<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = &'a Suggestion> {
         let first = self.chunk_of((prefix, b""));
