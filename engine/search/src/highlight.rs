@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::index::Index;
 use crate::meter::Meter;
 use crate::query::{Expander, Node, Pattern, Query, Tree};
-use crate::text::{Language, Sound, TextSettings, Token, tokens};
+use crate::text::{Language, Sound, Token, tokens};
 
 /// Found words that are so near to each other are shown together.
 const JOINED_WORDS: usize = 8;
@@ -18,7 +18,6 @@ const WORD_STEPS: usize = 50;
 
 /// The words that a query looks for.
 pub struct SoughtWords {
-    settings: TextSettings,
     language: Language,
     words: BTreeSet<Vec<u8>>,
     /// Stems of words of which every form is sought.
@@ -48,7 +47,7 @@ impl Default for Summary {
 impl SoughtWords {
     pub fn of(index: &Index, query: &Query, language: Language) -> SoughtWords {
         let (words, stems, sounds, patterns) = Default::default();
-        let mut sought = SoughtWords { settings: index.settings, language, words, stems, sounds, patterns };
+        let mut sought = SoughtWords { language, words, stems, sounds, patterns };
         sought.add(&query.root, index);
         sought
     }
@@ -75,13 +74,13 @@ impl SoughtWords {
         }
     }
 
-    pub(crate) fn has(&self, word: &[u8]) -> bool {
+    pub(crate) fn has(&self, index: &Index, word: &[u8]) -> bool {
         self.words.contains(word)
             || self.patterns.iter().any(|pattern| pattern.fits(word))
             || (!self.stems.is_empty()
-                && self.stems.contains(&self.language.stem(word, self.settings.stem_bytes_min)))
+                && self.stems.contains(&*index.stem_of_document_word(word, self.language)))
             || (!self.sounds.is_empty()
-                && word.len() >= self.settings.phonetic_bytes_min
+                && word.len() >= index.settings.phonetic_bytes_min
                 && Sound::of(word).is_some_and(|sound| self.sounds.contains(&sound)))
     }
 
@@ -94,13 +93,15 @@ impl SoughtWords {
     /// The text with marks around the words.
     pub fn highlight(
         &self,
+        index: &Index,
         text: &[u8],
         language: Language,
         marks: &Marks,
         meter: &Meter<'_>,
     ) -> Result<Vec<u8>> {
         let (mut marked, mut copied) = (Vec::with_capacity(text.len()), 0);
-        for token in meter.each(WORD_STEPS, self.tokens(text, language)).filter(|token| self.has(&token.word))
+        for token in
+            meter.each(WORD_STEPS, self.tokens(text, language)).filter(|token| self.has(index, &token.word))
         {
             meter.budget.check_bytes(marked.len())?;
             marked.extend(&text[copied..token.place.start]);
@@ -124,8 +125,10 @@ impl SoughtWords {
         meter: &Meter<'_>,
     ) -> Result<Vec<u8>> {
         let words: Vec<Token<'_>> = meter.each(5, self.tokens(text, language)).collect();
-        let found: Vec<usize> =
-            meter.each(WORD_STEPS, 0..words.len()).filter(|place| self.has(&words[*place].word)).collect();
+        let found: Vec<usize> = meter
+            .each(WORD_STEPS, 0..words.len())
+            .filter(|place| self.has(index, &words[*place].word))
+            .collect();
         // The words that end before this byte.
         let before =
             |limit: usize| &words[..words.partition_point(|word| word.place.end < limit.min(text.len()))];
@@ -164,7 +167,7 @@ impl SoughtWords {
             let blank = usize::from(room > 0 && text.get(found_end).is_some_and(u8::is_ascii));
             let fragment = &text[start..end.unwrap_or(found_end + blank)];
             match marks {
-                Some(marks) => shown.extend(self.highlight(fragment, language, marks, meter)?),
+                Some(marks) => shown.extend(self.highlight(index, fragment, language, marks, meter)?),
                 None => shown.extend(fragment),
             }
             shown.extend(&summary.separator);

@@ -307,7 +307,7 @@ impl Results<'_> {
             );
             let marked = match (summary, marks) {
                 (Some(summary), _) => sought.summarize(self.index, value, language, summary, marks, meter)?,
-                (None, Some(marks)) => sought.highlight(value, language, marks, meter)?,
+                (None, Some(marks)) => sought.highlight(self.index, value, language, marks, meter)?,
                 (None, None) => continue,
             };
             meter.budget.spend_bytes(marked.len().saturating_sub(value.len()))?;

@@ -163,7 +163,7 @@ impl Loader<'_> {
             .filter(|word| seen.insert(word.term));
         let texts = words.map(|word| &*index.dictionary.term(word.term).text);
         let terms: Vec<Value> = texts
-            .filter(|text| self.sought.is_some_and(|sought| sought.has(text)))
+            .filter(|text| self.sought.is_some_and(|sought| sought.has(index, text)))
             .map(Value::text)
             .collect();
         if terms.is_empty() { Value::Null } else { Value::List(terms) }

@@ -1,5 +1,6 @@
 //! The words of a document: which lists to change when its text changes.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -46,6 +47,17 @@ impl Index {
 
     pub fn stem(&self, word: &[u8], language: Language) -> Vec<u8> {
         language.stem(word, self.settings.stem_bytes_min)
+    }
+
+    /// The same for a word that the dictionary probably has. A look-up there takes a fraction of a stemmer's time.
+    pub fn stem_of_document_word<'w>(&'w self, word: &'w [u8], language: Language) -> Cow<'w, [u8]> {
+        if word.len() < self.settings.stem_bytes_min {
+            return word.into();
+        }
+        match self.dictionary.find(word).filter(|_| language == self.definition.language) {
+            Some(term) => Cow::Borrowed(&self.dictionary.stem(self.dictionary.term(term).stem).text),
+            None => self.stem(word, language).into(),
+        }
     }
 
     /// The words of a document in order.

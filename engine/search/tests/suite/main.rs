@@ -1,6 +1,7 @@
 //! The tests of this crate, as one program.
 
 mod fuzzy;
+mod highlights;
 mod languages;
 mod long_lists;
 mod model;
