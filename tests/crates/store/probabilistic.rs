@@ -291,3 +291,26 @@ proptest! {
         used::<CuckooFilter>(&mut value);
     }
 }
+
+#[test]
+fn reads_of_a_t_digest_change_nothing_and_see_every_write() {
+    let answers = |digest: &TDigest| {
+        let found = digest.quantiles().unwrap();
+        [found.quantile(0.3), found.quantile(0.97), found.trimmed_mean(0.1, 0.8), found.share_below(500.0)]
+    };
+    let (mut read, mut unread) = (TDigest::new(10).unwrap(), TDigest::new(10).unwrap());
+    for (count, number) in numbers(400).into_iter().enumerate() {
+        for digest in [&mut read, &mut unread] {
+            digest.add(number, 1.0);
+            if count % 150 == 149 {
+                digest.absorb(&digest.clone()).unwrap();
+            }
+        }
+        let (bytes, mut merged) = (ModuleValue::heap_bytes(&read), unread.clone());
+        merged.merge();
+        assert_eq!(answers(&read), answers(&merged), "after {count} numbers");
+        assert_eq!(ModuleValue::heap_bytes(&read), bytes);
+        assert_eq!((read.sizes(), read.merges()), (unread.sizes(), unread.merges()));
+        assert_eq!(payload_of(read.clone()), payload_of(unread.clone()));
+    }
+}

@@ -148,7 +148,7 @@ fn answer<T: Copy>(
     context: &mut DataContext<'_>,
     parse: fn(&[u8]) -> Option<T>,
     parse_error: &'static str,
-    answer: impl Fn(&mut Reply<'_>, Option<&Quantiles>, T),
+    answer: impl Fn(&mut Reply<'_>, Option<&Quantiles<'_>>, T),
 ) -> CommandResult {
     ARITY.check(context.args, 3..)?;
     check_key(context)?;
@@ -165,7 +165,7 @@ fn answer_number<T: Copy>(
     context: &mut DataContext<'_>,
     parse: fn(&[u8]) -> Option<T>,
     parse_error: &'static str,
-    find: fn(&Quantiles, T) -> f64,
+    find: fn(&Quantiles<'_>, T) -> f64,
 ) -> CommandResult {
     answer(context, parse, parse_error, |reply, quantiles, arg| {
         reply.double(quantiles.map_or(f64::NAN, |quantiles| find(quantiles, arg)));
@@ -179,37 +179,39 @@ pub(super) fn quantile(context: &mut DataContext<'_>) -> CommandResult {
     if !shares.iter().all(|share| (0.0..=1.0).contains(share)) {
         return Err(CommandError::line("ERR T-Digest: quantile should be in [0,1]"));
     }
-    answer_number(context, parse_float, "", Quantiles::quantile)
+    answer_number(context, parse_float, "", |quantiles, share| quantiles.quantile(share))
 }
 
 pub(super) fn cdf(context: &mut DataContext<'_>) -> CommandResult {
-    answer_number(context, parse_float, "ERR T-Digest: error parsing cdf", Quantiles::share_below)
+    answer_number(context, parse_float, "ERR T-Digest: error parsing cdf", |quantiles, number| {
+        quantiles.share_below(number)
+    })
 }
 
 pub(super) fn rank(context: &mut DataContext<'_>) -> CommandResult {
-    answer_rank(context, Quantiles::rank)
+    answer_rank(context, |quantiles, number| quantiles.rank(number))
 }
 
 pub(super) fn revrank(context: &mut DataContext<'_>) -> CommandResult {
-    answer_rank(context, Quantiles::reverse_rank)
+    answer_rank(context, |quantiles, number| quantiles.reverse_rank(number))
 }
 
 /// -2 without numbers in the digest.
-fn answer_rank(context: &mut DataContext<'_>, find: fn(&Quantiles, f64) -> i64) -> CommandResult {
+fn answer_rank(context: &mut DataContext<'_>, find: fn(&Quantiles<'_>, f64) -> i64) -> CommandResult {
     answer(context, parse_float, "ERR T-Digest: error parsing value", |reply, quantiles, number| {
         reply.integer(quantiles.map_or(-2, |quantiles| find(quantiles, number)));
     })
 }
 
 pub(super) fn byrank(context: &mut DataContext<'_>) -> CommandResult {
-    answer_by_rank(context, Quantiles::by_rank)
+    answer_by_rank(context, |quantiles, rank| quantiles.by_rank(rank))
 }
 
 pub(super) fn byrevrank(context: &mut DataContext<'_>) -> CommandResult {
-    answer_by_rank(context, Quantiles::by_reverse_rank)
+    answer_by_rank(context, |quantiles, rank| quantiles.by_reverse_rank(rank))
 }
 
-fn answer_by_rank(context: &mut DataContext<'_>, find: fn(&Quantiles, u64) -> f64) -> CommandResult {
+fn answer_by_rank(context: &mut DataContext<'_>, find: fn(&Quantiles<'_>, u64) -> f64) -> CommandResult {
     const NO_RANK: &str = "ERR T-Digest: error parsing rank";
     ARITY.check(context.args, 3..)?;
     check_key(context)?;

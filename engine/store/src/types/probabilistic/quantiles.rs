@@ -4,31 +4,26 @@
 use super::t_digest::{Centroid, TDigest};
 
 /// A t-digest with all numbers merged.
-pub struct Quantiles {
-    digest: TDigest,
+pub struct Quantiles<'d> {
+    centroids: &'d [Centroid],
+    min: f64,
+    max: f64,
     total: f64,
 }
 
 impl TDigest {
     /// `None` if there are no numbers.
-    pub fn quantiles(&self) -> Option<Quantiles> {
-        if self.is_empty() {
-            return None;
-        }
-        let mut digest = self.clone();
-        digest.merge();
-        if digest.merged.is_empty() {
-            digest.merged = std::mem::take(&mut digest.unmerged);
-        }
-        Some(Quantiles { total: digest.weight(), digest })
+    pub fn quantiles(&self) -> Option<Quantiles<'_>> {
+        let (min, max) = self.extremes()?;
+        Some(Quantiles { centroids: self.centroids(), min, max, total: self.weight() })
     }
 }
 
-impl Quantiles {
+impl Quantiles<'_> {
     /// The number below which this share of all numbers lies.
     pub fn quantile(&self, share: f64) -> f64 {
-        let TDigest { min, max, .. } = self.digest;
-        let (centroids, rank) = (&self.digest.merged[..], share * self.total);
+        let Quantiles { centroids, min, max, .. } = *self;
+        let rank = share * self.total;
         let [first, .., last] = centroids else { return centroids[0].mean };
         if rank < 1.0 {
             return min;
@@ -69,8 +64,7 @@ impl Quantiles {
 
     /// The share of the numbers that are smaller, with half of those that are equal.
     pub fn share_below(&self, number: f64) -> f64 {
-        let TDigest { min, max, .. } = self.digest;
-        let (centroids, total) = (&self.digest.merged[..], self.total);
+        let Quantiles { centroids, min, max, total } = *self;
         if number < min || number > max {
             return if number < min { 0.0 } else { 1.0 };
         }
@@ -103,10 +97,10 @@ impl Quantiles {
 
     /// How many numbers are smaller, with half of those that are equal, rounded down; -1 below all numbers.
     pub fn rank(&self, number: f64) -> i64 {
-        if number < self.digest.min {
+        if number < self.min {
             return -1;
         }
-        if number > self.digest.max {
+        if number > self.max {
             return self.total as i64;
         }
         libm::ceil(self.share_below(number) * self.total - 0.5) as i64
@@ -114,10 +108,10 @@ impl Quantiles {
 
     /// The same for the numbers that are larger; -1 above all numbers.
     pub fn reverse_rank(&self, number: f64) -> i64 {
-        if number > self.digest.max {
+        if number > self.max {
             return -1;
         }
-        if number < self.digest.min {
+        if number < self.min {
             return self.total as i64;
         }
         libm::ceil(self.total - self.share_below(number) * self.total - 0.5) as i64
@@ -126,7 +120,7 @@ impl Quantiles {
     /// The number with this rank; infinite behind the last one.
     pub fn by_rank(&self, rank: u64) -> f64 {
         match rank {
-            0 => self.digest.min,
+            0 => self.min,
             rank if rank as f64 >= self.total => f64::INFINITY,
             rank => self.quantile(rank as f64 / self.total),
         }
@@ -135,7 +129,7 @@ impl Quantiles {
     /// The number with this rank from the largest one on.
     pub fn by_reverse_rank(&self, rank: u64) -> f64 {
         match rank {
-            0 => self.digest.max,
+            0 => self.max,
             rank if rank as f64 >= self.total => f64::NEG_INFINITY,
             rank => self.quantile((self.total - rank as f64 - 1.0) / self.total),
         }
@@ -145,7 +139,7 @@ impl Quantiles {
     pub fn trimmed_mean(&self, low: f64, high: f64) -> f64 {
         let (low, high) = (libm::floor(low * self.total), libm::ceil(high * self.total));
         let (mut before, mut sum, mut count) = (0.0, 0.0, 0.0);
-        for Centroid { mean, weight } in self.digest.merged.iter() {
+        for Centroid { mean, weight } in self.centroids {
             if before >= high {
                 break;
             }

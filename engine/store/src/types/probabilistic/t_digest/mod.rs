@@ -4,7 +4,7 @@
 pub(crate) mod rdb;
 
 use std::f64::consts::PI;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::BytesMut;
 
@@ -33,6 +33,9 @@ pub struct TDigest {
     pub(super) unmerged: Arc<Vec<Centroid>>,
     pub(super) merged_weight: f64,
     pub(super) unmerged_weight: f64,
+    /// What a merge would make of all centroids, from the first read until the next write. It is neither stored nor counted as
+    /// memory, so that a server that has answered reads stays equal to one that has not. It is no larger than what is counted.
+    read: OnceLock<Arc<Vec<Centroid>>>,
 }
 
 /// Some numbers by their mean and count.
@@ -69,6 +72,7 @@ impl TDigest {
             unmerged: Arc::default(),
             merged_weight: 0.0,
             unmerged_weight: 0.0,
+            read: OnceLock::new(),
         })
     }
 
@@ -108,6 +112,7 @@ impl TDigest {
         if self.merged.len() + self.unmerged.len() + 1 >= self.capacity() {
             self.merge();
         }
+        self.read.take();
         self.min = self.min.min(mean);
         self.max = self.max.max(mean);
         Arc::make_mut(&mut self.unmerged).push(Centroid { mean, weight });
@@ -120,10 +125,7 @@ impl TDigest {
             return Err(TooLarge);
         }
         self.merge();
-        let mut other = other.clone();
-        other.merge();
-        let centroids = other.merged.iter().chain(other.unmerged.iter());
-        centroids.for_each(|centroid| self.add(centroid.mean, centroid.weight));
+        other.centroids().iter().for_each(|centroid| self.add(centroid.mean, centroid.weight));
         self.min = self.min.min(other.min);
         self.max = self.max.max(other.max);
         Ok(())
@@ -136,14 +138,37 @@ impl TDigest {
         centroids
     }
 
+    /// The centroids as they would be after a merge.
+    pub(super) fn centroids(&self) -> &[Centroid] {
+        if !self.has_numbers_to_merge() {
+            return if self.merged.is_empty() { &self.unmerged } else { &self.merged };
+        }
+        self.read.get_or_init(|| {
+            let mut centroids = self.compressed();
+            centroids.shrink_to_fit();
+            Arc::new(centroids)
+        })
+    }
+
+    fn has_numbers_to_merge(&self) -> bool {
+        !self.unmerged.is_empty() && self.merged.len() + self.unmerged.len() > 1
+    }
+
     /// Merges the numbers that wait into the centroids.
     pub fn merge(&mut self) {
-        if self.unmerged.is_empty() || self.merged.len() + self.unmerged.len() <= 1 {
+        if !self.has_numbers_to_merge() {
             return;
         }
+        self.read.take();
+        (self.merged, self.unmerged) = (Arc::new(self.compressed()), Arc::default());
+        (self.merged_weight, self.unmerged_weight) = (self.weight(), 0.0);
+        self.merges = self.merges.saturating_add(1);
+    }
+
+    /// All centroids in order, with neighbours joined as far as the compression allows.
+    fn compressed(&self) -> Vec<Centroid> {
         let total = self.weight();
         let mut centroids = self.sorted();
-        self.unmerged = Arc::default();
         let scale = self.compression as f64 / (2.0 * PI * total * ln(total));
         let (mut kept, mut weight_before) = (0, 0.0);
         for index in 1..centroids.len() {
@@ -160,9 +185,7 @@ impl TDigest {
             }
         }
         centroids.truncate(kept + 1);
-        self.merged = Arc::new(centroids);
-        (self.merged_weight, self.unmerged_weight) = (total, 0.0);
-        self.merges = self.merges.saturating_add(1);
+        centroids
     }
 }
 
@@ -177,7 +200,7 @@ impl ModuleValue for TDigest {
     }
 
     fn defragment(&mut self, defrag: &mut Defrag) {
-        for centroids in [&mut self.merged, &mut self.unmerged] {
+        for centroids in [&mut self.merged, &mut self.unmerged].into_iter().chain(self.read.get_mut()) {
             if let Some(centroids) = defrag.arc(centroids) {
                 defrag.vec(centroids);
             }
