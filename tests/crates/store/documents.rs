@@ -1,7 +1,11 @@
 //! JSON documents compared with trees of serde_json that are changed in the same way; that clones keep what they had; and
 //! that documents survive being written and read.
 
+use std::ops::Range;
+
 use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 use squall_store::document::path::Path;
 use squall_store::document::{Document, JsonValue, Layout, Number, View, print};
@@ -307,3 +311,53 @@ fn members_of_large_objects_are_found() {
     }
     assert!(Path::parse("$.key").expect("the path is valid").first(document.value()).is_none());
 }
+
+/// A child whose size depends on the number. Half of them are arrays.
+fn child(number: usize) -> Value {
+    let text = "x".repeat(number % 23);
+    if number.is_multiple_of(2) { json!([number, text]) } else { json!(text) }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 12, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn children_of_a_large_container_are_found_after_each_change(
+        is_object: bool,
+        changes in prop::collection::vec((0..4u8, any::<Index>(), 0..40usize, 0..40usize), 1..40),
+    ) {
+        let mut made = (0..).map(|number| (if is_object { format!("k{number}") } else { String::new() }, child(number)));
+        let (mut found, mut model) = (Document::empty(is_object), Vec::new());
+        let mut splice = |found: &mut Document, model: &mut Vec<_>, replaced: Range<usize>, len: usize| {
+            let added: Vec<(String, Value)> = made.by_ref().take(len).collect();
+            let children = added.iter().map(|(key, value)| (key.as_bytes(), document(value)));
+            found.splice(&[], replaced.clone(), children.collect());
+            model.splice(replaced, added).collect::<Vec<_>>()
+        };
+        splice(&mut found, &mut model, 0..0, 2000);
+        for (kind, at, removed, added) in changes {
+            let (at, len) = (at.index(model.len()), model.len());
+            let mut gone = Vec::new();
+            match (kind, &mut model[at].1) {
+                (0, Value::Array(elements)) => {
+                    found.splice(&[at as u32], 0..0, vec![(b"", document(&child(added)))]);
+                    elements.insert(0, child(added));
+                }
+                (0 | 1, value) => {
+                    found.replace(&[at as u32], document(&child(added)));
+                    *value = child(added);
+                }
+                (2, _) => gone = splice(&mut found, &mut model, at..at + removed % 2, added % 2),
+                _ => gone = splice(&mut found, &mut model, at..len.min(at + removed), added),
+            }
+            prop_assert_eq!(found.value().children().len(), model.len());
+            let member = |key: &str| found.value().member(key.as_bytes()).map(|(number, value)| (number, text(value)));
+            prop_assert!(gone.iter().all(|(key, _)| member(key).is_none()));
+            for (number, (key, value)) in model.iter().enumerate().filter(|(n, _)| n.abs_diff(at) < 60 || n % 41 == 0) {
+                prop_assert_eq!(found.value().at(&[number as u32]).map(text), Some(value.to_string()));
+                prop_assert_eq!(member(key), is_object.then(|| (number, value.to_string())));
+            }
+        }
+    }
+}
+

@@ -184,7 +184,7 @@ fn change_together(
     if siblings.len() < MANY || range.len() > MANY * siblings.len() || document.edits.are_wanted() {
         return false;
     }
-    let children = value_at(document, parent).children().take(range.end).skip(range.start);
+    let children = value_at(document, parent).children().behind(range.start).take(range.len());
     let (keys, mut children): (Vec<Box<[u8]>>, Vec<_>) =
         children.map(|(key, child)| (key.into(), Some(Document::copy(child)))).unzip();
     siblings.iter().for_each(|place| change(&mut children[(place[parent.len()] - first) as usize]));

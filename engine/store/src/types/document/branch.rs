@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::builder::Builder;
 use super::packed::{self, PACKED_MAX};
+use super::run::Run;
 use super::value::{Children, JsonValue};
 use crate::allocation::{Buffer, arc_bytes};
 use crate::defrag::Defrag;
@@ -37,15 +38,6 @@ pub(super) enum Part {
     Run(Arc<Run>),
     /// A large child.
     Single(Arc<Single>),
-}
-
-#[derive(Clone, Default)]
-pub(super) struct Run {
-    pub bytes: Vec<u8>,
-    pub len: u32,
-    /// A part of each key's hash, in any order. So a look-up searches few runs that do not have its key.
-    keys: Vec<u16>,
-    pub text_len: TextLen,
 }
 
 #[derive(Clone)]
@@ -193,13 +185,10 @@ impl Branch {
         let (bytes, leaves) = (self.parts[index].heap_bytes(), self.parts[index].leaves());
         let is_done = match (&mut self.parts[index], location.split_first()) {
             (Part::Run(run), Some((_, rest))) => {
-                let run = Arc::make_mut(run);
-                let at = packed::value_start(&run.bytes, number, is_object);
-                run.text_len.forget();
-                packed::splice(&mut run.bytes, at, rest, children)
+                Arc::make_mut(run).splice_within(number, rest, children, is_object)
             }
             (Part::Run(run), None) => {
-                number + children.replaced.len() <= run.len as usize
+                number + children.replaced.len() <= run.len()
                     && Arc::make_mut(run).splice(number, children, is_object)
             }
             (Part::Single(single), Some((_, rest))) => {
@@ -249,11 +238,11 @@ impl Branch {
         let Part::Run(run) = &self.parts[index] else { return index + number };
         match number {
             0 => return index,
-            number if number == run.len as usize => return index + 1,
+            number if number == run.len() => return index + 1,
             _ => {}
         }
-        let at = packed::child_start(&run.bytes, number, self.is_object);
-        let (left, right) = run.bytes.split_at(at);
+        let at = run.child_start(number, self.is_object);
+        let (left, right) = run.bytes().split_at(at);
         let halves = [left, right].map(|half| Part::run(half.to_vec(), self.is_object));
         self.parts.splice(index..=index, halves);
         index + 1
@@ -265,7 +254,7 @@ impl Branch {
         self.cut(number + 1);
         if let Part::Run(run) = &self.parts[index] {
             let (key, value) =
-                if self.is_object { packed::string(&run.bytes) } else { (&[][..], &run.bytes[..]) };
+                if self.is_object { packed::string(run.bytes()) } else { (&[][..], run.bytes()) };
             self.parts[index] = Part::single(key.into(), Node::Packed(value.to_vec()));
         }
         index
@@ -277,9 +266,9 @@ impl Branch {
             return;
         }
         if let (Part::Run(left), Part::Run(right)) = (&self.parts[index - 1], &self.parts[index])
-            && left.bytes.len() + right.bytes.len() <= PACKED_MAX / 2
+            && left.bytes().len() + right.bytes().len() <= PACKED_MAX / 2
         {
-            let joined = Part::run([&left.bytes[..], &right.bytes].concat(), self.is_object);
+            let joined = Part::run([left.bytes(), right.bytes()].concat(), self.is_object);
             self.parts.splice(index - 1..=index, [joined]);
         }
     }
@@ -287,9 +276,7 @@ impl Branch {
 
 impl Part {
     pub fn run(bytes: Vec<u8>, is_object: bool) -> Part {
-        let mut run = Run { bytes, ..Run::default() };
-        run.count(is_object);
-        Part::Run(Arc::new(run))
+        Part::Run(Arc::new(Run::new(bytes, is_object)))
     }
 
     pub fn single(key: Box<[u8]>, node: Node) -> Part {
@@ -297,9 +284,10 @@ impl Part {
     }
 
     /// How many children it has.
+    #[inline]
     pub fn len(&self) -> usize {
         match self {
-            Part::Run(run) => run.len as usize,
+            Part::Run(run) => run.len(),
             Part::Single(_) => 1,
         }
     }
@@ -307,9 +295,7 @@ impl Part {
     fn heap_bytes(&self) -> usize {
         size_of::<Part>()
             + match self {
-                Part::Run(run) => {
-                    arc_bytes(size_of::<Run>()) + run.bytes.buffer_bytes() + run.keys.buffer_bytes()
-                }
+                Part::Run(run) => run.heap_bytes(),
                 Part::Single(single) => {
                     arc_bytes(size_of::<Single>()) + single.key.buffer_bytes() + single.node.heap_bytes()
                 }
@@ -318,10 +304,7 @@ impl Part {
 
     fn defragment(&mut self, defrag: &mut Defrag) {
         match self {
-            Part::Run(run) => defrag.shared(run, |run, defrag| {
-                defrag.vec(&mut run.bytes);
-                defrag.vec(&mut run.keys);
-            }),
+            Part::Run(run) => defrag.shared(run, Run::defragment),
             Part::Single(single) => defrag.shared(single, |single, defrag| {
                 defrag.boxed_slice(&mut single.key);
                 single.node.defragment(defrag);
@@ -334,44 +317,6 @@ impl Part {
             Part::Run(_) => 1,
             Part::Single(single) => single.node.leaves(),
         }
-    }
-}
-
-impl Run {
-    /// Counts the children, and notes their keys.
-    fn count(&mut self, is_object: bool) {
-        self.len = packed::children_len(&self.bytes, is_object) as u32;
-        if is_object {
-            self.keys = Vec::with_capacity(self.len as usize);
-            let members = Children::of_run(&self.bytes, true);
-            self.keys.extend(members.map(|(key, _)| key_hash(key) as u16));
-        }
-    }
-
-    /// Whether an object's run may have this key.
-    pub fn may_have(&self, key_hash: u64) -> bool {
-        // Without an early end within a chunk, so that wide instructions compare it.
-        let has = |chunk: &[u16]| chunk.iter().fold(false, |has, key| has | (*key == key_hash as u16));
-        self.keys.chunks(64).any(has)
-    }
-
-    fn splice(&mut self, number: usize, children: &Replacement<'_>, is_object: bool) -> bool {
-        let start = match children.is_value {
-            true => packed::value_start(&self.bytes, number, is_object),
-            false => packed::child_start(&self.bytes, number, is_object),
-        };
-        let end = packed::child_start(&self.bytes, number + children.replaced.len(), is_object);
-        if self.bytes.len() - (end - start) + children.run.len() > PACKED_MAX {
-            return false;
-        }
-        packed::replace(&mut self.bytes, start..end, children.run);
-        self.text_len.forget();
-        if is_object && !children.is_value {
-            self.count(true);
-        } else {
-            self.len = (self.len as usize - children.replaced.len() + children.len) as u32;
-        }
-        true
     }
 }
 
@@ -388,7 +333,7 @@ impl TextLen {
         }
     }
 
-    fn forget(&mut self) {
+    pub fn forget(&mut self) {
         *self.0.get_mut() = 0;
     }
 }
@@ -397,17 +342,4 @@ impl Clone for TextLen {
     fn clone(&self) -> TextLen {
         TextLen(AtomicU32::new(self.0.load(Ordering::Relaxed)))
     }
-}
-
-/// A hash that tells most keys apart. Nothing depends on its being hard to foresee.
-#[inline]
-pub(super) fn key_hash(key: &[u8]) -> u64 {
-    let mix = |hash: u64, word: u64| {
-        let mixed = (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        mixed ^ mixed >> 32
-    };
-    let (words, rest) = key.as_chunks::<8>();
-    let hash = words.iter().fold(key.len() as u64, |hash, word| mix(hash, u64::from_le_bytes(*word)));
-    let last = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
-    mix(hash, last)
 }

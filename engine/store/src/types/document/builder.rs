@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::branch::{Branch, Node, Part, Single, key_hash};
+use super::branch::{Branch, Node, Part, Single};
 use super::packed::{self, CONTAINER_HEAD, PACKED_MAX};
+use super::run::key_hash;
 use super::value::{Children, JsonValue, Number};
 
 /// Objects with more members sort their keys to find equal ones.

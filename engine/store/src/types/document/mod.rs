@@ -1,7 +1,7 @@
 //! JSON documents: a tree of values that is read and changed in place, and printed as text only when text is wanted.
 //!
-//! - `packed.rs`: small values as one run of bytes; `branch.rs`: large ones in parts that clones share;
-//!   `builder.rs` makes either of them from a value's pieces;
+//! - `packed.rs`: small values as one run of bytes; `branch.rs`: large ones in parts that clones share, and
+//!   `run.rs`: a part with small children; `builder.rs` makes either form from a value's pieces;
 //! - `value.rs` reads, `parse.rs` and `print.rs` are for text, and `error.rs` says what is wrong with one;
 //! - `path/`: which values a JSONPath means;
 //! - `rdb.rs`: the stored form, which is RedisJSON's; `cbor.rs` reads its newer one;
@@ -20,6 +20,7 @@ pub mod path;
 mod precision;
 mod print;
 pub(crate) mod rdb;
+mod run;
 mod value;
 
 use std::fmt;
@@ -129,7 +130,8 @@ impl Document {
             }
         }
         let siblings = self.value().at(parent).map(JsonValue::children);
-        let key = siblings.and_then(|mut siblings| siblings.nth(number)).map_or(&[][..], |(key, _)| key);
+        let key =
+            siblings.and_then(|siblings| siblings.behind(number).next()).map_or(&[][..], |(key, _)| key);
         let child = Single { key: key.into(), node: value.root, text_len: TextLen::default() };
         self.root.splice(parent, replaced, vec![child]);
     }

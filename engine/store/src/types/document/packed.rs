@@ -180,17 +180,23 @@ pub(super) fn value_start(run: &[u8], number: usize, is_object: bool) -> usize {
 
 /// Replaces children of a container. The container is found from the value that begins at `at`, by the numbers of
 /// children. Returns false, and changes nothing, if the result would be too large.
-pub(super) fn splice(run: &mut Vec<u8>, mut at: usize, location: &[u32], children: &Replacement<'_>) -> bool {
-    // The heads of the containers whose lengths change.
-    let mut around = Vec::with_capacity(location.len() + 1);
-    for number in location {
-        around.push(at);
-        let content_at = at + CONTAINER_HEAD;
-        at = content_at + value_start(&run[content_at..], *number as usize, run[at] == OBJECT);
-    }
-    around.push(at);
-    let is_object = run[at] == OBJECT;
-    let content_at = at + CONTAINER_HEAD;
+pub(super) fn splice(run: &mut Vec<u8>, at: usize, location: &[u32], children: &Replacement<'_>) -> bool {
+    let (content_at, len_before) = (at + CONTAINER_HEAD, run.len());
+    let is_done = match location.split_first() {
+        Some((number, rest)) => {
+            let child = content_at + value_start(&run[content_at..], *number as usize, run[at] == OBJECT);
+            splice(run, child, rest, children)
+        }
+        None => splice_children(run, at, children),
+    };
+    let len = (content_len(&run[at..]) + run.len() - len_before) as u16;
+    run[at + 1..content_at].copy_from_slice(&len.to_le_bytes());
+    is_done
+}
+
+/// Replaces children of the container at `at`, and leaves its length to the caller.
+fn splice_children(run: &mut Vec<u8>, at: usize, children: &Replacement<'_>) -> bool {
+    let (content_at, is_object) = (at + CONTAINER_HEAD, run[at] == OBJECT);
     let content = &run[content_at..content_at + content_len(&run[at..])];
     let child = child_start(content, children.replaced.start, is_object);
     let end = child + child_start(&content[child..], children.replaced.len(), is_object);
@@ -199,26 +205,21 @@ pub(super) fn splice(run: &mut Vec<u8>, mut at: usize, location: &[u32], childre
         return false;
     }
     replace(run, content_at + start..content_at + end, children.run);
-    let grown = (children.run.len() as u16).wrapping_sub((end - start) as u16);
-    for head in around {
-        let len = (content_len(&run[head..]) as u16).wrapping_add(grown);
-        run[head + 1..head + CONTAINER_HEAD].copy_from_slice(&len.to_le_bytes());
-    }
     true
 }
 
-/// Replaces bytes of a run, and gives back memory that it no longer needs.
-pub(super) fn replace(run: &mut Vec<u8>, replaced: Range<usize>, bytes: &[u8]) {
-    if replaced.len() == bytes.len() {
-        return run[replaced].copy_from_slice(bytes);
+/// Replaces bytes of a run or cells of its tables, and gives back memory that the list no longer needs.
+pub(super) fn replace<T: Copy>(list: &mut Vec<T>, replaced: Range<usize>, cells: &[T]) {
+    if replaced.len() == cells.len() {
+        return list[replaced].copy_from_slice(cells);
     }
-    let len = run.len() - replaced.len() + bytes.len();
-    if len > run.capacity() {
+    let len = list.len() - replaced.len() + cells.len();
+    if len > list.capacity() {
         // An eighth more than needed, where `Vec` would double.
-        run.reserve_exact(len + len / 8 - run.len());
+        list.reserve_exact(len + len / 8 - list.len());
     }
-    run.splice(replaced, bytes.iter().copied());
-    if run.capacity() > len + len / 4 + 16 {
-        run.shrink_to_fit();
+    list.splice(replaced, cells.iter().copied());
+    if list.capacity() > len + len / 4 + 16 {
+        list.shrink_to_fit();
     }
 }

@@ -64,7 +64,7 @@ pub(super) fn print_leaf(node: &Node, leaf: usize, out: &mut Vec<u8>) {
         }
         match part {
             Part::Run(run) => {
-                let children = Children::of_run(&run.bytes, branch.is_object);
+                let children = Children::of_run(run.bytes(), branch.is_object);
                 print_children(children, branch.is_object, out);
             }
             Part::Single(single) => {
@@ -114,7 +114,7 @@ fn part_text_len(part: &Part, is_object: bool) -> usize {
     match part {
         Part::Run(run) => run.text_len.get(|| {
             let mut text = Vec::new();
-            print_children(Children::of_run(&run.bytes, is_object), is_object, &mut text);
+            print_children(Children::of_run(run.bytes(), is_object), is_object, &mut text);
             text.len()
         }),
         Part::Single(single) => {

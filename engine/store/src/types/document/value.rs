@@ -3,8 +3,9 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::branch::{Branch, Node, Part, key_hash};
+use super::branch::{Branch, Node, Part};
 use super::packed::{self, Unpacked};
+use super::run::key_hash;
 use crate::work::{self, Work};
 
 /// A number as it was written: with a fraction or an exponent it is a float.
@@ -174,6 +175,10 @@ impl<'a> Children<'a> {
                 number -= part.len();
                 self.parts = rest;
             }
+            if let Some((Part::Run(run), rest)) = self.parts.split_first() {
+                let start = run.child_start(std::mem::take(&mut number), self.is_object);
+                (self.run, self.parts) = (&run.bytes()[start..], rest);
+            }
         }
         self.skip(number)
     }
@@ -187,26 +192,27 @@ impl<'a> Children<'a> {
     }
 
     fn find(mut self, key: &[u8]) -> Option<(usize, JsonValue<'a>)> {
-        let hash = if self.parts.is_empty() { 0 } else { key_hash(key) };
         let mut number = 0;
-        loop {
-            while !self.run.is_empty() {
-                let (found, value) = packed::string(self.run);
-                if found == key {
-                    return Some((number, JsonValue::packed(value)));
-                }
-                self.run = &value[packed::size(value)..];
-                number += 1;
+        while !self.run.is_empty() {
+            let (found, value) = packed::string(self.run);
+            if found == key {
+                return Some((number, JsonValue::packed(value)));
             }
-            let (part, rest) = self.parts.split_first()?;
-            self.parts = rest;
-            match part {
-                Part::Run(run) if !run.may_have(hash) => number += run.len as usize,
-                Part::Run(run) => self.run = &run.bytes,
-                Part::Single(single) if *single.key == *key => return Some((number, single.node.value())),
-                Part::Single(_) => number += 1,
-            }
+            self.run = &value[packed::size(value)..];
+            number += 1;
         }
+        let hash = if self.parts.is_empty() { 0 } else { key_hash(key) };
+        for part in self.parts {
+            let found = match part {
+                Part::Run(run) => run.member(key, hash),
+                Part::Single(single) => (*single.key == *key).then(|| (0, single.node.value())),
+            };
+            if let Some((within, value)) = found {
+                return Some((number + within, value));
+            }
+            number += part.len();
+        }
+        None
     }
 }
 
@@ -220,7 +226,7 @@ impl<'a> Iterator for Children<'a> {
             let (part, rest) = self.parts.split_first()?;
             self.parts = rest;
             match part {
-                Part::Run(run) => self.run = &run.bytes,
+                Part::Run(run) => self.run = run.bytes(),
                 Part::Single(single) => return Some((&single.key, single.node.value())),
             }
         }
