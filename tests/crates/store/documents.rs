@@ -6,9 +6,11 @@ use std::ops::Range;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::RngSeed;
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
 use serde_json::{Value, json};
 use squall_store::document::path::Path;
-use squall_store::document::{Document, JsonValue, Layout, Number, View, print};
+use squall_store::document::{Document, JsonValue, Layout, Number, Precision, View, print};
 use squall_store::rdb::{dump, restore};
 use squall_store::{Collection, EncodingLimits, Keyspace, ModuleValue, Partitioning};
 
@@ -361,3 +363,26 @@ proptest! {
     }
 }
 
+/// RedisJSON and earlier releases print with that library, and snapshots and digests have the text.
+#[test]
+fn floats_have_the_text_of_ryu() {
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    let powers = (-320..309).map(|exponent| format!("1e{exponent}").parse::<f64>().expect("it is a number"));
+    let edges = powers.chain((-1074..1024).map(|exponent| libm::scalbn(1.0, exponent))).chain([0.0]);
+    let edges = edges.flat_map(|edge| [edge.next_down(), edge, edge.next_up(), -edge]);
+    // Numbers with few bits may lie halfway between two texts.
+    let drawn = (0..20_000).map(|_| random.next_u64()).flat_map(|bits| {
+        [f64::from_bits(bits), f32::from_bits(bits as u32).into(), (bits >> (11 + bits % 40)) as f64 / 1024.0]
+    });
+    for number in edges.chain(drawn).filter(|number| number.is_finite()) {
+        let float = |number| Document::number(Number::Float(number));
+        assert_eq!(text(float(number).value()), ryu::Buffer::new().format(number));
+        if (number as f32).is_finite() {
+            let single: f64 = ryu::Buffer::new().format(number as f32).parse().expect("it is a number");
+            assert_eq!(
+                document(&json!([number])).with_precision(Precision::Fp32),
+                Some(document(&json!([single])))
+            );
+        }
+    }
+}

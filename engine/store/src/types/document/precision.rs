@@ -32,7 +32,7 @@ impl Precision {
         let nearest = Some(self.nearest(number)).filter(|nearest| nearest.is_finite())?;
         let shortest = match self {
             Precision::Fp64 => None,
-            Precision::Fp32 => ryu::Buffer::new().format_finite(nearest as f32).parse().ok(),
+            Precision::Fp32 => zmij::Buffer::new().format_finite(nearest as f32).parse().ok(),
             Precision::Bf16 | Precision::Fp16 => {
                 let mut candidates = (0..5).filter_map(|digits| format!("{nearest:.digits$e}").parse().ok());
                 candidates.find(|candidate| self.nearest(*candidate) == nearest)

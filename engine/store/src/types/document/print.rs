@@ -114,7 +114,13 @@ pub fn print_number(number: Number, out: &mut Vec<u8>) {
         Number::Int(number) => out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes()),
         Number::Unsigned(number) => out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes()),
         Number::Float(number) => {
-            out.extend_from_slice(ryu::Buffer::new().format_finite(number).as_bytes());
+            let mut buffer = zmij::Buffer::new();
+            let text = buffer.format_finite(number);
+            // RedisJSON writes no sign before a positive exponent, which numbers have from 10^16 on.
+            match (number.abs() >= 1e16).then(|| text.split_once('+')) {
+                Some(Some((digits, exponent))) => out.extend(digits.bytes().chain(exponent.bytes())),
+                _ => out.extend_from_slice(text.as_bytes()),
+            }
         }
     }
 }
