@@ -1,6 +1,8 @@
 //! Time series: replies as RedisTimeSeries's, what is propagated, rules whose keys change, waiting for samples, and input that
 //! changes nothing.
 
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
 use squall_commands::config::{Config, Protection};
 use squall_store::time_series::TimeSeries;
 
@@ -263,4 +265,28 @@ fn finding_series_needs_the_command_and_their_keys() {
         ),
         ("TS.QUERYLABELS VALUES l", "*1 $1 x"),
     ]);
+}
+
+#[test]
+fn values_have_their_shortest_digits() {
+    let mut world = World::start();
+    let (client, mut random) = (world.connect(), ChaCha8Rng::seed_from_u64(1));
+    // Numbers with few bits may lie halfway between two texts.
+    let draw = |_| {
+        let bits = random.next_u64() >> (10 + random.next_u32() % 54);
+        bits as f64 / (1u64 << (random.next_u32() % 64)) as f64
+    };
+    let edges = (-20..55).map(|exponent| libm::scalbn(1.0, exponent)).chain([1e-5, 0.1, 1e15, 1e16]);
+    let edges = edges.flat_map(|edge| [edge.next_down(), edge, edge.next_up(), -edge]);
+    let values: Vec<f64> = (0..3000).map(draw).chain(edges).chain([0.0, -0.0]).collect();
+    let mut expected = format!("*{}\r\n", values.len());
+    for (time, value) in values.iter().enumerate() {
+        let is_plain = *value == 0.0 || (1.0..1e16).contains(&value.abs());
+        let text = if is_plain { value.to_string() } else { format!("{value:E}") };
+        world.ask(client, &format!("TS.ADD a {time} {text}"));
+        expected += &format!("*2\r\n:{time}\r\n+{text}\r\n");
+    }
+    let reply = world.ask(client, "TS.RANGE a - +");
+    assert_eq!(reply.lines().zip(expected.lines()).find(|(found, expected)| found != expected), None);
+    assert_eq!(reply.len(), expected.len());
 }

@@ -241,3 +241,28 @@ fn a_late_sample_of_another_server_splits_its_chunk() {
     assert!(series.chunks().all(|chunk| chunk.len() <= 257));
     assert!(series.samples(0, u64::MAX).map(|it| it.time).eq(0..8_000));
 }
+
+#[test]
+fn each_sample_counts_in_the_bucket_of_its_time() {
+    let times: Vec<u64> = (0..200).filter(|time| time % 7 != 3 && time % 50 < 30).collect();
+    let mut series = series(small(true));
+    for time in &times {
+        let _ = series.add(Sample { time: *time, value: 1.0 }, DuplicatePolicy::Last);
+    }
+    for (duration, align) in (1..12).flat_map(|duration| (0..14).map(move |align| (duration, align))) {
+        let mut counts = BTreeMap::new();
+        for time in &times {
+            let start = (0..=*time).rfind(|start| start % duration == align % duration).unwrap_or(0);
+            counts.entry(start).or_insert(vec![0.0])[0] += 1.0;
+        }
+        let grouping = Grouping {
+            buckets: Buckets { duration, align },
+            aggregations: &[Aggregation::Count],
+            with_empty: false,
+            count: usize::MAX,
+            budget: &squall_store::budget::Budget::new(0, 0),
+        };
+        let found = series.aggregate(&Selection::all(0, u64::MAX), &grouping).unwrap();
+        assert_eq!(found, Vec::from_iter(counts), "buckets of {duration} from {align}");
+    }
+}

@@ -7,6 +7,7 @@ use squall_resp::Args;
 use squall_store::time_series::{Aggregation, Aggregator, Sample};
 
 use super::query::Row;
+use super::values::Values;
 
 pub(super) struct Groups<'a> {
     pub label: &'a [u8],
@@ -33,6 +34,6 @@ impl<'a> Groups<'a> {
             let state = times.entry(time).or_insert_with(|| Aggregator::new(self.reducer));
             state.push(Sample { time, value: values[0] });
         }
-        times.into_iter().map(|(time, state)| (time, vec![state.result()])).collect()
+        times.into_iter().map(|(time, state)| (time, Values::One(state.result()))).collect()
     }
 }

@@ -12,6 +12,7 @@ use super::filter::Filters;
 use super::groups::Groups;
 use super::query::{Query, Row, reply_rows};
 use super::range::latest_bucket;
+use super::values::Values;
 use super::{ARITY, reply_sample, series};
 
 /// One of these commands, parsed.
@@ -291,7 +292,7 @@ impl<'a> Lookup<'a> {
             Wanted::Keys | Wanted::Labels => Vec::new(),
             Wanted::LastSamples { with_latest } => {
                 let last = latest.filter(|_| *with_latest).or(found.last());
-                last.into_iter().map(|sample| (sample.time, vec![sample.value])).collect()
+                last.into_iter().map(|sample| (sample.time, Values::One(sample.value))).collect()
             }
             Wanted::Ranges { query, .. } | Wanted::Groups { query, .. } => {
                 query.rows(found, latest, 0, budget)?

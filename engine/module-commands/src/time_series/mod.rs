@@ -3,7 +3,7 @@
 //! - `add.rs`: TS.ADD, MADD, INCRBY and DECRBY; `manage.rs`: series, their labels and rules; `options.rs`: what a series is
 //!   created with; `creation.rs`: new series and their defaults; `compaction.rs`: what a change means for the targets of rules;
 //! - `query.rs`: the options of a range and its samples; `range.rs`: TS.RANGE and others that name their keys;
-//!   `read.rs`: TS.GET, INFO and READ;
+//!   `read.rs`: TS.GET, INFO and READ; `values.rs`: values in replies;
 //! - `filter.rs`: finding series by labels; `many.rs`: the commands that do; `groups.rs`: GROUPBY;
 //!   their rows are in `squall-commands`, since they ask all shards of a cluster;
 //! - `command_table.rs`: the commands as data.
@@ -22,6 +22,7 @@ mod options;
 mod query;
 mod range;
 mod read;
+mod values;
 
 pub use command_table::{COMMANDS, FILTERS, LATEST, RANGES, SHOWN_LABELS};
 pub use manage::follow_rename;
@@ -34,6 +35,8 @@ use squall_dataset::{CommandError, Dataset};
 use squall_resp::Reply;
 use squall_store::parse_i64;
 use squall_store::time_series::{Sample, TimeSeries};
+
+use values::reply_value;
 
 const NO_KEY: CommandError = CommandError::Line(Cow::Borrowed("ERR TSDB: the key does not exist"));
 const BAD_TIME: CommandError = CommandError::Line(Cow::Borrowed("ERR TSDB: invalid timestamp"));
@@ -84,18 +87,6 @@ fn parse_value(text: &[u8]) -> Option<f64> {
         return None;
     }
     fast_float2::parse(text).ok().filter(|value: &f64| value.is_finite())
-}
-
-/// Replies with a value: as a simple string in RESP2, with the digits and exponents of RedisTimeSeries.
-fn reply_value(reply: &mut Reply<'_>, value: f64) {
-    let size = value.abs();
-    match () {
-        () if reply.is_resp3() => reply.double(value),
-        () if value.is_nan() => reply.simple("NaN"),
-        () if size == 0.0 || (1.0..1e16).contains(&size) => reply.simple(&value.to_string()),
-        () if size.is_infinite() => reply.simple(if value > 0.0 { "Infinity" } else { "-Infinity" }),
-        () => reply.simple(&format!("{value:E}")),
-    }
 }
 
 fn reply_sample(reply: &mut Reply<'_>, sample: Sample) {

@@ -11,6 +11,7 @@ use squall_store::time_series::{
 };
 
 use super::options::refuse_unknown;
+use super::values::Values;
 use super::{ARITY, parse_time, reply_value};
 
 pub(super) struct Query {
@@ -42,7 +43,7 @@ enum BucketTime {
 }
 
 /// A time with its values: one, or one for each aggregation.
-pub(super) type Row = (u64, Vec<f64>);
+pub(super) type Row = (u64, Values);
 
 impl Query {
     /// Parses what follows the key. `series`: how many series have aggregations of their own.
@@ -106,7 +107,7 @@ impl Query {
         }
         let series = with_latest.as_ref().unwrap_or(series);
         let Some(grouping) = &self.grouping else {
-            let row = |sample: Sample| (sample.time, vec![sample.value]);
+            let row = |sample: Sample| (sample.time, Values::One(sample.value));
             let selected = |sample: &Sample| selection.has(sample);
             return Ok(match self.is_reverse {
                 true => series
@@ -135,7 +136,8 @@ impl Query {
             false => (selection, wanted),
         };
         let buckets = series.aggregate(&selection, &wanted)?;
-        let rows = buckets.into_iter().map(|(start, values): Aggregated| (grouping.time_of(start), values));
+        let rows =
+            buckets.into_iter().map(|(start, values): Aggregated| (grouping.time_of(start), values.into()));
         Ok(match self.is_reverse {
             true => rows.rev().take(self.count).collect(),
             false => rows.collect(),

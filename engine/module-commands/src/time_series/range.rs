@@ -6,7 +6,7 @@ use squall_dataset::{CommandError, CommandResult, DataContext, Dataset};
 use squall_store::parse_i64;
 use squall_store::time_series::{Sample, TimeSeries, row_bytes};
 
-use super::query::{Query, Row, reply_rows};
+use super::query::{Query, reply_rows};
 use super::{ARITY, compaction, reply_value, series};
 
 pub(super) fn range(context: &mut DataContext<'_>) -> CommandResult {
@@ -80,7 +80,7 @@ fn several_series(context: &mut DataContext<'_>, is_reverse: bool) -> CommandRes
         }
         first += widths[at];
     }
-    let rows: Vec<Row> = match is_reverse {
+    let rows: Vec<_> = match is_reverse {
         true => times.into_iter().rev().take(query.count).collect(),
         false => times.into_iter().take(query.count).collect(),
     };

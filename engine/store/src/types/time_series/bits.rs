@@ -95,15 +95,24 @@ impl Bits {
 }
 
 impl BitReader<'_> {
-    /// The next `count` bits, from one to 64. Zeros follow the last one.
+    /// The next 64 bits, which stay unread. Zeros follow the last one.
+    #[inline]
+    pub fn peek(&self) -> u64 {
+        let word = |at: usize| u128::from(self.words.get(at).copied().unwrap_or(0));
+        let first = self.at / WORD;
+        ((word(first + 1) << WORD | word(first)) >> (self.at % WORD)) as u64
+    }
+
+    #[inline]
+    pub fn skip(&mut self, count: usize) {
+        self.at += count;
+    }
+
+    /// The next `count` bits, up to 64.
     #[inline]
     pub fn take(&mut self, count: usize) -> u64 {
-        let (word, shift) = (self.at / WORD, self.at % WORD);
-        self.at += count;
-        let mut number = self.words.get(word).map_or(0, |word| word >> shift);
-        if shift + count > WORD {
-            number |= self.words.get(word + 1).map_or(0, |word| word << (WORD - shift));
-        }
+        let number = self.peek();
+        self.skip(count);
         if count < WORD { number & ((1 << count) - 1) } else { number }
     }
 

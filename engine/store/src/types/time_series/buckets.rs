@@ -19,8 +19,7 @@ impl Buckets {
     #[inline]
     pub fn start_of(self, time: u64) -> u64 {
         let offset = self.align % self.duration;
-        let into = (i128::from(time) - i128::from(offset)).rem_euclid(self.duration.into()) as u64;
-        time.saturating_sub(into)
+        time.checked_sub(offset).map_or(0, |since| time - since % self.duration)
     }
 
     /// The start of the bucket behind the one that begins at `start`.
@@ -202,8 +201,11 @@ impl<'a> Run<'a> {
         }
     }
 
+    #[inline]
     fn push(&mut self, sample: Sample) -> Result<(), OverBudget> {
-        let start = self.grouping.buckets.start_of(sample.time);
+        // Most samples are in the bucket of the one before, which spares two divisions.
+        let current = self.start.filter(|_| self.gap.is_some_and(|gap| sample.time < gap));
+        let start = current.unwrap_or_else(|| self.grouping.buckets.start_of(sample.time));
         if let charged @ 1.. = self.states.len().saturating_sub(FREE_AGGREGATIONS) {
             self.grouping.budget.spend_steps(charged)?;
             self.grouping.budget.spend_bytes(if self.start == Some(start) {

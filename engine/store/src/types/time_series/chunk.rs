@@ -166,10 +166,8 @@ impl Samples<'_> {
 
     #[inline]
     fn read_time(&mut self) -> u64 {
-        let mut ones = 0;
-        while ones < ONES_MAX && self.reader.take(1) == 1 {
-            ones += 1;
-        }
+        let ones = self.reader.peek().trailing_ones().min(ONES_MAX);
+        self.reader.skip((ones + 1).min(ONES_MAX) as usize);
         if let Some((width, _)) = ones.checked_sub(1).map(|tier| TIERS[tier as usize]) {
             let change = self.reader.take(width as usize) << (64 - width);
             let change = (change as i64 >> (64 - width)) as u64;
@@ -180,13 +178,18 @@ impl Samples<'_> {
 
     #[inline]
     fn read_value(&mut self) -> f64 {
-        if self.reader.take(1) == 0 {
-            return self.state.last.value;
-        }
-        if self.reader.take(1) == 1 {
-            let leading = self.reader.take(5) as u8;
-            let width = self.reader.take(6) as u8 + 1;
-            (self.state.leading, self.state.trailing) = (leading, 64u8.saturating_sub(leading + width));
+        let head = self.reader.peek();
+        match head & 0b11 {
+            0b01 => self.reader.skip(2),
+            0b11 => {
+                let (leading, width) = ((head >> 2 & 31) as u8, (head >> 7 & 63) as u8 + 1);
+                (self.state.leading, self.state.trailing) = (leading, 64u8.saturating_sub(leading + width));
+                self.reader.skip(2 + WINDOW_BITS as usize);
+            }
+            _ => {
+                self.reader.skip(1);
+                return self.state.last.value;
+            }
         }
         let width = 64 - usize::from(self.state.leading) - usize::from(self.state.trailing);
         let changed = self.reader.take(width) << self.state.trailing;
