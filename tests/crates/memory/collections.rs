@@ -139,7 +139,7 @@ fn documents() {
         (0..members).map(|n| format!(r#""m{n}":"{}""#, text(n))).collect::<Vec<_>>().join(",")
     };
     check_keys("small", 8_000, |key, n| vec![format!("JSON.SET {key} $ '{{{}}}'", object(1 + n % 20))]);
-    check_keys("large", 200, |key, n| {
+    check_keys("large", 400, |key, n| {
         let (members, long) = (object(300 + n), "x".repeat(5_000));
         vec![format!(r#"JSON.SET {key} $ '{{"inner":{{{members}}},"long":"{long}"}}'"#)]
     });
