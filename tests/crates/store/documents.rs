@@ -1,10 +1,16 @@
 //! JSON documents compared with trees of serde_json that are changed in the same way; that clones keep what they had; and
 //! that documents survive being written and read.
 
+use std::ops::Range;
+
 use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::RngSeed;
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
 use serde_json::{Value, json};
 use squall_store::document::path::Path;
-use squall_store::document::{Document, JsonValue, Layout, Number, View, print};
+use squall_store::document::{Document, JsonValue, Layout, Number, Precision, View, print};
 use squall_store::rdb::{dump, restore};
 use squall_store::{Collection, EncodingLimits, Keyspace, ModuleValue, Partitioning};
 
@@ -306,4 +312,77 @@ fn members_of_large_objects_are_found() {
         assert_eq!(path.first(document.value()).map(text), Some(key.to_string()));
     }
     assert!(Path::parse("$.key").expect("the path is valid").first(document.value()).is_none());
+}
+
+/// A child whose size depends on the number. Half of them are arrays.
+fn child(number: usize) -> Value {
+    let text = "x".repeat(number % 23);
+    if number.is_multiple_of(2) { json!([number, text]) } else { json!(text) }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 12, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn children_of_a_large_container_are_found_after_each_change(
+        is_object: bool,
+        changes in prop::collection::vec((0..4u8, any::<Index>(), 0..40usize, 0..40usize), 1..40),
+    ) {
+        let mut made = (0..).map(|number| (if is_object { format!("k{number}") } else { String::new() }, child(number)));
+        let (mut found, mut model) = (Document::empty(is_object), Vec::new());
+        let mut splice = |found: &mut Document, model: &mut Vec<_>, replaced: Range<usize>, len: usize| {
+            let added: Vec<(String, Value)> = made.by_ref().take(len).collect();
+            let children = added.iter().map(|(key, value)| (key.as_bytes(), document(value)));
+            found.splice(&[], replaced.clone(), children.collect());
+            model.splice(replaced, added).collect::<Vec<_>>()
+        };
+        splice(&mut found, &mut model, 0..0, 2000);
+        for (kind, at, removed, added) in changes {
+            let (at, len) = (at.index(model.len()), model.len());
+            let mut gone = Vec::new();
+            match (kind, &mut model[at].1) {
+                (0, Value::Array(elements)) => {
+                    found.splice(&[at as u32], 0..0, vec![(b"", document(&child(added)))]);
+                    elements.insert(0, child(added));
+                }
+                (0 | 1, value) => {
+                    found.replace(&[at as u32], document(&child(added)));
+                    *value = child(added);
+                }
+                (2, _) => gone = splice(&mut found, &mut model, at..at + removed % 2, added % 2),
+                _ => gone = splice(&mut found, &mut model, at..len.min(at + removed), added),
+            }
+            prop_assert_eq!(found.value().children().len(), model.len());
+            let member = |key: &str| found.value().member(key.as_bytes()).map(|(number, value)| (number, text(value)));
+            prop_assert!(gone.iter().all(|(key, _)| member(key).is_none()));
+            for (number, (key, value)) in model.iter().enumerate().filter(|(n, _)| n.abs_diff(at) < 60 || n % 41 == 0) {
+                prop_assert_eq!(found.value().at(&[number as u32]).map(text), Some(value.to_string()));
+                prop_assert_eq!(member(key), is_object.then(|| (number, value.to_string())));
+            }
+        }
+    }
+}
+
+/// RedisJSON and earlier releases print with that library, and snapshots and digests have the text.
+#[test]
+fn floats_have_the_text_of_ryu() {
+    let mut random = ChaCha8Rng::seed_from_u64(1);
+    let powers = (-320..309).map(|exponent| format!("1e{exponent}").parse::<f64>().expect("it is a number"));
+    let edges = powers.chain((-1074..1024).map(|exponent| libm::scalbn(1.0, exponent))).chain([0.0]);
+    let edges = edges.flat_map(|edge| [edge.next_down(), edge, edge.next_up(), -edge]);
+    // Numbers with few bits may lie halfway between two texts.
+    let drawn = (0..20_000).map(|_| random.next_u64()).flat_map(|bits| {
+        [f64::from_bits(bits), f32::from_bits(bits as u32).into(), (bits >> (11 + bits % 40)) as f64 / 1024.0]
+    });
+    for number in edges.chain(drawn).filter(|number| number.is_finite()) {
+        let float = |number| Document::number(Number::Float(number));
+        assert_eq!(text(float(number).value()), ryu::Buffer::new().format(number));
+        if (number as f32).is_finite() {
+            let single: f64 = ryu::Buffer::new().format(number as f32).parse().expect("it is a number");
+            assert_eq!(
+                document(&json!([number])).with_precision(Precision::Fp32),
+                Some(document(&json!([single])))
+            );
+        }
+    }
 }
