@@ -3,13 +3,13 @@
 //! Sites share the entries and the names of consumer groups. How far a group has read, and what is pending in
 //! it, is each site's own. Such changes travel as commands that only the servers of the author's site run.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::table::Part;
 use squall_resp::{Args, encode_command};
 use squall_site::{Change, Content, Key, Kind, Merging};
 use squall_store::Stream;
-use squall_store::stream::StreamId;
+use squall_store::stream::{Group, StreamId};
 
 use crate::author::Author;
 use crate::elements::{ENTRY, GROUP, of_entry};
@@ -20,6 +20,14 @@ pub(crate) fn entry_name(id: StreamId) -> Vec<u8> {
 
 fn group_name(name: &[u8]) -> Vec<u8> {
     [&[GROUP], name].concat()
+}
+
+/// The groups of `stream` that may differ from those of `other`. Most commands change none.
+fn groups_unless_shared<'a>(
+    stream: &'a Stream,
+    other: &Stream,
+) -> impl Iterator<Item = (&'a Bytes, &'a Group)> + use<'a> {
+    stream.groups().take(if stream.shares_groups_with(other) { 0 } else { usize::MAX })
 }
 
 impl Author<'_> {
@@ -49,13 +57,13 @@ impl Author<'_> {
             }
             // The command may also have acknowledged the entry, which only this site's replicas have to
             // repeat.
-            for (name, _) in old.groups().filter(|(_, group)| group.pending(id).is_some()) {
+            for (name, _) in groups_unless_shared(old, new).filter(|(_, group)| group.pending(id).is_some()) {
                 if new.group(name).is_some_and(|group| group.pending(id).is_none()) {
                     self.within_site(key, &[b"XACK", key.name, name, id.to_string().as_bytes()]);
                 }
             }
         }
-        for (name, _) in old.groups().filter(|(name, _)| new.group(name).is_none()) {
+        for (name, _) in groups_unless_shared(old, new).filter(|(name, _)| new.group(name).is_none()) {
             self.note(key, Change::Remove { kind: Kind::Stream, element: &group_name(name) });
         }
     }
@@ -87,7 +95,7 @@ impl Author<'_> {
         let entries = new.range_back(StreamId::MAX, StreamId::MIN).take_while(|entry| entry.id > old.last_id);
         let entries: Vec<_> = entries.collect();
         entries.iter().rev().for_each(|entry| put(&entry_name(entry.id), of_entry(entry)));
-        for (name, group) in new.groups().filter(|(name, _)| old.group(name).is_none()) {
+        for (name, group) in groups_unless_shared(new, old).filter(|(name, _)| old.group(name).is_none()) {
             put(&group_name(name), Content::of(group.last_id.to_be_bytes()));
         }
         if is_written || new.last_id != old.last_id || new.groups().len() > old.groups().len() {

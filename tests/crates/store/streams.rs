@@ -476,3 +476,15 @@ fn a_trim_of_acknowledged_entries_ends_with_the_first_block_that_is_too_large() 
         assert_eq!(stream.trim(trim, References::Acknowledged), removed, "{len} {acknowledged}");
     }
 }
+
+#[test]
+fn a_clone_shares_the_groups_until_one_changes() {
+    let (limits, mut stream) = (EncodingLimits::seeded(1), Stream::default());
+    stream.add_group(b"workers", Group::default());
+    let before = stream.clone();
+    stream.push(StreamId { ms: 1, seq: 0 }, [(&b"field"[..], &b"value"[..])].into_iter(), &limits);
+    stream.delete(StreamId { ms: 1, seq: 0 }, References::Keep);
+    assert!(stream.shares_groups_with(&before));
+    assert!(stream.remove_group(b"workers"));
+    assert!(!stream.shares_groups_with(&before) && before.group(b"workers").is_some());
+}

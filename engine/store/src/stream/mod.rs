@@ -1,12 +1,13 @@
 //! Streams: entries that are only appended, and consumer groups that read them.
 //!
-//! `entries.rs` stores the entries in the blocks of `block.rs`; `group.rs` has consumer groups, and `released.rs`
-//! what consumers gave back to them; `producers.rs` detects repeated messages; `rdb.rs` has the RDB format.
+//! `entries.rs` stores the entries in the blocks of `block.rs`; `groups.rs` and `group.rs` have consumer groups, and
+//! `released.rs` what consumers gave back to them; `producers.rs` detects repeated messages; `rdb.rs` has the RDB format.
 
 mod block;
 #[doc(hidden)]
 pub mod entries;
 mod group;
+mod groups;
 mod id;
 mod listpack_form;
 mod producers;
@@ -23,10 +24,11 @@ pub use block::StreamEntry;
 use entries::Entries;
 pub use entries::{Bound, Trim};
 pub use group::{Consumer, ConsumerId, Group, Pending};
+use groups::Groups;
 pub use id::StreamId;
 pub use producers::{ProducerLimits, Producers};
 
-use crate::allocation::{allocation_bytes, arc_bytes, box_bytes, btree_bytes};
+use crate::allocation::{allocation_bytes, arc_bytes, box_bytes};
 use crate::collection::{Collection, ReadableCollection};
 use crate::defrag::Defrag;
 use crate::digest::{Digest, DigestHash, mix};
@@ -45,7 +47,7 @@ pub struct Stream {
     /// How many entries were ever added.
     pub entries_added: u64,
     #[doc(hidden)]
-    pub groups: BTreeMap<Bytes, Arc<Group>>,
+    pub groups: Groups,
     #[doc(hidden)]
     pub group_bytes: usize,
     /// How many pending entries of all groups belong to no consumer.
@@ -148,7 +150,7 @@ impl Stream {
     /// Its groups go on as they were in `before`, an earlier state of this stream at another site. What they have passed
     /// without having had it becomes late entries.
     pub fn resume_groups(&mut self, before: &Stream) {
-        for (name, group) in &mut self.groups {
+        for (name, group) in self.groups.iter_mut() {
             let Some(earlier) = before.groups.get(name) else { continue };
             *group = Arc::clone(earlier);
             let mut had = before.range(StreamId::MIN, earlier.last_id).map(|entry| entry.id).peekable();
@@ -241,6 +243,11 @@ impl Stream {
                 removed
             }
         }
+    }
+
+    /// True if no group has changed since one stream was cloned from the other. It takes constant time.
+    pub fn shares_groups_with(&self, other: &Stream) -> bool {
+        self.groups.is_shared_with(&other.groups)
     }
 
     /// Whether a consumer has given entries back, and no other one has claimed them.
@@ -382,15 +389,14 @@ impl Stream {
     }
 
     pub(crate) fn heap_bytes(&self) -> usize {
-        let group_bytes = btree_bytes::<Bytes, Arc<Group>>(self.groups.len()) + self.group_bytes;
+        let group_bytes = self.groups.heap_bytes() + self.group_bytes;
         let producer_bytes = self.producers.as_ref().map_or(0, |producers| producers.heap_bytes());
         box_bytes::<Stream>() + self.entries.heap_bytes() + group_bytes + producer_bytes
     }
 
     pub(crate) fn defragment(&mut self, defrag: &mut Defrag) {
         self.entries.defragment(defrag);
-        defrag.btree(&mut self.groups, |name, defrag| defrag.bytes(name));
-        defrag.each(self.groups.values_mut(), |group, defrag| defrag.shared(group, Group::defragment));
+        self.groups.defragment(defrag);
         if let Some(producers) = &mut self.producers {
             defrag.shared(producers, Producers::defragment);
         }
@@ -409,15 +415,7 @@ impl Stream {
 
     /// Frees a part of a removed stream; returns false when the rest can be dropped.
     pub(crate) fn free_part(&mut self) -> bool {
-        if self.entries.free_part() {
-            return true;
-        }
-        let Some(mut last) = self.groups.last_entry() else { return false };
-        // A group that a snapshot shares is freed with that one's copy of the stream.
-        if !Arc::get_mut(last.get_mut()).is_some_and(Group::free_part) {
-            last.remove();
-        }
-        true
+        self.entries.free_part() || self.groups.free_part()
     }
 
     #[doc(hidden)]
@@ -488,7 +486,7 @@ impl PartialEq for Stream {
             && self.max_deleted_id == other.max_deleted_id
             && self.entries_added == other.entries_added
             && self.len() == other.len()
-            && self.groups == other.groups
+            && *self.groups == *other.groups
             && self.producers == other.producers
             && entries(self) == entries(other)
     }
