@@ -72,6 +72,8 @@ fn sum_of_floats(one: &[u8], other: &[u8], term: impl Fn(f32, f32) -> f32) -> f3
             sums[lane] += term(f32::from_le_bytes(numbers[lane]), f32::from_le_bytes(others[lane]));
         }
     }
+    // Otherwise the compiler shapes the loop above after the last additions below, and uses only two lanes.
+    let mut sums = std::hint::black_box(sums);
     let mut width = LANES / 2;
     while width > 0 {
         for lane in 0..width {
