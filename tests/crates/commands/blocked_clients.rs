@@ -79,7 +79,10 @@ proptest! {
                 }
             }
             for key in 0..6u8 {
-                let told: Vec<u64> = waiting.clients_blocked_on(1, &[key]).iter().map(|(id, _)| id.0).collect();
+                prop_assert_eq!(waiting.next_to_serve(1, &[key], None, &mut 0), None);
+                let mut from = 0;
+                let next = || waiting.next_to_serve(1, &[key], Some(DataType::List), &mut from);
+                let told: Vec<u64> = std::iter::from_fn(next).map(|id| id.0).collect();
                 let known = model.waiting.iter().filter(|(_, keys, _)| keys.contains(&key));
                 prop_assert_eq!(told, known.map(|(id, _, _)| *id).collect::<Vec<_>>());
             }

@@ -685,3 +685,30 @@ fn conflicting_parameters_are_rejected() {
     assert!(config.set_all(&[(b"port", b"55536")], false).is_err());
     assert_eq!(config.port, 7000);
 }
+
+#[test]
+fn buffers_for_other_servers_follow_maxmemory_unless_they_are_named() {
+    const MB: u64 = 1 << 20;
+    for (text, replica_mb, backlog_mb) in [
+        ("", 256, 64),
+        ("maxmemory 10mb", 32, 8),
+        ("maxmemory 200mb", 100, 25),
+        ("maxmemory 8gb", 256, 64),
+        ("maxmemory 200mb\nclient-output-buffer-limit pubsub 1mb 0 0", 100, 25),
+        (
+            "maxmemory 200mb\nclient-output-buffer-limit replica 256mb 64mb 60\nrepl-backlog-size 90mb",
+            256,
+            90,
+        ),
+    ] {
+        let config = CONFIG_READER.text("redis.conf", text.as_bytes()).expect("it is valid");
+        let rewritten = CONFIG_READER.text("redis.conf", &rewrite(b"", &config)).expect("it is valid");
+        for config in [&config, &rewritten] {
+            assert_eq!(config.replica_output_limit().hard_bytes_max, replica_mb * MB, "{text}");
+            assert_eq!(config.group_backlog_bytes(), backlog_mb * MB, "{text}");
+        }
+        let parameter = Parameter::by_name(b"client-output-buffer-limit").expect("a parameter");
+        assert!(parameter.show(&config).contains(&format!("slave {} ", replica_mb * MB)), "{text}");
+        assert_eq!(rewritten.names(parameter.name), config.names(parameter.name), "{text}");
+    }
+}

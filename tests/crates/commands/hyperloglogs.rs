@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use squall_dataset::hyperloglog::estimate::{cardinality, hash_element};
 use squall_dataset::hyperloglog::{
-    HEADER_BYTES, REGISTERS, empty, invalidate_cardinality, merge_registers, union, update_register,
+    HEADER_BYTES, REGISTERS, empty, invalidate_cardinality, merge_registers, raise_to, union, update_register,
 };
 
 proptest! {
@@ -23,6 +23,27 @@ proptest! {
         }
         invalidate_cardinality(&mut expected);
         prop_assert_eq!(union(&[&halves[0], &halves[1]]).expect("strings of ours"), expected);
+    }
+
+    /// A replica of another release raises the registers one by one, and has to arrive at the same bytes.
+    #[test]
+    fn a_merge_equals_its_registers_raised_in_order(
+        own in prop_oneof![Just(Vec::new()), prop::collection::vec((0..300usize, 1..3u8), 0..200)],
+        others in prop::collection::vec((prop_oneof![0..300usize, 0..REGISTERS], 1..4u8), 0..300),
+        sparse_bytes_max in prop_oneof![Just(3_000usize), Just(400)],
+    ) {
+        let (mut bytes, mut registers) = (empty(), [0u8; REGISTERS]);
+        for &(index, count) in &own {
+            update_register(&mut bytes, index, count, usize::MAX).expect("a string of ours");
+        }
+        own.into_iter().chain(others).for_each(|(index, count)| registers[index] = registers[index].max(count));
+        let mut expected = bytes.clone();
+        for (index, count) in registers.into_iter().enumerate().filter(|(_, count)| *count > 0) {
+            update_register(&mut expected, index, count, sparse_bytes_max).expect("a string of ours");
+        }
+        raise_to(&mut bytes, &registers, sparse_bytes_max).expect("a string of ours");
+        prop_assert_eq!(&bytes, &expected);
+        prop_assert_eq!(squall_dataset::hyperloglog::cardinality(&bytes).ok(), Some(cardinality(&registers)));
     }
 
     /// In both encodings, and after any conversion, the registers equal those of a plain array.

@@ -135,3 +135,18 @@ for number in [number, short] { let mut text = Vec::new(); append_g(&mut text, n
 prop_assert_eq!(text, slow_g(number, precision).into_bytes()); }
     }
 }
+
+proptest! {
+    /// A number with an exponent always takes the algorithm for long integers.
+    #[test]
+    fn short_decimals_are_rounded_like_long_ones(text in "-?[0-9]{0,20}(\\.[0-9]{0,28})?") {
+        prop_assert_eq!(Float80::parse(text.as_bytes()), Float80::parse(format!("{text}e0").as_bytes()));
+    }
+
+    #[test]
+    fn integers_convert_like_their_text(number in any::<i64>(), shift in 0..64u32) {
+        let number: i64 = number >> shift;
+        prop_assert_eq!(Some(Float80::from(number)), Float80::parse(format!("{number}e0").as_bytes()));
+        prop_assert_eq!(Float80::from(number).to_text(), number.to_string());
+    }
+}

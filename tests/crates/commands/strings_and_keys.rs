@@ -160,3 +160,36 @@ fn flushed_databases_are_freed_in_slices() {
     while !squall.engine.free_step(100) {}
     assert_eq!(squall.engine.data.lazy_free_len(), 0);
 }
+
+/// A server with `count` sets, each of which takes about a megabyte.
+fn with_large_sets(count: usize) -> InProcessEngine {
+    let mut squall = InProcessEngine::start(Protocol::Resp2);
+    let members: Vec<String> = (0..200).map(|number| format!("{number:05000}")).collect();
+    for number in 0..count {
+        assert_eq!(ask(&mut squall, &format!("SADD set:{number} {}", members.join(" "))), ":200");
+    }
+    squall
+}
+
+#[test]
+fn commands_that_outrun_the_slices_free_what_they_discard() {
+    for commands in [
+        &["COPY set:0 copy REPLACE"][..],
+        &["COPY set:0 copy", "UNLINK copy"],
+        &["COPY set:0 copy DB 1", "SELECT 1", "FLUSHDB", "SELECT 0"],
+    ] {
+        let mut squall = with_large_sets(1);
+        for command in commands.repeat(100) {
+            assert!(matches!(&*ask(&mut squall, command), ":1" | "+OK"), "{command}");
+        }
+        let waiting = squall.engine.data.lazy_free_len();
+        assert!((1..10).contains(&waiting), "{waiting} values wait after {commands:?}");
+    }
+}
+
+#[test]
+fn deletions_alone_never_have_to_free() {
+    let mut squall = with_large_sets(20);
+    (0..20).for_each(|number| assert_eq!(ask(&mut squall, &format!("DEL set:{number}")), ":1"));
+    assert_eq!(squall.engine.data.lazy_free_len(), 20);
+}

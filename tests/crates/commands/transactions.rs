@@ -383,3 +383,17 @@ proptest! {
         );
     }
 }
+
+#[test]
+fn a_later_watch_of_a_changed_key_is_broken_by_the_next_change() {
+    let mut world = World::start();
+    let (early, late, writer) = (world.connect(), world.connect(), world.connect());
+    for watcher in [early, late] {
+        world.ask(watcher, "WATCH stock");
+        world.ask(writer, "INCR stock");
+    }
+    for watcher in [early, late] {
+        world.ask(watcher, "MULTI");
+        assert!(world.ask(watcher, "EXEC").starts_with("*-1"));
+    }
+}

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use squall_clock::Nanos;
-use squall_node::ClientId;
+use squall_node::{ClientId, ProcessInfo};
 use squall_resp::Value;
 
 use crate::common::{World, bulk, ok};
@@ -561,4 +561,35 @@ fn a_killed_worker_leaves_the_job_to_the_next_one() {
     }
     world.send(producer, format!("CLIENT KILL ID {}\r\nRPUSH jobs job\r\n", killed.0).as_bytes());
     assert_eq!(world.reply(next), Some(Value::Array(vec![bulk("jobs"), bulk("job")])));
+}
+
+#[test]
+fn broadcasting_clients_get_one_message_for_a_batch() {
+    let mut world = World::new(&[]);
+    let [all, users, deaf] = [(); 3].map(|()| world.connect());
+    for (client, options) in [(all, &[][..]), (users, &["PREFIX", "u"]), (deaf, &["NOLOOP"])] {
+        world.call(client, &["HELLO", "3"]);
+        assert_eq!(world.call(client, &[&["CLIENT", "TRACKING", "ON", "BCAST"], options].concat()), ok());
+    }
+    let writer = world.connect();
+    world.send(writer, b"SET a 1\r\nSET u 1\r\nSET a 2\r\n");
+    world.send(deaf, b"SET b 1\r\n");
+    let mut received =
+        |client| text_of(&world.received(client)).replace("\r\n", " ").replace(">2 $10 invalidate ", "");
+    assert_eq!(received(all), "*2 $1 a $1 u *1 $1 b ");
+    assert_eq!(received(users), "*1 $1 u ");
+    assert_eq!(received(deaf), "*2 $1 a $1 u +OK ");
+}
+
+#[test]
+fn the_health_names_a_breach_of_the_sizing_rule() {
+    let mut world = World::new(&["--maxmemory", "100mb"]);
+    let client = world.connect();
+    for (resident_mb, health) in [(330, "ok"), (345, "limited")] {
+        world
+            .node
+            .set_environment(ProcessInfo { resident_bytes: resident_mb << 20, ..ProcessInfo::default() });
+        assert_eq!(world.info(client, "squall_health"), health);
+    }
+    assert!(world.info(client, "squall_health_cause").contains("sizing rule"));
 }

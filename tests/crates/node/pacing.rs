@@ -109,3 +109,34 @@ fn a_replica_that_stands_still_is_given_up() {
     assert_eq!(mesh.reply(A), Some(Value::Simple("OK".into())));
     assert!(mesh.has_logged(A, "it takes next to nothing"));
 }
+
+/// The bytes that a full sync of 40 MB takes, over a link that carries so many in a millisecond.
+fn bytes_of_sync(settings: &[&str], link_bytes: usize) -> usize {
+    let mut mesh = Mesh::of(2, &[]);
+    mesh.forget_setting(A, "--rdbcompression");
+    mesh.restart(A, settings);
+    // LZF halves such a value, which is twice the same noise.
+    let noise: String = (0..5_000_u32)
+        .map(|at| char::from(b'0' + (at.wrapping_mul(at).wrapping_mul(0x9e37_79b9) >> 26) as u8))
+        .collect();
+    for number in 0..4_000 {
+        mesh.call(A, &["SET", &number.to_string(), &noise.repeat(2)]);
+    }
+    let (wire, mut carried) = (begin_to_follow(&mut mesh), 0);
+    while mesh.info_now(B, "master_link_status") != "up" {
+        mesh.deliver_up(wire, usize::MAX);
+        carried += mesh.deliver_down(wire, link_bytes);
+        mesh.wait(Nanos::from_millis(1));
+    }
+    assert_in_step(&mut mesh, &[A, B]);
+    carried
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_sync_is_compressed_only_while_its_link_is_slow() {
+    let (slow, fast) = (100_000, 1_000_000);
+    assert!(bytes_of_sync(&[], slow) < 22_000_000);
+    assert!(bytes_of_sync(&[], fast) > 30_000_000);
+    assert!(bytes_of_sync(&["--rdbcompression", "yes"], fast) < 22_000_000);
+}

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng;
+use squall_store::listpack::Item;
 use squall_store::{EncodingLimits, Set};
 
 fn member(number: u16) -> Vec<u8> {
@@ -17,6 +18,21 @@ fn member(number: u16) -> Vec<u8> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn a_set_built_at_once_equals_one_built_by_members(
+        integers in prop::collection::btree_set((any::<i64>(), 0..64u32).prop_map(|(number, shift): (i64, u32)| number >> shift), 0..60),
+        texts in prop::collection::btree_set(prop_oneof![Just(6u16), Just(14), Just(71)], 0..2),
+    ) {
+        let limits = EncodingLimits { set_intset_entries_max: 20, set_listpack_entries_max: 10, ..EncodingLimits::seeded(3) };
+        let members = Vec::from_iter(integers.iter().rev().map(|it| it.to_string().into_bytes()).chain(texts.into_iter().map(member)));
+        let mut expected = Set::default();
+        members.iter().for_each(|member| assert!(expected.add(member, &limits)));
+        let built = Set::of_distinct(&Vec::from_iter(members.iter().map(|member| Item::Bytes(member))), &limits);
+        prop_assert!(built == expected && expected == built);
+        prop_assert_eq!(built.encoding(), expected.encoding());
+        prop_assert!(integers.iter().all(|number| built.contains_item(Item::Int(*number))));
+    }
 
     #[test]
     fn behaves_like_an_ordered_set(

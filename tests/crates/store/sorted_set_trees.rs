@@ -135,9 +135,31 @@ fn members_can_be_added_and_removed_in_any_order() {
 
 #[test]
 fn members_added_in_order_fill_their_leaves() {
+    // A snapshot begins with the highest score.
+    for direction in [1, -1] {
+        let mut tree = Tree::default();
+        (0..100_000).for_each(|number| {
+            tree.insert(f64::from(number * direction), format!("{number:012}").as_bytes())
+        });
+        check(&tree);
+        assert!(tree.heap_bytes() < 100_000 * 27, "{}", tree.heap_bytes());
+    }
+}
+
+#[test]
+fn ranges_are_removed_across_leaves_and_branches() {
     let mut tree = Tree::default();
-    (0..100_000).for_each(|number| tree.insert(f64::from(number), format!("{number:012}").as_bytes()));
-    assert!(tree.heap_bytes() < 100_000 * 27, "{}", tree.heap_bytes());
+    (0..10_000)
+        .for_each(|number| tree.insert(f64::from(number * 7_919 % 10_000), number.to_string().as_bytes()));
+    let mut model = content(&tree);
+    for ranks in [9_990..10_000, 0..1, 30..100, 4_000..4_000, 500..9_000, 0..700, 1..718, 0..2] {
+        let (copy, before) = (tree.clone(), model.clone());
+        tree.remove_range(ranks.clone());
+        model.drain(ranks);
+        check(&tree);
+        assert_eq!((content(&tree), content(&copy)), (model.clone(), before));
+    }
+    assert_eq!(tree.len(), 0);
 }
 
 #[test]

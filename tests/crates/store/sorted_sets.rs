@@ -9,7 +9,7 @@ use squall_store::listpack::{Item, Listpack};
 use squall_store::rdb::{Dialect, ReadError, Reader, put_string};
 use squall_store::zset::score::{ListpackScore, parse_score, score_of};
 use squall_store::zset::{leaf, rdb};
-use squall_store::{EncodingLimits, Value, ZSet, ZSetIter};
+use squall_store::{EncodingLimits, UnsortedMembers, Value, ZSet, ZSetIter};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -100,6 +100,26 @@ proptest! {
             }
         }
         prop_assert_eq!(scanned, model);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(60))]
+    #[test]
+    fn a_set_built_at_once_equals_one_built_by_members(members in prop::collection::vec((member(), -3..3i8, any::<bool>()), 0..60)) {
+        let (limits, mut expected) = (small_limits(), ZSet::default());
+        for (member, score, _) in &members {
+            expected.insert(member, expected.score(member).unwrap_or(0.0) + f64::from(*score) / 2.0, &limits);
+        }
+        // Small collections yield numbers as such, and large ones as text.
+        let items = members.iter().map(|(member, score, is_packed)| {
+            (if *is_packed { Item::of(member) } else { Item::Bytes(member) }, f64::from(*score) / 2.0)
+        });
+        let sorted = UnsortedMembers::merged(items, 0, &limits.hasher, |one, other| one + other).sorted();
+        let built = ZSet::of_sorted(sorted.iter().copied(), &limits);
+        prop_assert_eq!(content(built.iter()), content(expected.iter()));
+        prop_assert_eq!(built.encoding(), expected.encoding());
+        prop_assert!(members.iter().all(|(member, ..)| built.rank(member) == expected.rank(member)));
     }
 }
 

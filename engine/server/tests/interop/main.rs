@@ -63,6 +63,7 @@ mod resharding;
 mod search;
 mod sentinel;
 mod sentinel_access;
+mod sizing;
 mod slot_migration;
 mod start;
 mod status;

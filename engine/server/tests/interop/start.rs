@@ -3,7 +3,8 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
 use squall_resp::Value;
@@ -115,23 +116,31 @@ fn a_file_in_the_place_of_the_socket_is_replaced() {
     assert!(std::os::unix::net::UnixStream::connect(server.file("server.sock")).is_ok());
 }
 
+/// Starts a server that may open so many files, and waits until it answers.
+fn start_with_files(files: usize, port: u16, directory: &Path, options: &[&str]) -> Child {
+    // The administrator could raise the limit.
+    let powerless = ["setpriv", "--bounding-set=-sys_resource", "--inh-caps=-sys_resource"];
+    let is_root = words("id", &["-u"], b"").trim() == "0";
+    let server = Command::new("timeout")
+        .arg(PATIENCE.as_secs().to_string())
+        .args(if is_root { &powerless[..] } else { &[] })
+        .args(["prlimit", &format!("--nofile={files}:{files}"), SQUALL, "--port", &port.to_string()])
+        .args(["--bind", "127.0.0.1", "--save", "", "--dir", path_text(directory)])
+        .args(options)
+        .stdout(Stdio::null())
+        .spawn()
+        .expect("it starts");
+    eventually("it answers", || Client::try_connect(port).is_some_and(|mut client| client.pings()));
+    server
+}
+
 /// I/O threads need files, too. Where the limit leaves fewer for clients, the others are refused, and not left waiting.
 #[test]
 fn as_many_clients_are_accepted_as_there_are_files_for() {
     let directory = tempfile::tempdir().expect("a directory");
     let port = free_port();
-    // The administrator could raise the limit.
-    let powerless = ["setpriv", "--bounding-set=-sys_resource", "--inh-caps=-sys_resource"];
-    let is_root = words("id", &["-u"], b"").trim() == "0";
-    let mut server = Command::new("timeout")
-        .arg(PATIENCE.as_secs().to_string())
-        .args(if is_root { &powerless[..] } else { &[] })
-        .args(["prlimit", "--nofile=200:200", SQUALL, "--port", &port.to_string(), "--save", ""])
-        .args(["--maxclients", "1000", "--io-threads", "8", "--dir", path_text(directory.path())])
-        .stdout(Stdio::null())
-        .spawn()
-        .expect("it starts");
-    eventually("it answers", || Client::try_connect(port).is_some_and(|mut client| client.pings()));
+    let mut server =
+        start_with_files(200, port, directory.path(), &["--maxclients", "1000", "--io-threads", "8"]);
     let mut first = Client::connect(port);
     let accepted: usize = first.info("maxclients").expect("a field").parse().expect("a number");
     assert!((100..200).contains(&accepted), "{accepted}");
@@ -143,5 +152,46 @@ fn as_many_clients_are_accepted_as_there_are_files_for() {
     let room = format!("leaves room for {accepted} clients");
     assert!(matches!(&refused, Value::Error(error) if error.contains(&room)), "{refused:?}");
     first.send(b"SHUTDOWN NOSAVE\r\n");
+    assert!(server.wait().expect("a child of ours").success());
+}
+
+/// A blocked client of the proxy takes a second file, for its link to the primary.
+#[test]
+fn the_links_of_blocked_clients_leave_the_server_its_own_files() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (primary, port, proxy_port) =
+        (Server::squall(&["--proxy-port", &free_port().to_string()]), free_port(), free_port());
+    let options =
+        ["--proxy-port", &proxy_port.to_string(), "--replicaof", "127.0.0.1", &primary.port().to_string()];
+    let mut replica = start_with_files(200, port, directory.path(), &options);
+    let mut admin = Client::connect(port);
+    eventually("it is ready", || !matches!(admin.ask(&["READY"]), Value::Error(_)));
+    let mut workers: Vec<Client> = (0..120).map(|_| Client::connect(proxy_port)).collect();
+    assert!(workers.iter_mut().all(Client::pings));
+    let (served, refused) = workers.split_at_mut(40);
+    served.iter_mut().for_each(|worker| assert!(worker.send(b"BLPOP jobs 0\r\n")));
+    eventually("the first workers wait", || primary.info("blocked_clients") == "40");
+    refused.iter_mut().for_each(|worker| assert!(worker.send(b"BLPOP jobs 0\r\n")));
+    let is_refusal =
+        |reply: Value| matches!(reply, Value::Error(error) if error.contains("max number of clients"));
+    assert!(is_refusal(refused[79].read()));
+    assert!(is_refusal(Client::connect(port).read()));
+    assert!(admin.info("squall_health_cause").expect("a field").contains("open files"));
+    admin.done(&["SAVE"]);
+    admin.send(b"SHUTDOWN NOSAVE\r\n");
+    assert!(replica.wait().expect("a child of ours").success());
+}
+
+#[test]
+fn idle_connections_to_the_bus_leave_the_server_its_own_files() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (port, bus_port) = (free_port(), free_port());
+    let options = ["--cluster-enabled", "yes", "--cluster-port", &bus_port.to_string()];
+    let mut server = start_with_files(400, port, directory.path(), &options);
+    let mut idle: Vec<Client> = (0..400).map(|_| Client::connect(bus_port)).collect();
+    assert_eq!(idle[350].rest(), b"");
+    let mut admin = Client::connect(port);
+    admin.done(&["SAVE"]);
+    admin.send(b"SHUTDOWN NOSAVE\r\n");
     assert!(server.wait().expect("a child of ours").success());
 }

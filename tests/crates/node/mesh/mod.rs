@@ -130,6 +130,14 @@ impl Mesh {
         mesh
     }
 
+    /// Leaves an option and its value out of the server's next start.
+    pub fn forget_setting(&mut self, at: usize, option: &str) {
+        let settings = &mut self.servers[at].settings;
+        let position =
+            settings.iter().position(|word| word == option).expect("it was started with the option");
+        settings.drain(position..position + 2);
+    }
+
     /// The process is killed, and starts with its files and additional settings.
     pub fn restart(&mut self, at: usize, more: &[&str]) {
         for number in self.wires_of(at) {

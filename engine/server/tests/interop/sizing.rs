@@ -1,0 +1,134 @@
+//! Loads that pile work or buffers up. The resident memory has to stay within the sizing rule, and jobs have to go on.
+#![cfg(target_os = "linux")]
+
+use std::fs;
+
+use squall_resp::Value;
+
+use crate::client::Client;
+use crate::harness::{Program, Server, eventually};
+
+const CACHE: [&str; 4] = ["--maxmemory", "40mb", "--maxmemory-policy", "allkeys-lru"];
+/// 2.25 × `maxmemory` + 50 MB.
+const ALLOWED_MB: u64 = 140;
+
+#[track_caller]
+fn assert_within_the_rule(server: &Server) {
+    let status =
+        fs::read_to_string(format!("/proc/{}/status", server.process_id())).expect("the process runs");
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+    let peak_mb = peak.expect("Linux reports it").parse::<u64>().expect("a number") >> 10;
+    assert!(peak_mb <= ALLOWED_MB, "the server has needed {peak_mb} MB");
+}
+
+/// Sends a request so many times before it reads the first reply.
+fn pipeline(client: &mut Client, request: &str, count: usize) -> Vec<Value> {
+    assert!(client.send(format!("{request}\r\n").repeat(count).as_bytes()));
+    (0..count).map(|_| client.read()).collect()
+}
+
+fn follow(primary: &Server) -> Server {
+    let replica =
+        Server::squall(&[&CACHE[..], &["--replicaof", "127.0.0.1", &primary.port().to_string()]].concat());
+    eventually("the replica is in sync", || replica.info("master_link_status") == "up");
+    replica
+}
+
+#[test]
+#[ignore = "slow"]
+fn replaced_collections_do_not_pile_up_at_a_primary_at_its_replica_or_in_a_restart() {
+    let options = [&CACHE[..], &["--appendonly", "yes"]].concat();
+    let mut primary = Server::squall(&options);
+    let (replica, mut client) = (follow(&primary), primary.client());
+    for number in 0..100 {
+        client.done(&["ZADD", "scores", "1", &format!("{number:05000}")]);
+    }
+    assert_eq!(pipeline(&mut client, "ZUNIONSTORE ranking 1 scores", 400), vec![Value::Integer(100); 400]);
+    assert_eq!(client.integer(&["WAIT", "1", "0"]), 1);
+    assert_within_the_rule(&primary);
+    assert_within_the_rule(&replica);
+
+    primary.signal("TERM");
+    assert!(primary.await_exit().success());
+    let restarted = Server::start_in(&primary.directory(), Program::Squall, &options);
+    eventually("it has loaded its log", || {
+        restarted.client().ask(&["ZCARD", "ranking"]) == Value::Integer(100)
+    });
+    assert_within_the_rule(&restarted);
+}
+
+/// A server with 30 MB of strings, and a list of 1 MB.
+fn with_events(options: &[&str]) -> Server {
+    let server = Server::squall(&[&CACHE, options].concat());
+    let mut client = server.client();
+    client.done(&["DEBUG", "POPULATE", "3000", "key", "10000"]);
+    pipeline(&mut client, &format!("RPUSH events {}", "e".repeat(1_000)), 1_000);
+    server
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_long_pipeline_gets_all_its_replies_and_costs_no_keys() {
+    for threads in ["1", "2"] {
+        let server = with_events(&["--io-threads", threads]);
+        let mut export = server.client();
+        // The requests behind the reads are more than the sockets hold, so the server has to read on while it waits.
+        let behind = format!("EXISTS {}\r\n", "k".repeat(1_000)).repeat(4_000);
+        assert!(export.send(("LRANGE events 0 -1\r\n".repeat(200) + &behind).as_bytes()));
+        (0..200)
+            .for_each(|_| assert!(matches!(export.read(), Value::Array(events) if events.len() == 1_000)));
+        (0..4_000).for_each(|_| assert_eq!(export.read(), Value::Integer(0)));
+        assert_eq!(server.info("evicted_keys"), "0");
+        assert_within_the_rule(&server);
+    }
+}
+
+#[test]
+fn a_limit_closes_a_client_within_its_pipeline() {
+    for (limit, counter) in [
+        (["--maxmemory-clients", "8mb"], "evicted_clients"),
+        (["--client-output-buffer-limit", "normal 8mb 0 0"], "client_output_buffer_limit_disconnections"),
+    ] {
+        let server = with_events(&limit);
+        let mut export = server.client();
+        assert!(export.send("LRANGE events 0 -1\r\n".repeat(200).as_bytes()));
+        eventually("the client is closed", || server.info(counter) == "1");
+        assert_eq!(server.info("evicted_keys"), "0");
+        assert_within_the_rule(&server);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_replica_that_stands_still_is_given_up_within_the_rule() {
+    let primary = Server::squall(&CACHE);
+    let (replica, mut client) = (follow(&primary), primary.client());
+    replica.signal("STOP");
+    for number in 0..2_000 {
+        client.done(&["SET", &number.to_string(), &"v".repeat(100_000)]);
+    }
+    replica.signal("CONT");
+    assert_within_the_rule(&primary);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_snapshot_gets_more_than_one_slice_in_a_round_of_busy_clients() {
+    const SLICES: usize = 1_000;
+    let server = Server::squall(&["--rdbcompression", "no"]);
+    let mut admin = server.client();
+    admin.done(&["DEBUG", "POPULATE", &SLICES.to_string(), "key", "16000"]);
+    let request = "EVAL 'for n = 1, 100000 do end' 0\r\n";
+    let mut clients: Vec<Client> = (0..100).map(|_| server.client()).collect();
+    clients.iter_mut().for_each(|client| assert!(client.send(request.as_bytes())));
+    admin.done(&["BGSAVE"]);
+    let mut rounds = 0;
+    while !server.file("dump.rdb").exists() {
+        for client in &mut clients {
+            assert_eq!(client.read(), Value::Null);
+            assert!(client.send(request.as_bytes()));
+        }
+        rounds += 1;
+        assert!(rounds < SLICES / 5, "the snapshot starves");
+    }
+}
