@@ -23,6 +23,9 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
     if options.rounds == 0 || options.requests == 0 {
         return Err("--rounds and --requests must be at least 1".into());
     }
+    if options.keys < 50 {
+        return Err("--keys must be at least 50, since a dataset of texts has a fiftieth of them".into());
+    }
     if options.vectors < options.rounds {
         return Err("--vectors must be at least --rounds, since each round adds some".into());
     }
@@ -43,18 +46,18 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
     for part in parts {
         let other = part.other_program()?;
         let tables = part.measure(&comparison)?;
-        let text = |with_goals| {
+        let text = |tables, with_goals| {
             header(
                 part.servers(&comparison).iter().chain(&other),
                 part.rounds(options),
                 part.clients(options),
-            ) + &report::markdown(&tables, &part.columns(&comparison), with_goals)
+            ) + &report::markdown(tables, &part.columns(&comparison), with_goals)
         };
         if !options.json {
-            println!("{}", text(true));
+            println!("{}", text(&tables, true));
         }
         if let Some(file) = &options.into {
-            replace_section(file, part, &text(false))?;
+            replace_section(file, part, &text(part.summary(&tables), false))?;
         }
         measured.insert(part.name(), tables);
     }

@@ -63,6 +63,25 @@ impl DataType {
     }
 }
 
+/// A word of three syllables, which no smaller rank has.
+pub fn word(rank: usize) -> String {
+    let syllable = |number: usize| [b"bdfgklmnprtvz"[number % 13], b"aou"[number / 13 % 3]].map(char::from);
+    [rank, rank / 39, rank / 39 / 39].into_iter().flat_map(syllable).collect()
+}
+
+/// Strings of about 4 kB, each a JSON array of orders. Their names repeat, so they compress well.
+pub fn fill_json_texts(server: &Server, keys: usize, interrupt: &Interrupt) -> Result<(), Failure> {
+    const ORDERS: usize = 50;
+    let order = |n: usize| {
+        let (item, price) = (word(n * 7919 % 5_000), n * 31 % 1_000);
+        format!(r#"{{"id":{n},"item":"{item}","price":{price}.5,"currency":"EUR","status":"delivered"}}"#)
+    };
+    let text =
+        |n: usize| format!("[{}]", (n * ORDERS..(n + 1) * ORDERS).map(order).collect::<Vec<_>>().join(","));
+    let requests = (0..keys).map(|n| vec!["SET".to_owned(), format!("key:{n:012}"), text(n)]);
+    Client::connect(server.port())?.call_all(requests, interrupt)
+}
+
 /// Keys of 16 bytes with values of 32 bytes.
 pub fn fill_strings(server: &Server, keys: usize, interrupt: &Interrupt) -> Result<(), Failure> {
     fill(server, DataType::String, (0..keys).map(|n| (format!("key:{n:012}"), n)), interrupt)

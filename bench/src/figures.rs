@@ -15,7 +15,7 @@ pub struct Table {
 }
 
 /// One case.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Row {
     pub labels: Vec<String>,
     /// A value per server; Squall is the first.
@@ -45,6 +45,20 @@ impl Row {
             ratios: ratios.collect(),
             goal: None,
         }
+    }
+
+    /// Compares Squall with the peer that has the lowest median, whose name becomes the last label. A peer with a round
+    /// of NaN does not count. Without a peer, its figure and the ratio are NaN.
+    pub fn beside_fastest(labels: &[&str], servers: &[&str], rounds: &[Vec<f64>]) -> Row {
+        let peers = servers
+            .iter()
+            .zip(rounds)
+            .skip(1)
+            .filter(|(_, values)| !values.iter().any(|value| value.is_nan()));
+        let middle = |values: &[f64]| median(values.iter().copied());
+        let fastest = peers.min_by(|(_, one), (_, other)| middle(one).total_cmp(&middle(other)));
+        let (name, values) = fastest.map_or(("-", vec![f64::NAN]), |(name, values)| (name, values.clone()));
+        Row::new(&[labels, &[name]].concat(), &[rounds[0].clone(), values])
     }
 
     pub fn with_goal(self, goal: Option<Goal>) -> Row {
@@ -83,6 +97,14 @@ mod tests {
         // The second round was disturbed: twice the time for both.
         let row = Row::new(&["get"], &[vec![2.0, 4.0, 2.0], vec![4.0, 8.0, 3.9]]);
         assert_eq!((&row.values[..], &row.ratios[..]), (&[2.0, 4.0][..], &[0.5][..]));
+    }
+
+    #[test]
+    fn the_fastest_peer_is_one_that_has_played_every_round() {
+        let rounds = [vec![2.0, 2.0], vec![8.0, 8.0], vec![1.0, f64::NAN], vec![4.0, 4.0]];
+        let row = Row::beside_fastest(&["get"], &["squall", "slow", "refusing", "quick"], &rounds);
+        assert_eq!((row.labels.join(" "), row.ratios), ("get quick".to_owned(), vec![0.5]));
+        assert!(Row::beside_fastest(&[], &["squall"], &rounds[..1]).ratios[0].is_nan());
     }
 
     #[test]

@@ -139,6 +139,12 @@ impl Server {
         self
     }
 
+    /// Lets the server exit by itself, so that its log is complete.
+    pub fn shut_down(mut self) -> Result<(), Failure> {
+        self.is_instrumented = false;
+        Ok(self.server.shut_down()?)
+    }
+
     pub fn pid(&self) -> u32 {
         self.server.pid()
     }

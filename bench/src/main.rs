@@ -19,6 +19,7 @@ mod open_loop;
 mod parts;
 mod process;
 mod report;
+mod rows;
 mod tls;
 mod train;
 
@@ -94,9 +95,15 @@ pub struct CompareOptions {
     /// Writes a second in the part `open-loop`, in multiples of 1000
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_values_t = [1_000, 10_000, 50_000, 100_000])]
     rates: Vec<u32>,
-    /// Commands to measure, by the names in their table [default: all]
+    /// Commands to measure, by the names in their table. `command-table` also takes families, such as `lists` [default: all]
     #[arg(long, value_name = "TEST,...", value_delimiter = ',')]
     tests: Vec<String>,
+    /// How long each server plays a row of the part `command-table` in a round. It plays at least one pipeline
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    row_milliseconds: u64,
+    /// Small strings in the part `transfers`; its other datasets grow in proportion
+    #[arg(long, value_name = "N", default_value_t = 1_000_000)]
+    keys: usize,
     /// Elements of the vector set; an index gets half as many vectors
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     vectors: usize,

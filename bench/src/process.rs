@@ -1,7 +1,9 @@
 //! CPU time and memory of a server's process, from /proc.
 
-use std::fs;
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 #[cfg(target_os = "linux")]
 use rustix::thread::{CpuSet, sched_setaffinity};
@@ -30,6 +32,41 @@ pub fn cpu_time(pid: u32) -> Result<CpuTime, Failure> {
     };
     let total = scheduled_time(pid)?.unwrap_or_default().max(time(0, 2));
     Ok(CpuTime { total, user: time(0, 1), children: time(2, 4) })
+}
+
+/// The CPU time of each thread, exact enough for runs of a few milliseconds.
+pub struct ThreadTimes(BTreeMap<OsString, Duration>);
+
+impl ThreadTimes {
+    /// The kernel adds to a running thread's account only at its ticks, which are milliseconds apart. So this waits a
+    /// little for each thread to sleep.
+    pub fn at_rest(pid: u32) -> Result<ThreadTimes, Failure> {
+        let deadline = Instant::now() + Duration::from_millis(20);
+        let mut times = BTreeMap::new();
+        for task in fs::read_dir(format!("/proc/{pid}/task"))? {
+            let task = task?;
+            let read = |file| fs::read_to_string(task.path().join(file));
+            while read("stat").is_ok_and(|stat| stat.contains(") R ")) && Instant::now() < deadline {
+                thread::sleep(Duration::from_micros(50));
+            }
+            // A thread may have ended meanwhile.
+            if let Ok(account) = read("schedstat") {
+                times.insert(task.file_name(), parse_running_time(&account)?);
+            }
+        }
+        if times.is_empty() {
+            return Err(format!("/proc/{pid}/task has no schedstat").into());
+        }
+        Ok(ThreadTimes(times))
+    }
+
+    /// The time that the threads which are still alive have used since `earlier`.
+    pub fn since(&self, earlier: &ThreadTimes) -> Duration {
+        self.0
+            .iter()
+            .map(|(id, time)| time.saturating_sub(earlier.0.get(id).copied().unwrap_or_default()))
+            .sum()
+    }
 }
 
 /// CPU time of the first thread. In all servers it is the one that executes commands.
@@ -77,12 +114,17 @@ pub fn peak_resident_bytes(pid: u32) -> Result<u64, Failure> {
 /// Memory of the process and its children; shared pages count once.
 pub fn process_tree_bytes(pid: u32) -> Result<u64, Failure> {
     let mut total = kibibytes(&format!("/proc/{pid}/smaps_rollup"), "Pss:")?;
-    let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
-    for child in children.split_whitespace() {
+    for child in children(pid) {
         // A child that has just ended uses no memory.
         total += kibibytes(&format!("/proc/{child}/smaps_rollup"), "Pss:").unwrap_or(0);
     }
     Ok(total)
+}
+
+/// The processes that the first thread has forked and not yet waited for.
+pub fn children(pid: u32) -> Vec<u32> {
+    let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
+    children.split_whitespace().filter_map(|child| child.parse().ok()).collect()
 }
 
 fn kibibytes(path: &str, field: &str) -> Result<u64, Failure> {

@@ -15,8 +15,8 @@ use crate::parts::{Comparison, proxy};
 use crate::{CompareOptions, Failure};
 
 /// Options of `compare`.
-const WORKLOAD: &str = "compare --rounds 1 --requests 30000 --vectors 1000 --documents 10000 \
-    --parts commands,scripts,io-threads-tls,append-log,groups,dataset,search,vectors,series-and-filters";
+const WORKLOAD: &str = "compare --rounds 1 --requests 30000 --vectors 1000 --documents 10000 --row-milliseconds 5 --keys 250000 \
+    --parts commands,command-table,io-threads-tls,append-log,groups,transfers,search,vectors";
 const STRING_COMMANDS: [&[&str]; 3] = [
     &["SET", "key:__rand_int__", "value:__rand_int__", "EX", "60"],
     &["GET", "key:__rand_int__"],

@@ -2,8 +2,8 @@
 
 mod append_log;
 mod backup;
+mod command_table;
 mod commands;
-mod dataset;
 mod eviction;
 mod groups;
 mod index_restart;
@@ -16,9 +16,7 @@ mod open_loop;
 mod pauses;
 mod programs;
 pub mod proxy;
-mod scripts;
 mod search;
-mod series_and_filters;
 mod site_expiry;
 pub mod site_pauses;
 pub mod sites;
@@ -26,6 +24,7 @@ mod snapshot;
 mod soak;
 mod tails;
 mod threads;
+mod transfers;
 mod vectors;
 
 use std::time::Duration;
@@ -51,6 +50,8 @@ pub struct Comparison<'a> {
 pub enum Part {
     /// CPU time, throughput and latency of single commands
     Commands,
+    /// CPU time of every command on small and large data, beside the fastest peer that has it
+    CommandTable,
     /// The latency of the unluckiest clients
     Tails,
     /// Memory of connections, keys, and collections of each type
@@ -61,8 +62,8 @@ pub enum Part {
     Eviction,
     /// The highest resident memory in a long run at maxmemory, with all types, snapshots and a replica
     Soak,
-    /// Saving, loading and replicating a million keys
-    Dataset,
+    /// Elapsed and CPU time of WAIT, MIGRATE, a full sync, a slot migration, saving and loading, beside the fastest peer
+    Transfers,
     /// The longest pause while one large value is set, synchronised, migrated or loaded
     Pauses,
     /// Latency and memory while a snapshot is written under load
@@ -95,14 +96,10 @@ pub enum Part {
     Merges,
     /// Keys that expire together at two sites, beside a primary with a replica. --requests is their number
     SiteExpiry,
-    /// CPU time of scripts, of the commands that they call, and of cjson and cmsgpack
-    Scripts,
-    /// Queries, indexes and JSON documents. The peer needs the modules for them, as Redis Stack has
+    /// Queries of a large index, its memory, and the latency of other clients. The peer needs the modules for them, as Redis Stack has
     Search,
     /// Building an index, and restoring it after a restart and at a replica. The peer needs the same modules
     IndexRestart,
-    /// Time series and Bloom filters. The peer needs modules for them, too
-    SeriesAndFilters,
     /// CPU time and memory at memcached-port, beside `memcached`, which has to be installed
     Memcached,
     /// The simulator's speed, with and without real programs. It needs `squall` beside this program, redis-py and ioredis
@@ -125,7 +122,6 @@ impl Part {
                 | Part::Vectors
                 | Part::Search
                 | Part::IndexRestart
-                | Part::SeriesAndFilters
                 | Part::Memcached
                 | Part::Proxy
                 | Part::Programs
@@ -136,7 +132,7 @@ impl Part {
     pub fn clients(self, options: &CompareOptions) -> u32 {
         match self {
             Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
-            Part::Vectors | Part::Scripts | Part::Search | Part::SeriesAndFilters | Part::Programs => 1,
+            Part::Vectors | Part::CommandTable | Part::Transfers | Part::Search | Part::Programs => 1,
             Part::Merges | Part::SiteExpiry | Part::SitePauses | Part::OpenLoop => 1,
             Part::Maxmemory | Part::Eviction | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
@@ -174,6 +170,9 @@ impl Part {
     /// The titles of the columns with figures.
     pub fn columns(self, comparison: &Comparison<'_>) -> Vec<String> {
         match self {
+            Part::CommandTable | Part::Transfers => {
+                ["squall", "the fastest peer"].map(str::to_owned).to_vec()
+            }
             Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
             Part::SiteExpiry => site_expiry::COLUMNS.map(str::to_owned).to_vec(),
@@ -188,6 +187,11 @@ impl Part {
         }
     }
 
+    /// The tables that `--into` writes.
+    pub fn summary(self, tables: &[Table]) -> &[Table] {
+        if self == Part::CommandTable { &tables[1..] } else { tables }
+    }
+
     pub fn measure(self, comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         match self {
             Part::Commands => commands::measure(comparison),
@@ -198,7 +202,7 @@ impl Part {
             Part::Maxmemory => maxmemory::measure(comparison),
             Part::Eviction => eviction::measure(comparison),
             Part::Soak => soak::measure(comparison),
-            Part::Dataset => dataset::measure(comparison),
+            Part::Transfers => transfers::measure(comparison),
             Part::Pauses => pauses::measure(comparison),
             Part::Snapshot => snapshot::measure(comparison),
             Part::AppendLog => append_log::measure(comparison),
@@ -208,7 +212,7 @@ impl Part {
             Part::Vectors => vectors::measure(comparison),
             Part::Groups => groups::measure(comparison),
             Part::OpenLoop => open_loop::measure(comparison),
-            Part::Scripts => scripts::measure(comparison),
+            Part::CommandTable => command_table::measure(comparison),
             Part::Search => search::measure(comparison),
             Part::IndexRestart => index_restart::measure(comparison),
             Part::Tails => tails::measure(comparison),
@@ -218,7 +222,6 @@ impl Part {
             Part::SitePauses => site_pauses::measure(comparison),
             Part::SiteExpiry => site_expiry::measure(comparison),
             Part::Merges => sites::measure_merges(comparison),
-            Part::SeriesAndFilters => series_and_filters::measure(comparison),
         }
     }
 }

@@ -23,7 +23,7 @@ const PAUSE_GOAL: Goal = Goal::AtMost(20.0);
 const KEY: &str = "large";
 const ELEMENTS_PER_REQUEST: usize = 100;
 const WAIT_MAX: Duration = Duration::from_secs(180);
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// No limit may end the link to a replica.
 const ARGUMENTS: [&str; 4] =
@@ -114,12 +114,7 @@ fn play_collection(
     };
     let (source, target) = (start_node(ports[0], Some(directory.path()))?, start_node(ports[1], None)?);
     let mut client = Client::connect(source.port())?;
-    client.call(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])?;
-    client.call(&["CLUSTER", "MEET", "127.0.0.1", &target.port().to_string(), &ports[1].to_string()])?;
-    for node in [&source, &target] {
-        let mut client = Client::connect(node.port())?;
-        await_true(comparison, || Ok(text(client.call(&["CLUSTER", "INFO"])?).contains("cluster_state:ok")))?;
-    }
+    form_cluster(comparison, &source, &target, ports[1])?;
     let request = |first: usize| {
         let mut requests = (first..first + ELEMENTS_PER_REQUEST).map(|n| kind.request(KEY.to_owned(), n));
         let first = requests.next().unwrap_or_default();
@@ -136,10 +131,7 @@ fn play_collection(
 
     let mut has_moved = false;
     let migration = watched(&[source.port(), target.port()], || {
-        let mut orders = Client::connect(target.port())?;
-        let id = text(orders.call(&["CLUSTER", "MYID"])?);
-        has_moved = orders.call(&["CLUSTER", "MIGRATION", "IMPORT", "1", "16383"]).is_ok()
-            || client.call(&["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "1", "16383", "NODE", &id]).is_ok();
+        has_moved = begin_slot_migration(&source, &target)?;
         if has_moved { await_reply(comparison, &target, &count, elements) } else { Ok(()) }
     })?;
     costs.extend(if has_moved { migration } else { vec![UNKNOWN; 2] });
@@ -154,14 +146,40 @@ fn play_collection(
     Ok(costs)
 }
 
-fn follow(comparison: &Comparison<'_>, replica: &Server, primary: &Server) -> Result<(), Failure> {
+/// Joins two nodes, and gives all slots to `source`.
+pub(super) fn form_cluster(
+    comparison: &Comparison<'_>,
+    source: &Server,
+    target: &Server,
+    target_bus: u16,
+) -> Result<(), Failure> {
+    let mut client = Client::connect(source.port())?;
+    client.call(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"])?;
+    client.call(&["CLUSTER", "MEET", "127.0.0.1", &target.port().to_string(), &target_bus.to_string()])?;
+    for node in [source, target] {
+        let mut client = Client::connect(node.port())?;
+        await_true(comparison, || Ok(text(client.call(&["CLUSTER", "INFO"])?).contains("cluster_state:ok")))?;
+    }
+    Ok(())
+}
+
+/// Orders an atomic migration of all slots but the first. Returns false if the servers have no command for that.
+pub(super) fn begin_slot_migration(source: &Server, target: &Server) -> Result<bool, Failure> {
+    let mut client = Client::connect(source.port())?;
+    let mut orders = Client::connect(target.port())?;
+    let id = text(orders.call(&["CLUSTER", "MYID"])?);
+    Ok(orders.call(&["CLUSTER", "MIGRATION", "IMPORT", "1", "16383"]).is_ok()
+        || client.call(&["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "1", "16383", "NODE", &id]).is_ok())
+}
+
+pub(super) fn follow(comparison: &Comparison<'_>, replica: &Server, primary: &Server) -> Result<(), Failure> {
     let mut client = Client::connect(replica.port())?;
     client.call(&["REPLICAOF", "127.0.0.1", &primary.port().to_string()])?;
     client.await_info("replication", "master_link_status", "up", &comparison.interrupt)
 }
 
 /// Waits until a request is answered with this number. Until then it may be redirected or refused.
-fn await_reply(
+pub(super) fn await_reply(
     comparison: &Comparison<'_>,
     server: &Server,
     words: &[&str],

@@ -1,5 +1,5 @@
 //! An index over products with a title, a text, a brand, a price and a place: its memory, the CPU time of queries, and how long
-//! other clients wait meanwhile. Then reads and changes within a JSON document.
+//! other clients wait meanwhile.
 //!
 //! Words are made of syllables, and are as unequally frequent as those of a language (Zipf's law).
 
@@ -11,6 +11,7 @@ use squall_resp::Value;
 
 use super::{Comparison, cpu_time_of};
 use crate::client::Client;
+use crate::dataset::word;
 use crate::figures::{Goal, Row, Table};
 use crate::launch::Server;
 use crate::{Failure, process};
@@ -22,14 +23,8 @@ const GROUP_BY: &str = "FT.AGGREGATE|i|*|GROUPBY|1|@tag|REDUCE|COUNT|0|REDUCE|AV
 /// The most frequent words of a language are not indexed.
 const RANKS: (f64, f64) = (10.0, 30_000.0);
 const QUERIES: usize = 50;
-const JSON_REQUESTS: usize = 20_000;
 
 pub(super) struct Products(pub ChaCha8Rng);
-
-fn word(rank: usize) -> String {
-    let syllable = |number: usize| [b"bdfgklmnprtvz"[number % 13], b"aou"[number / 13 % 3]].map(char::from);
-    [rank, rank / 39, rank / 39 / 39].into_iter().flat_map(syllable).collect()
-}
 
 fn request(line: &str) -> Vec<String> {
     line.split('|').map(str::to_owned).collect()
@@ -106,17 +101,6 @@ pub fn measure(comparison: &Comparison<'_>) -> Result<Vec<Table>, Failure> {
         Row::new(&["p99 of another client's GET while these run, ms"], &waits)
             .with_goal(Some(Goal::AtMost(1.0))),
     );
-    let order = |n| format!(r#"{{"id":{n},"item":"{}","price":12.5,"paid":true}}"#, word(n));
-    let json =
-        format!(r#"{{"name":"a customer","orders":[{}]}}"#, (0..6).map(order).collect::<Vec<_>>().join(","));
-    running.1.iter_mut().try_for_each(|client| client.call(&["JSON.SET", "j", "$", &json]).map(drop))?;
-    for (name, line) in [
-        ("JSON.GET of a path, µs", "JSON.GET|j|$.orders[3].id"),
-        ("JSON.SET of a path, µs", "JSON.SET|j|$.orders[3].id|7"),
-    ] {
-        let requests = vec![request(line); JSON_REQUESTS];
-        rows.push(comparison.row_of_cpu_time(name, &mut running, &requests, JSON_REQUESTS)?.with_goal(HALF));
-    }
     let title = format!("{documents} documents. Microseconds are the server's CPU time");
     Ok(vec![Table { title, labels: vec!["figure"], rows }])
 }
