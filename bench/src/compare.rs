@@ -69,10 +69,11 @@ pub fn compare(options: &CompareOptions) -> Result<(), Failure> {
 
 fn header<'a>(servers: impl Iterator<Item = &'a ServerProgram>, rounds: usize, clients: u32) -> String {
     let servers: String = servers.map(|one| format!("- {}: {}\n", one.name, one.version)).collect();
+    let clients = if clients == 1 { "one client".to_owned() } else { format!("{clients} clients") };
     if rounds == 1 {
-        return format!("{servers}\nOne round, {clients} clients.\n");
+        return format!("{servers}\nOne round, {clients}.\n");
     }
-    format!("{servers}\n{rounds} rounds, {clients} clients. A ratio is the median of the rounds' ratios.\n")
+    format!("{servers}\n{rounds} rounds, {clients}. A ratio is the median of the rounds' ratios.\n")
 }
 
 /// The parts to measure. `page` is the text of the file of `--into`. A part without a place there is refused now, and

@@ -11,11 +11,12 @@ use squall_testkit::free_port;
 
 use super::Comparison;
 use super::pauses::{await_reply, await_true, begin_slot_migration, follow, form_cluster};
+use crate::Failure;
 use crate::client::Client;
 use crate::dataset::{DataType, SMALL_ENTRIES, fill_json_texts, fill_large, fill_small, fill_strings};
 use crate::figures::{Row, Table};
 use crate::launch::{Server, ServerProgram, StartOptions};
-use crate::{Failure, process};
+use crate::process::{self, ThreadTimes};
 
 /// How long a single request is repeated.
 const REPETITION_TIME: Duration = Duration::from_millis(500);
@@ -179,7 +180,8 @@ impl Side<'_> {
     ) -> Result<(Server, Cost), Failure> {
         let began = Instant::now();
         let server = self.start_sender(Some(directory), arguments)?;
-        let cost = [began.elapsed().as_secs_f64() * 1e3, cpu_ms(&server)?, f64::NAN];
+        let cost =
+            [milliseconds(began.elapsed()), milliseconds(process::cpu_time(server.pid())?.total), f64::NAN];
         content.check(&server)?;
         Ok((server, cost))
     }
@@ -189,21 +191,25 @@ impl Side<'_> {
         servers: &[&Server],
         operation: impl FnOnce() -> Result<(), Failure>,
     ) -> Result<Cost, Failure> {
-        let before: Vec<f64> = servers.iter().map(|server| cpu_ms(server)).collect::<Result<_, _>>()?;
+        let account = |server: &Server| {
+            Ok::<_, Failure>((ThreadTimes::at_rest(server.pid())?, process::cpu_time(server.pid())?.children))
+        };
+        let before: Vec<_> = servers.iter().map(|server| account(server)).collect::<Result<_, _>>()?;
         let began = Instant::now();
         operation()?;
-        let mut cost = [began.elapsed().as_secs_f64() * 1e3, f64::NAN, f64::NAN];
+        let mut cost = [milliseconds(began.elapsed()), f64::NAN, f64::NAN];
         for (side, server) in servers.iter().enumerate() {
             // A server gets the CPU time of a forked child only after it has waited for the child.
             await_true(self.comparison, || Ok(process::children(server.pid()).is_empty()))?;
-            cost[1 + side] = cpu_ms(server)? - before[side];
+            let (threads, children) = account(server)?;
+            cost[1 + side] = milliseconds(threads.since(&before[side].0) + children - before[side].1);
         }
         Ok(cost)
     }
 }
 
-fn cpu_ms(server: &Server) -> Result<f64, Failure> {
-    process::cpu_time(server.pid()).map(|time| (time.total + time.children).as_secs_f64() * 1e3)
+fn milliseconds(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e3
 }
 
 fn expect(reply: Value, expected: &Value) -> Result<(), Failure> {
