@@ -15,6 +15,7 @@ use squall_node::{
 use crate::driver::Driver;
 use crate::notify::Notify;
 use crate::shards::late_merge;
+use crate::share::Share;
 
 type File<H> = <<H as Host>::Disk as Disk>::File;
 
@@ -86,12 +87,14 @@ pub(crate) fn start<H: Host>(driver: &Rc<Driver<H>>) {
 async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
     let queue = &driver.disk_queues.queues[&queue];
     let mut abandoned_logs = Vec::new();
+    let mut share = Share::default();
     loop {
         let request = queue.requests.borrow_mut().pop_front();
         let Some(request) = request else {
             queue.notify.notified().await;
             continue;
         };
+        let began = driver.host.now().mono;
         let appended_file = match request.op {
             DiskOp::Append { file, .. } => Some(file),
             _ => None,
@@ -127,7 +130,10 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
         };
         driver.turn_after_pause(report).await;
         // If operations finish at once, this task must not run without a break.
-        driver.host.yield_now().await;
+        let now = driver.host.now().mono;
+        if !share.lasts_after(began, now) {
+            share.yield_to_others(&driver.host, now).await;
+        }
     }
 }
 

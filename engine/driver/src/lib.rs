@@ -5,7 +5,7 @@
 //! Everything runs on one thread, unless `threads` asks for more: [`workers`] then serve the clients' connections,
 //! and this thread executes their requests. Each other connection is a task that reads, calls the node and writes
 //! ([`connection`]). Other tasks accept connections ([`listeners`]), run disk operations ([`disk_queues`]) and call the
-//! node at its deadlines ([`timer`]). [`driver`] holds what the tasks share and performs the node's effects. [`tls`]
+//! node at its deadlines ([`timer`]), and these get a fair [`share`]. [`driver`] holds what the tasks share and performs the node's effects. [`tls`]
 //! translates the configuration for the host. [`watchdog`] answers for a busy node from a thread of its own.
 //! [`sentinel`] drives a Sentinel instead of a node, and [`shards`] starts several nodes as one server.
 //! [`modes`] says which parameters each way of running the program applies, and [`users`] checks the users of all of them.
@@ -19,6 +19,7 @@ mod modes;
 mod notify;
 pub mod sentinel;
 mod shards;
+mod share;
 mod socket;
 mod timer;
 mod tls;

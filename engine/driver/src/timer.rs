@@ -3,17 +3,12 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use squall_clock::{Mono, Nanos};
+use squall_clock::Mono;
 use squall_net::Host;
 
 use crate::driver::Driver;
 use crate::notify::{Either, Notify, select};
-
-/// After the other tasks have kept due work waiting, it gets their time divided by this. With one slice in each round
-/// of the tasks, a snapshot would get ever less as the clients get more.
-const SHARE_DIVISOR: u64 = 4;
-/// The wait may also have been a stop of the whole process, after which the clients are overdue themselves.
-const SHARE_MAX: Nanos = Nanos::from_millis(25);
+use crate::share::Share;
 
 #[derive(Default)]
 pub(crate) struct Timer {
@@ -67,25 +62,20 @@ impl Timer {
 }
 
 pub(crate) async fn run<H: Host>(driver: Rc<Driver<H>>) {
-    let timer = &driver.timer;
-    let mut share = Nanos::ZERO;
+    let mut share = Share::default();
     loop {
-        if !timer.sleep(&driver.host).await {
+        if !driver.timer.sleep(&driver.host).await {
             continue;
         }
         driver.pause_over().await;
-        let yielded = run_due_work(&driver, share);
+        let now = run_due_work(&driver, &mut share);
         // The node may want to be called again at once, to continue work in slices.
-        let continues = timer.armed.get().is_some_and(|deadline| deadline <= yielded);
-        driver.host.yield_now().await;
-        let waited = if continues { driver.host.now().mono.since(yielded) } else { Nanos::ZERO };
-        share = Nanos(waited.0 / SHARE_DIVISOR).min(SHARE_MAX);
+        share.yield_to_others(&driver.host, now).await;
     }
 }
 
-/// Calls the node once, and again while work is due and `share` lasts. Returns the time at the end.
-fn run_due_work<H: Host>(driver: &Rc<Driver<H>>, share: Nanos) -> Mono {
-    let mut first = None;
+/// Calls the node once, and again while work is due and the share lasts. Returns the time at the end.
+fn run_due_work<H: Host>(driver: &Rc<Driver<H>>, share: &mut Share) -> Mono {
     loop {
         driver.timer.armed.set(None);
         let began = driver.turn(|node, now| {
@@ -97,8 +87,7 @@ fn run_due_work<H: Host>(driver: &Rc<Driver<H>>, share: Nanos) -> Mono {
         });
         let now = driver.host.now().mono;
         let is_due = driver.timer.armed.get().is_some_and(|deadline| deadline <= now) && !driver.is_paused();
-        // A clock that stands still within a task, as a simulated one does, would never end the share.
-        if !is_due || now == began || now.since(*first.get_or_insert(began)) >= share {
+        if !is_due || !share.lasts_after(began, now) {
             return now;
         }
     }
