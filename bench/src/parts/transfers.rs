@@ -164,6 +164,8 @@ impl Side<'_> {
         let (logger, log) = self.load(directory.path(), &["--appendonly", "yes"], content)?;
         let save = self.timed(&[&logger], || Client::connect(logger.port())?.call(&["SAVE"]).map(drop))?;
         drop(logger);
+        // Squall would start from the log, which has all that the snapshot has.
+        std::fs::remove_dir_all(directory.path().join("appendonlydir"))?;
         let (primary, snapshot) = self.load(directory.path(), &[], content)?;
         let replica = self.start_receiver(&[])?;
         let sync = self.timed(&[&primary, &replica], || follow(comparison, &replica, &primary))?;

@@ -24,6 +24,8 @@ const READ_BYTES: usize = 256 * 1024;
 const BATCH_REQUESTS: usize = 200;
 const BATCH_BYTES: usize = 256 * 1024;
 const BATCH_TIME: Duration = Duration::from_millis(10);
+/// The time of the first pass includes what the server still does for the set-up, so the fastest of these counts.
+const PROBES: usize = 3;
 
 /// A server has answered with an error or an unexpected null. Its connection can still be used.
 #[derive(Debug)]
@@ -114,15 +116,18 @@ impl Player {
         Ok(())
     }
 
-    /// Plays one pass, which also warms the server up. Returns how many passes fit into a pipeline.
+    /// Plays a few passes, which also warm the server up. Returns how many passes fit into a pipeline.
     ///
     /// The servers have drawn different amounts of random numbers for earlier cases. `seed` gives them the same again.
     pub fn probe(&mut self, case: &Case, template: &Template, seed: u64) -> Result<usize, Failure> {
         self.source.reseed(seed);
-        let before = ThreadTimes::at_rest(self.server.pid())?;
-        let mut reply_bytes = 0;
-        self.exchange(template, 1, case.may_be_null, |bytes| reply_bytes += bytes.len())?;
-        let time = ThreadTimes::at_rest(self.server.pid())?.since(&before);
+        let (mut reply_bytes, mut time) = (0, Duration::MAX);
+        for _ in 0..PROBES {
+            let before = ThreadTimes::at_rest(self.server.pid())?;
+            reply_bytes = 0;
+            self.exchange(template, 1, case.may_be_null, |bytes| reply_bytes += bytes.len())?;
+            time = time.min(ThreadTimes::at_rest(self.server.pid())?.since(&before));
+        }
         let by_time = BATCH_TIME.div_duration_f64(time) as usize;
         let by_bytes = BATCH_BYTES / (self.output.len() + reply_bytes);
         let passes = (BATCH_REQUESTS / template.requests()).min(by_bytes).min(by_time);
