@@ -30,7 +30,7 @@ pub fn format_g(number: f64, precision: usize) -> String {
 
 /// Appends [`format_g`]. Most numbers need no allocation.
 pub fn append_g(out: &mut Vec<u8>, number: f64, precision: usize) {
-    let (mut integers, mut floats) = (itoa::Buffer::new(), ryu::Buffer::new());
+    let (mut integers, mut floats) = (itoa::Buffer::new(), zmij::Buffer::new());
     let short = match number.abs() {
         0.001..1e15 if number as i64 as f64 == number => Some(integers.format(number as i64)),
         0.001..1e15 => Some(floats.format_finite(number)),

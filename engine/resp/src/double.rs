@@ -29,7 +29,15 @@ impl DoubleText {
         } else if number.abs() <= INTEGER_MAX && number.trunc() == number {
             out.push(itoa::Buffer::new().format(number as i64));
         } else {
-            out.push_digits(number, shortest_digits(number.abs()));
+            let mut buffer = zmij::Buffer::new();
+            let text = buffer.format_finite(number);
+            // For everyday numbers, the library's layout is that of Redis.
+            let has_few_places = || text.as_bytes()[text.len().saturating_sub(7)..].contains(&b'.');
+            match number.abs() {
+                0.001..1e4 => out.push(text),
+                1e4..1e15 if has_few_places() => out.push(text),
+                _ => out.push_digits(number, shortest_digits(text.trim_start_matches('-'))),
+            }
         }
         out
     }
@@ -101,13 +109,11 @@ impl Write for DoubleText {
     }
 }
 
-/// The shortest digits of a finite positive number without zeros at either end, their count, and the power of
+/// The digits in the text of a positive number without zeros at either end, their count, and the power of
 /// ten by which they are multiplied.
-fn shortest_digits(number: f64) -> ([u8; 20], usize, i32) {
-    let mut buffer = ryu::Buffer::new();
-    let text = buffer.format_finite(number);
+fn shortest_digits(text: &str) -> ([u8; 20], usize, i32) {
     let (mantissa, mut exponent) = match text.split_once('e') {
-        Some((mantissa, exponent)) => (mantissa, exponent.parse().expect("ryu writes an integer")),
+        Some((mantissa, exponent)) => (mantissa, exponent.parse().expect("an exponent is an integer")),
         None => (text, 0i32),
     };
     let (mut digits, mut count) = ([0u8; 20], 0);

@@ -150,3 +150,19 @@ proptest! {
         prop_assert_eq!(Float80::from(number).to_text(), number.to_string());
     }
 }
+
+proptest! {
+    /// Redis writes an exponent from seven places on, unless the number is between 0.001 and 10,000.
+    #[test]
+    fn scores_have_the_layout_of_redis(digits in 1..1_000_000_000_000_u64, places in 1..16_i32, sign in "-?") {
+        let number: f64 = format!("{sign}{digits}e-{places}").parse().expect("a number");
+        let plain = number.to_string();
+        let places = plain.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+        let expected = match number.abs() {
+            size if places < 7 || (0.001..1e4).contains(&size) => plain,
+            ..1.0 => format!("{number:e}"),
+            _ => format!("{number:e}").replace('e', "e+"),
+        };
+        prop_assert_eq!(squall_resp::DoubleText::of(number).as_str().to_owned(), expected);
+    }
+}
