@@ -87,7 +87,7 @@ fn set(context: &mut Context<'_>) -> CommandResult {
     if set.fields.len() != values.len() {
         return Err(CommandError::line("ERR value count does not match fieldset field count"));
     }
-    let mut hash = Hash::default();
+    let mut hash = Hash::with_capacity(values.len(), data.keyspace.limits());
     let mut pairs = Vec::with_capacity(2 * values.len());
     for (field, place) in &set.fields {
         let value = values.at(*place);

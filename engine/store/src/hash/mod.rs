@@ -58,6 +58,14 @@ struct FieldsWithExpiry {
 }
 
 impl Hash {
+    /// An empty hash with the encoding for `len` different fields.
+    pub fn with_capacity(len: usize, limits: &EncodingLimits) -> Hash {
+        match len > limits.hash_listpack_entries_max {
+            true => Hash::of_fields(Fields::Table(Box::new(Table::with_capacity(len, &limits.hasher)))),
+            false => Hash::default(),
+        }
+    }
+
     /// The hash for reading.
     #[inline]
     pub fn view(&self) -> HashView<'_> {

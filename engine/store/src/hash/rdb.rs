@@ -204,6 +204,9 @@ impl ElementReader for FieldsReader {
         if self.left == 0 {
             return Ok(Some(Value::Hash(std::mem::take(&mut self.hash))));
         }
+        if self.hash.is_empty() {
+            self.hash = Hash::with_capacity(self.left as usize, limits);
+        }
         let time = match self.encoding {
             ExpiryEncoding::Absolute | ExpiryEncoding::RelativeTo(_) => reader.length()?,
             ExpiryEncoding::None | ExpiryEncoding::AfterValue => 0,

@@ -20,6 +20,7 @@ use crate::rdb::{
     ElementReader, RdbErrorKind, ReadError, Reader, TYPE_MODULE, ValueRead, module_id, put_length,
     put_module_end, put_module_integer, put_module_string, put_string,
 };
+use crate::table::Table;
 
 pub(crate) const TYPE_PLAIN: u8 = 2;
 pub(crate) const TYPE_INTSET: u8 = 11;
@@ -163,6 +164,13 @@ impl ElementReader for SetReader {
         };
         let mut digits = itoa::Buffer::new();
         let member = member.as_bytes(&mut digits);
+        if self.set.is_empty()
+            && self.left > limits.set_intset_entries_max.max(limits.set_listpack_entries_max) as u64
+        {
+            self.set = Set {
+                form: SetForm::Table(Box::new(Table::with_capacity(self.left as usize, &limits.hasher))),
+            };
+        }
         if at > Some(FIELD_EXPIRY_MAX) || !self.set.add(member, limits) {
             return Err(MALFORMED.into());
         }

@@ -39,6 +39,8 @@ const CHUNK_RECORDS_MAX: usize = 24;
 /// With fewer, two chunks are merged.
 #[doc(hidden)]
 pub const CHUNK_RECORDS_MIN: usize = 10;
+/// A length from a file may be false, and preparing the chunks for millions would pause the clients.
+const RESERVED_RECORDS_MAX: usize = 1 << 18;
 const PAGE_CHUNKS: usize = 64;
 /// Memory of a chunk besides its buffers: the chunk itself with its reference counts, and its pointer in a page.
 const CHUNK_OVERHEAD_BYTES: usize = arc_bytes(size_of::<Chunk>()) + size_of::<usize>();
@@ -71,10 +73,10 @@ impl Table {
         }
     }
 
-    /// An empty table that takes `len` records without moving any.
+    /// An empty table that takes `len` records without moving any, unless they are hundreds of thousands.
     pub fn with_capacity(len: usize, hasher: &SeededHasher) -> Table {
         let mut table = Table::empty(hasher);
-        while len > table.chunks * CHUNK_RECORDS_MAX {
+        while len.min(RESERVED_RECORDS_MAX) > table.chunks * CHUNK_RECORDS_MAX {
             table.push_chunk(Chunk::default());
         }
         table

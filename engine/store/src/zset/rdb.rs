@@ -11,7 +11,7 @@
 use bytes::{BufMut, BytesMut};
 
 use super::score::{parse_score, score_of};
-use super::{ZSet, ZSetForm, listpack_pairs};
+use super::{Large, ZSet, ZSetForm, listpack_pairs};
 use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
@@ -112,6 +112,10 @@ impl ElementReader for ZSetReader {
             if self.scores_are_text { text_score(reader)? } else { f64::from_le_bytes(reader.array()?) };
         if score.is_nan() {
             return Err(MALFORMED.into());
+        }
+        if self.zset.is_empty() && self.left > limits.zset_listpack_entries_max as u64 {
+            let large = Large::of_members(self.left as usize, std::iter::empty(), limits);
+            self.zset = ZSet { form: ZSetForm::Large(Box::new(large)) };
         }
         let old = self.zset.insert(member.as_bytes(&mut itoa::Buffer::new()), score, limits);
         self.left -= 1;
