@@ -302,7 +302,8 @@ local exponents, exponents_len = {}, 0
 local function exponent_of(pattern)
     -- A pattern ends at its first NUL.
     local used = match(pattern, "^[^%z]*")
-    local _, repeats = gsub(used, "[*+?-]", "")
+    -- Nothing can fail behind a repetition at the end, so it never gives back what it has taken.
+    local _, repeats = gsub((gsub(used, "[*+?-]%)*$", "")), "[*+?-]", "")
     local _, scans = gsub(used, "%%[b1-9]", "")
     if exponents_len == 256 then exponents, exponents_len = {}, 0 end
     if #pattern <= 256 then exponents[pattern], exponents_len = repeats + scans + 1, exponents_len + 1 end
