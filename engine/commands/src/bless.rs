@@ -1,7 +1,7 @@
 //! BLESS: keys that are never evicted. A key stays blessed when its value is replaced or it is renamed, until it is
 //! deleted or expires.
 
-use squall_core_commands::scan::{parse_cursor, reply_page};
+use squall_core_commands::scan::{Page, parse_cursor};
 use squall_dataset::table::DataHandler;
 use squall_dataset::table::common::*;
 
@@ -104,7 +104,9 @@ fn scan(context: &mut DataContext<'_>) -> CommandResult {
         !context.data.is_in_hidden_slot(context.db, key)
             && database.lookup(key).is_some_and(|entry| !entry.is_expired(now))
     });
-    reply_page(&mut context.reply, next, &keys);
+    let mut found = Page::default();
+    keys.iter().for_each(|key| found.push(key));
+    found.reply(&mut context.reply, next);
     Ok(())
 }
 

@@ -30,12 +30,32 @@ pub struct ScanOptions<'a> {
     pub slot: Option<Slot>,
 }
 
-/// Writes the reply of every scan: the next cursor and the elements.
-pub fn reply_page(reply: &mut Reply<'_>, next: u64, found: &[Vec<u8>]) {
-    reply.array(2);
-    reply.bulk(itoa::Buffer::new().format(next).as_bytes());
-    reply.array(found.len());
-    found.iter().for_each(|text| reply.bulk(text));
+/// The elements that a scan has found. They cannot go straight into the reply, which begins with the next cursor.
+#[derive(Default)]
+pub struct Page {
+    texts: Vec<u8>,
+    ends: Vec<usize>,
+}
+
+impl Page {
+    #[inline]
+    pub fn push(&mut self, text: &[u8]) {
+        if self.ends.is_empty() {
+            // A page of the default size needs no further allocation.
+            self.texts.reserve(512);
+            self.ends.reserve(32);
+        }
+        self.texts.extend_from_slice(text);
+        self.ends.push(self.texts.len());
+    }
+
+    pub fn reply(&self, reply: &mut Reply<'_>, next: u64) {
+        reply.array(2);
+        reply.bulk(itoa::Buffer::new().format(next).as_bytes());
+        reply.array(self.ends.len());
+        let starts = [0].iter().chain(&self.ends);
+        starts.zip(&self.ends).for_each(|(start, end)| reply.bulk(&self.texts[*start..*end]));
+    }
 }
 
 impl<'a> ScanOptions<'a> {

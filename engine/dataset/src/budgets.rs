@@ -153,7 +153,10 @@ impl Dataset {
         if args.len() <= FEW_ARGUMENTS && !repeats_arguments(args) {
             return usize::MAX;
         }
-        let named: usize = namings(args).keys().map(|key| self.key_bytes(db, key)).sum();
+        let entries = args.iter().filter_map(|key| self.keyspace.db(db).lookup(key));
+        let distinct: BTreeMap<&[u8], usize> =
+            entries.map(|entry| (entry.key(), entry.memory_bytes())).collect();
+        let named: usize = distinct.values().sum();
         FREE_NAMINGS * (named + args.span_bytes()) + args.len() * REPLY_BYTES_PER_ARGUMENT
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use squall_resp::{Args, Output, one_of};
 
 use crate::client_info::{client_info_line, flags_of};
-use crate::{ClientId, CommandError, Engine, Session};
+use crate::{Client, ClientId, CommandError, Engine, Session};
 
 /// The type of a connection, for `TYPE`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -108,6 +108,21 @@ impl Filter {
         !session.is_shard_link() && self.conditions.iter().all(meets)
     }
 
+    /// The clients of the table that match, in order of arrival.
+    fn accepted<'e>(&self, engine: &'e Engine) -> Vec<&'e Client> {
+        let named = self.conditions.iter().find_map(|condition| match condition {
+            Condition { negated: false, wanted: Criterion::Ids(ids) } => Some(ids),
+            _ => None,
+        });
+        let is_accepted = |client: &&Client| self.accepts(engine, &client.session);
+        let mut clients: Vec<&Client> = match named {
+            Some(ids) => ids.iter().filter_map(|id| engine.clients.get(*id)).filter(is_accepted).collect(),
+            None => engine.clients.iter_unordered().filter(is_accepted).collect(),
+        };
+        clients.sort_by_cached_key(|client| client.session.id);
+        clients
+    }
+
     /// The connections that match. `caller` and the primary link are passed in because they are not in the
     /// table while they are being served.
     pub fn matching(
@@ -116,19 +131,21 @@ impl Filter {
         caller: &Session,
         primary_link: Option<&Session>,
     ) -> Vec<ClientId> {
-        let sessions = engine.clients.iter().map(|client| &client.session).chain(primary_link);
-        let others = sessions.filter(|session| self.accepts(engine, session)).map(|session| session.id);
+        let sessions = self.accepted(engine).into_iter().map(|client| &client.session);
+        let others = sessions
+            .chain(primary_link.filter(|session| self.accepts(engine, session)))
+            .map(|session| session.id);
         let own = (!self.skip_caller && self.accepts(engine, caller)).then_some(caller.id);
         others.chain(own).collect()
     }
 
     /// One line per matching connection, in order of arrival.
     pub fn list(&self, engine: &Engine, caller: &Session, primary_link: Option<&Session>) -> String {
-        let others = engine.clients.iter().map(|client| (&client.session, Some(&client.output)));
+        let others = self.accepted(engine).into_iter().map(|client| (&client.session, Some(&client.output)));
         let caller = (!self.skip_caller).then_some(caller);
         let outside_the_table = caller.into_iter().chain(primary_link).map(|session| (session, None));
         let mut accepted: Vec<(&Session, Option<&Output>)> =
-            others.chain(outside_the_table).filter(|(session, _)| self.accepts(engine, session)).collect();
+            others.chain(outside_the_table.filter(|(session, _)| self.accepts(engine, session))).collect();
         accepted.sort_by_key(|(session, _)| session.id);
         accepted.iter().map(|(session, output)| client_info_line(engine, session, *output) + "\n").collect()
     }

@@ -1,7 +1,7 @@
 //! Commands on keys of any type: DEL, UNLINK, EXISTS, TYPE, TOUCH, KEYS, RANDOMKEY, DBSIZE.
 
 use squall_config::imitation::Freeing;
-use squall_core_commands::scan::{ScanOptions, ScanTarget, parse_cursor, reply_page};
+use squall_core_commands::scan::{Page, ScanOptions, ScanTarget, parse_cursor};
 use squall_dataset::removal::Removal;
 use squall_store::{Cursor, Entry, glob_match};
 
@@ -112,7 +112,7 @@ pub(super) fn scan(context: &mut Context<'_>) -> CommandResult {
     let cursor = parse_cursor(context.arg(1))?;
     let options = ScanOptions::parse(context.args.skip(2), ScanTarget::Keys)?;
     let (data, db) = (&context.engine.data, context.session.db);
-    let (mut found, mut expired) = (Vec::new(), Vec::new());
+    let (mut found, mut expired) = (Page::default(), Vec::new());
     let visit = |entry: &Entry| {
         let key = entry.key();
         if data.is_in_hidden_slot(db, key) {
@@ -122,7 +122,7 @@ pub(super) fn scan(context: &mut Context<'_>) -> CommandResult {
         if data.hides(entry) {
             expired.push(key.to_vec());
         } else if options.matches(entry) {
-            found.push(key.to_vec());
+            found.push(key);
         }
     };
     let next = match context.session.frontend {
@@ -136,6 +136,6 @@ pub(super) fn scan(context: &mut Context<'_>) -> CommandResult {
             data.remove(db, key, Removal::ExpiredInPassing);
         }
     }
-    reply_page(&mut context.reply, next, &found);
+    found.reply(&mut context.reply, next);
     Ok(())
 }

@@ -11,7 +11,10 @@ use super::coordinates::Coordinates;
 use super::query::{Order, Query, ReplyFields, SearchCommand};
 use crate::sorted_sets::store_as_members;
 
-/// A member in the area.
+/// The most members of a listpack by default.
+const SMALL_LEN_MAX: usize = 128;
+
+/// A member that lies in the area.
 struct Match {
     member: Vec<u8>,
     score: f64,
@@ -78,11 +81,22 @@ fn search(context: &mut DataContext<'_>, source: usize, command: SearchCommand) 
 
 /// The members in an area. If `count` is not zero, the search ends after this many.
 fn find(zset: &ZSet, area: &Area, count: usize, budget: &Budget) -> Result<Vec<Match>, CommandError> {
+    // Each search in a small set would walk through it again.
+    let small: Option<Vec<(Item<'_>, f64)>> = (zset.len() <= SMALL_LEN_MAX).then(|| zset.iter().collect());
+    let rank_of = |bound: u64, is_included: bool| {
+        let is_before = |score: f64| score < bound as f64 || is_included && score == bound as f64;
+        match &small {
+            Some(members) => members.partition_point(|(_, score)| is_before(*score)),
+            None => zset.partition_point(|score, _| is_before(score)),
+        }
+    };
     let mut found = Vec::new();
     for scores in area.scores() {
-        let start = zset.partition_point(|score, _| score < *scores.start() as f64);
-        let end = zset.partition_point(|score, _| score <= *scores.end() as f64);
-        for (member, score) in zset.range(start..end.max(start), false) {
+        let start = rank_of(*scores.start(), false);
+        let ranks = start..rank_of(*scores.end(), true).max(start);
+        let of_small = small.iter().flat_map(|members| &members[ranks.clone()]).copied();
+        let of_large = small.is_none().then(|| zset.range(ranks.clone(), false));
+        for (member, score) in of_small.chain(of_large.into_iter().flatten()) {
             budget.spend_steps(area.steps())?;
             let position = Coordinates::from_score(score);
             if let Some(distance_m) = area.distance_m(position) {

@@ -8,7 +8,7 @@ use squall_resp::Reply;
 use squall_store::listpack::Item;
 use squall_store::{ExpiringCollection, Set, glob_match};
 
-use crate::scan::{ScanOptions, ScanTarget, parse_cursor, reply_page};
+use crate::scan::{Page, ScanOptions, ScanTarget, parse_cursor};
 
 pub(super) fn sadd(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, members) = (context.db, context.arg(1), context.args.skip(2));
@@ -116,18 +116,18 @@ pub(super) fn sscan(context: &mut DataContext<'_>) -> CommandResult {
     let cursor = parse_cursor(context.arg(2))?;
     let set = context.data.read_set(context.db, context.args.at(1))?;
     let Some(set) = set else {
-        reply_page(&mut context.reply, 0, &[]);
+        Page::default().reply(&mut context.reply, 0);
         return Ok(());
     };
     let options = ScanOptions::parse(context.args.skip(3), ScanTarget::SetMembers)?;
-    let mut found: Vec<Vec<u8>> = Vec::new();
+    let mut found = Page::default();
     let next = set.set.scan(cursor, options.count, |member: Item<'_>| {
         let mut digits = itoa::Buffer::new();
         let text = member.as_bytes(&mut digits);
         if !set.hides(text) && options.pattern.is_none_or(|pattern| glob_match(pattern, text)) {
-            found.push(text.to_vec());
+            found.push(text);
         }
     });
-    reply_page(&mut context.reply, next, &found);
+    found.reply(&mut context.reply, next);
     Ok(())
 }

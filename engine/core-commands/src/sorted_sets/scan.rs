@@ -4,13 +4,13 @@ use squall_dataset::{CommandResult, DataContext};
 use squall_resp::DoubleText;
 use squall_store::{ZSet, glob_match};
 
-use crate::scan::{ScanOptions, ScanTarget, parse_cursor, reply_page};
+use crate::scan::{Page, ScanOptions, ScanTarget, parse_cursor};
 
 pub(super) fn zscan(context: &mut DataContext<'_>) -> CommandResult {
     let cursor = parse_cursor(context.arg(2))?;
     let (db, key) = (context.db, context.arg(1));
     let zset = context.data.read::<ZSet>(db, key)?;
-    let mut found = Vec::new();
+    let mut found = Page::default();
     let mut next = 0;
     if let Some(zset) = zset {
         let options = ScanOptions::parse(context.args.skip(3), ScanTarget::SortedSetMembers)?;
@@ -18,13 +18,13 @@ pub(super) fn zscan(context: &mut DataContext<'_>) -> CommandResult {
         next = zset.scan(cursor, options.count, |member, score| {
             let text = member.as_bytes(&mut digits);
             if options.pattern.is_none_or(|pattern| glob_match(pattern, text)) {
-                found.push(text.to_vec());
+                found.push(text);
                 if !options.without_values {
-                    found.push(DoubleText::of(score).as_bytes().to_vec());
+                    found.push(DoubleText::of(score).as_bytes());
                 }
             }
         });
     }
-    reply_page(&mut context.reply, next, &found);
+    found.reply(&mut context.reply, next);
     Ok(())
 }
