@@ -238,3 +238,31 @@ fn numbers_that_are_not_finite_are_refused() {
         assert!((stored[0] / number - 1.0).abs() < 1e-5 && stored[0] == -stored[1], "{stored:?}");
     }
 }
+
+#[test]
+fn a_filter_is_asked_only_about_elements_that_are_near_enough() {
+    let mut rng = ChaCha8Rng::seed_from_u64(5);
+    let mut set = empty(Quantization::Int8);
+    for number in 0..1_000 {
+        let attributes: &[u8] = if number % 2 == 0 { b"even" } else { b"odd" };
+        set.insert(&name(number), &unit(&random_vector(&mut rng)), Some(attributes), KEPT);
+    }
+    let (set, vector) = (set.searchable(), unit(&random_vector(&mut rng)));
+    let all = Search {
+        vector: &vector,
+        count: 1_000,
+        kept: 100,
+        exhaustive: true,
+        filter: None,
+        visits_max: 1_000,
+    };
+    let asked = std::cell::Cell::new(0);
+    let is_even = |attributes: &[u8]| {
+        asked.set(asked.get() + 1);
+        attributes == b"even"
+    };
+    let found = set.search(&Search { count: 10, exhaustive: false, filter: Some(&is_even), ..all });
+    assert!(asked.get() < 200, "{}", asked.get());
+    let expected = set.search(&all).into_iter().filter(|it| it.attributes.is_some_and(is_even)).take(10);
+    assert!(found.iter().map(|it| it.name).eq(expected.map(|it| it.name)), "{found:?}");
+}

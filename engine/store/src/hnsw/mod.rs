@@ -44,6 +44,11 @@ pub trait Vectors {
         Candidate { distance: self.distance(vector, other), uid: self.uid(other), node }
     }
 
+    /// Whether a search for this vector should ask its filter only about the nodes that are near enough.
+    fn is_distance_cheaper_than_filter(&self, _vector: &[u8]) -> bool {
+        false
+    }
+
     #[inline]
     fn distance_between(&self, one: u32, other: u32) -> f32 {
         self.distance(self.vector(one), self.vector(other))

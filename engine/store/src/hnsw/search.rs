@@ -85,13 +85,12 @@ impl<T: Clone> Graph<T> {
             let search = LevelSearch { vector, from: &start, kept, level: 0, visits_max };
             self.search_level_for(vectors, &search, &accepts)
         };
-        let (mut found, has_ended) = search(first_visits);
-        if !has_ended {
-            found = match may_compare_all {
-                true => self.compare_with_all(vectors, query, &accepts),
-                false => search(visits_max).0,
-            };
-        }
+        // A search ends only when it has visited every node that it keeps, so with fewer visits it would be in vain.
+        let mut found = match (first_visits >= kept).then(|| search(first_visits)) {
+            Some((found, true)) => found,
+            _ if may_compare_all => self.compare_with_all(vectors, query, &accepts),
+            _ => search(visits_max).0,
+        };
         found.truncate(query.count);
         found
     }
@@ -121,8 +120,17 @@ impl<T: Clone> Graph<T> {
         accepts: impl Fn(u32) -> bool,
     ) -> Vec<Candidate> {
         let mut nearest = BinaryHeap::new();
-        for node in (0..self.len() as u32).filter(|node| accepts(*node)) {
-            keep_nearest(&mut nearest, vectors.candidate(query.vector, node), query.count);
+        let measures_first = vectors.is_distance_cheaper_than_filter(query.vector);
+        for node in 0..self.len() as u32 {
+            let candidate = || vectors.candidate(query.vector, node);
+            if measures_first && nearest.len() == query.count {
+                let candidate = candidate();
+                if nearest.peek().is_some_and(|farthest| candidate < *farthest) && accepts(node) {
+                    keep_nearest(&mut nearest, candidate, query.count);
+                }
+            } else if accepts(node) {
+                keep_nearest(&mut nearest, candidate(), query.count);
+            }
         }
         nearest.into_sorted_vec()
     }

@@ -57,6 +57,12 @@ impl Vectors for Rows {
         self.format.distance(one, other)
     }
 
+    /// A filter parses the attributes of an element, which takes about as long as comparing this many bytes.
+    fn is_distance_cheaper_than_filter(&self, vector: &[u8]) -> bool {
+        const FILTER_BYTES: usize = 1024;
+        vector.len() <= FILTER_BYTES
+    }
+
     #[inline]
     fn uid(&self, row: &[u8]) -> u64 {
         uid(row)
