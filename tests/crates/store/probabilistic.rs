@@ -314,3 +314,36 @@ fn reads_of_a_t_digest_change_nothing_and_see_every_write() {
         assert_eq!(payload_of(read.clone()), payload_of(unread.clone()));
     }
 }
+
+#[test]
+fn merged_sketches_count_the_weighted_sum() {
+    // The rows lie in several pages, of which a sketch with few items leaves some unwritten.
+    let sketch = |items: usize, by: u64| {
+        let mut sketch = CountMinSketch::new(5_000, 3).unwrap();
+        (0..items).for_each(|number| _ = sketch.increment(&item(number), by));
+        sketch
+    };
+    let merged = |weights: [i64; 3]| {
+        CountMinSketch::merged(&[
+            (sketch(1, 1), weights[0]),
+            (sketch(900, 2), weights[1]),
+            (sketch(900, 1), weights[2]),
+        ])
+    };
+    let mut expected = sketch(900, 5);
+    expected.increment(&item(0), 7);
+    assert_eq!(merged([7, 3, -1]), Ok(expected));
+    assert_eq!(merged([1, 1 << 61, -(1 << 62)]), Ok(sketch(1, 1)));
+    assert_eq!(merged([u32::MAX.into(), 0, 0]), Ok(sketch(1, u32::MAX.into())));
+    assert!(merged([1 << 32, 0, 0]).is_err());
+    assert!(merged([1_000, 0, -1]).is_err(), "the total is positive, but some counters are not");
+}
+
+#[test]
+fn a_write_to_a_sketch_leaves_its_clone_alone() {
+    let mut sketch = CountMinSketch::new(100, 3).unwrap();
+    sketch.increment(b"item", 1);
+    let clone = sketch.clone();
+    assert_eq!(sketch.increment(b"item", 1), 2);
+    assert_eq!(clone.estimate(b"item"), 1);
+}

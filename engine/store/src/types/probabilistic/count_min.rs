@@ -77,23 +77,27 @@ impl CountMinSketch {
     pub fn merged(sources: &[(CountMinSketch, i64)]) -> Result<CountMinSketch, MergeOverflow> {
         let (first, _) = sources.first().expect("there is a source");
         let mut merged = CountMinSketch { counters: Pages::empty(first.counters.len()), total: 0, ..*first };
-        let bytes = first.counters.len();
-        for start in (0..bytes).step_by(<Pages>::PAGE_LEN) {
-            let written: Vec<_> =
-                sources.iter().filter(|(sketch, _)| sketch.counters.get(start).is_some()).collect();
-            if written.is_empty() {
-                continue;
-            }
-            for counter in start / 4..bytes.min(start + <Pages>::PAGE_LEN) / 4 {
-                let weighted = |(sketch, weight): &&(CountMinSketch, i64)| {
-                    i128::from(sketch.counters.word(counter)) * i128::from(*weight)
-                };
-                match u32::try_from(written.iter().map(weighted).sum::<i128>()) {
-                    Ok(0) => {}
-                    Ok(sum) => merged.counters.set_word(counter, sum),
-                    Err(_) => return Err(MergeOverflow),
+        let (mut sums, mut bytes) = (Vec::<i128>::new(), Vec::new());
+        for number in 0..first.counters.len().div_ceil(<Pages>::PAGE_LEN) {
+            sums.clear();
+            for (sketch, weight) in sources {
+                let Some(page) = sketch.counters.page(number) else { continue };
+                sums.resize(page.len() / 4, 0);
+                // A product has at most 95 bits, so the sum of fewer than 2^32 never wraps, and needs no check.
+                for (sum, counter) in sums.iter_mut().zip(page.as_chunks().0) {
+                    *sum = sum.wrapping_add(
+                        i128::from(u32::from_le_bytes(*counter)).wrapping_mul((*weight).into()),
+                    );
                 }
             }
+            bytes.resize(sums.len() * 4, 0);
+            let mut all_bits = 0;
+            for (counter, sum) in bytes.as_chunks_mut().0.iter_mut().zip(&sums) {
+                *counter = (*sum as u32).to_le_bytes();
+                all_bits |= sum;
+            }
+            u32::try_from(all_bits).map_err(|_| MergeOverflow)?;
+            merged.counters.write(number * <Pages>::PAGE_LEN, &bytes);
         }
         let mut totals =
             sources.iter().map(|(sketch, weight)| i128::from(sketch.total) * i128::from(*weight));

@@ -96,14 +96,27 @@ impl<T: Clone + Default> Pages<T> {
         number * Self::PIECE_LEN..((number + 1) * Self::PIECE_LEN).min(self.len)
     }
 
+    /// The cells of a page, if anything was written to it.
+    pub(super) fn page(&self, number: usize) -> Option<&[T]> {
+        self.pages[number].as_deref()
+    }
+
+    fn page_len(&self, number: usize) -> usize {
+        Self::PAGE_LEN.min(self.len - number * Self::PAGE_LEN)
+    }
+
     #[inline]
     fn page_mut(&mut self, number: usize) -> &mut [T] {
-        let page = &mut self.pages[number];
-        if page.is_none() {
-            let len = Self::PAGE_LEN.min(self.len - number * Self::PAGE_LEN);
-            *page = Some(vec![T::default(); len].into());
+        if self.pages[number].is_none() {
+            self.create_page(number);
         }
-        Arc::make_mut(page.as_mut().expect("it was just created"))
+        Arc::make_mut(self.pages[number].as_mut().expect("it was just created"))
+    }
+
+    /// The cells are collected straight into the `Arc`, since a `Vec` would have to be copied there.
+    #[cold]
+    fn create_page(&mut self, number: usize) {
+        self.pages[number] = Some((0..self.page_len(number)).map(|_| T::default()).collect());
     }
 }
 
@@ -167,8 +180,11 @@ impl Pages {
         while !bytes.is_empty() {
             let within = at % Self::PAGE_LEN;
             let (part, rest) = bytes.split_at(bytes.len().min(Self::PAGE_LEN - within));
-            if self.pages[at / Self::PAGE_LEN].is_some() || part.iter().any(|byte| *byte != 0) {
-                self.page_mut(at / Self::PAGE_LEN)[within..][..part.len()].copy_from_slice(part);
+            let number = at / Self::PAGE_LEN;
+            match self.pages[number] {
+                None if part.iter().all(|byte| *byte == 0) => {}
+                None if part.len() == self.page_len(number) => self.pages[number] = Some(part.into()),
+                _ => self.page_mut(number)[within..][..part.len()].copy_from_slice(part),
             }
             (at, bytes) = (at + part.len(), rest);
         }
