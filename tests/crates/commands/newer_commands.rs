@@ -1,6 +1,7 @@
 //! Commands and options that the installed redis-server does not have, compared with recorded replies of
 //! newer servers. A request follows `> `, or `~ ` if the elements of its reply may come in any order.
 
+use squall_commands::config::Config;
 use squall_resp::{Args, Protocol, split_line};
 
 use crate::oracle::in_process::InProcessEngine;
@@ -47,6 +48,20 @@ fn newer_commands_reply_as_in_redis_8_10() {
 #[test]
 fn arrays_reply_as_in_redis_8_10() {
     answers_as(include_str!("facts/arrays-redis-8.10.txt"));
+}
+
+#[test]
+fn extremes_of_an_array_span_integers_and_floats() {
+    let mut world = World::with(Config::default());
+    let client = world.connect();
+    world.ask(client, "ARSET a 0 3 7 -2 5 0.5 9 -4");
+    for (range, min, max) in [("0 3", "-2", "7"), ("0 4", "-2", "7"), ("0 6", "-4", "9"), ("3 4", "0.5", "5")]
+    {
+        for (operation, expected) in [("MIN", min), ("MAX", max)] {
+            let reply = world.ask(client, &format!("AROP a {range} {operation}"));
+            assert_eq!(reply.lines().nth(1), Some(expected), "{operation} of {range}");
+        }
+    }
 }
 
 #[test]

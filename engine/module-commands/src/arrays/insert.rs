@@ -102,15 +102,16 @@ pub(super) fn arlastitems(context: &mut DataContext<'_>) -> CommandResult {
         reply.array(0);
         return Ok(());
     };
-    let places = array.last_places(u64::try_from(count).unwrap_or(0));
-    reply.array(places.len());
-    let mut reply_place = |index: u64| match array.get(index) {
-        Some(value) => reply_item(reply, value),
-        None => reply.null(),
-    };
-    match newest_first {
-        true => places.into_iter().for_each(&mut reply_place),
-        false => places.into_iter().rev().for_each(&mut reply_place),
+    let mut items = array.last_items(u64::try_from(count).unwrap_or(0));
+    if !newest_first {
+        items.reverse();
+    }
+    reply.array(items.len());
+    for item in items {
+        match item {
+            Some(value) => reply_item(reply, value),
+            None => reply.null(),
+        }
     }
     Ok(())
 }

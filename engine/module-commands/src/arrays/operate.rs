@@ -30,7 +30,6 @@ pub(super) fn arop(context: &mut DataContext<'_>) -> CommandResult {
     let array = context.data.read::<Array>(context.db, context.args.at(1))?;
     let values = array.into_iter().flat_map(|array| array.range(start.min(end), start.max(end)));
     let values = values.map(|(_, value)| value);
-    let numbers = values.clone().filter_map(number_of);
     let result = match operation {
         Operation::Used => {
             context.reply.integer(values.count() as i64);
@@ -41,19 +40,15 @@ pub(super) fn arop(context: &mut DataContext<'_>) -> CommandResult {
             return Ok(());
         }
         Operation::Bits(combine) => {
-            match numbers.filter_map(Float80::truncated).reduce(combine) {
+            match values.filter_map(number_of).filter_map(Float80::truncated).reduce(combine) {
                 Some(bits) => context.reply.integer(bits),
                 None => context.reply.null(),
             }
             return Ok(());
         }
-        Operation::Sum => sum(values),
-        Operation::Min => {
-            numbers.reduce(|one, other| if other.compare(one) == Ordering::Less { other } else { one })
-        }
-        Operation::Max => {
-            numbers.reduce(|one, other| if other.compare(one) == Ordering::Greater { other } else { one })
-        }
+        Operation::Sum => reduce(values, i64::checked_add, |one, other| one + other),
+        Operation::Min => reduce(values, |one, other| Some(one.min(other)), extreme(Ordering::Less)),
+        Operation::Max => reduce(values, |one, other| Some(one.max(other)), extreme(Ordering::Greater)),
     };
     match result {
         Some(number) => context.reply.bulk_str(&number.to_short_text()),
@@ -71,19 +66,30 @@ fn number_of(value: Item<'_>) -> Option<Float80> {
     }
 }
 
-fn sum<'a>(values: impl Iterator<Item = Item<'a>>) -> Option<Float80> {
-    // A sum that fits into 64 bits is never rounded, so the integers at the beginning are added as such.
+/// Chooses the second of two numbers only if it lies on this side of the first.
+fn extreme(side: Ordering) -> impl Fn(Float80, Float80) -> Float80 {
+    move |one, other| if other.compare(one) == side { other } else { one }
+}
+
+/// Combines all numbers. A result that fits into 64 bits is never rounded, so the integers at the beginning are combined as
+/// such, for as long as `of_integers` has a result.
+fn reduce<'a>(
+    values: impl Iterator<Item = Item<'a>>,
+    of_integers: impl Fn(i64, i64) -> Option<i64>,
+    of_floats: impl Fn(Float80, Float80) -> Float80,
+) -> Option<Float80> {
     let (mut exact, mut rounded) = (None, None);
     values.for_each(|value| match value {
         Item::Int(number)
             if rounded.is_none()
-                && let Some(sum) = number.checked_add(exact.unwrap_or(0)) =>
+                && let Some(result) = exact.map_or(Some(number), |known| of_integers(known, number)) =>
         {
-            exact = Some(sum)
+            exact = Some(result)
         }
         _ => {
             let Some(number) = number_of(value) else { return };
-            rounded = Some(rounded.or(exact.map(Float80::from)).map_or(number, |sum| sum + number));
+            let known = rounded.or_else(|| exact.map(Float80::from));
+            rounded = Some(known.map_or(number, |known| of_floats(known, number)));
         }
     });
     rounded.or(exact.map(Float80::from))

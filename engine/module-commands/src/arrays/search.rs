@@ -14,7 +14,7 @@ const FREE_PREDICATES: usize = 16;
 /// What an element is compared with.
 enum Predicate {
     Exact(Vec<u8>),
-    Contains(Vec<u8>),
+    Contains(Box<memmem::Finder<'static>>),
     Glob(Vec<u8>),
     Regex(regex::bytes::Regex),
 }
@@ -130,7 +130,9 @@ impl<'a> Search<'a> {
         let predicate = |(kind, text): &(Kind, &[u8])| {
             Ok(match kind {
                 Kind::Exact => Predicate::Exact(folded(text)),
-                Kind::Contains => Predicate::Contains(folded(text)),
+                Kind::Contains => {
+                    Predicate::Contains(Box::new(memmem::Finder::new(&folded(text)).into_owned()))
+                }
                 Kind::Glob => Predicate::Glob(folded(text)),
                 Kind::Regex => Predicate::Regex(pattern::compile(text, self.ignores_case)?),
             })
@@ -140,10 +142,11 @@ impl<'a> Search<'a> {
 }
 
 impl Predicate {
+    #[inline]
     fn matches(&self, text: &[u8]) -> bool {
         match self {
             Predicate::Exact(wanted) => text == wanted,
-            Predicate::Contains(part) => memmem::find(text, part).is_some(),
+            Predicate::Contains(part) => part.find(text).is_some(),
             Predicate::Glob(pattern) => glob_match(pattern, text),
             Predicate::Regex(regex) => regex.is_match(text),
         }

@@ -1,5 +1,7 @@
 //! A block of an array: up to a hundred elements that follow each other, packed.
 
+use std::ops::Range;
+
 use crate::allocation::{Buffer, arc_bytes};
 use crate::defrag::Defrag;
 use crate::listpack::{Item, Listpack};
@@ -92,8 +94,7 @@ impl Block {
 
     /// Removes the elements from `from` to `to`, both included; returns their number.
     pub fn remove(&mut self, from: u64, to: u64) -> usize {
-        let (Ok(start) | Err(start)) = self.place(from);
-        let end = self.place(to).map_or_else(|place| place, |place| place + 1);
+        let Range { start, end } = self.places(from, to);
         if start >= end {
             return 0;
         }
@@ -124,12 +125,38 @@ impl Block {
         upper
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (u64, Item<'_>)> + Clone {
-        Elements { block: self, start: 0, end: self.len(), values: self.values.iter() }
+    /// The elements from `from` to `to`, both included.
+    #[inline]
+    pub fn range(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, Item<'_>)> + Clone {
+        let places = self.places(from, to);
+        let first = self.values.nth(places.start);
+        let mut values = first.map_or_else(|| self.values.iter(), |at| self.values.iter_from(at));
+        places.map(
+            #[inline(always)]
+            move |place| (self.index_at(place), values.next().expect("every place has a value")),
+        )
     }
 
+    /// The elements from `from` down to `to`, both included.
+    #[inline]
+    pub fn range_back(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, Item<'_>)> + Clone {
+        let places = self.places(to, from);
+        let last = places.end.checked_sub(1).and_then(|place| self.values.nth(place));
+        let mut values = last.map_or_else(|| self.values.iter(), |at| self.values.iter_until(at));
+        places
+            .rev()
+            .map(move |place| (self.index_at(place), values.next_back().expect("every place has a value")))
+    }
+
+    /// The places of the elements from `from` to `to`, both included.
+    fn places(&self, from: u64, to: u64) -> Range<usize> {
+        let (Ok(start) | Err(start)) = self.place(from);
+        start..self.place(to).map_or_else(|place| place, |place| place + 1)
+    }
+
+    #[inline]
     fn index_at(&self, place: usize) -> u64 {
-        self.indexes.get(place).copied().unwrap_or(self.first + place as u64)
+        self.indexes.get(place).copied().unwrap_or_else(|| self.first + place as u64)
     }
 
     /// The place of an index among the elements, or the one that it would have.
@@ -154,32 +181,5 @@ impl Block {
         if self.indexes.last().is_some_and(|last| last - self.first + 1 == self.indexes.len() as u64) {
             self.indexes = Vec::new();
         }
-    }
-}
-
-/// The elements of a block, from both ends.
-#[derive(Clone)]
-struct Elements<'a, V> {
-    block: &'a Block,
-    start: usize,
-    end: usize,
-    values: V,
-}
-
-impl<'a, V: Iterator<Item = Item<'a>>> Iterator for Elements<'a, V> {
-    type Item = (u64, Item<'a>);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let value = self.values.next()?;
-        self.start += 1;
-        Some((self.block.index_at(self.start - 1), value))
-    }
-}
-
-impl<'a, V: DoubleEndedIterator<Item = Item<'a>>> DoubleEndedIterator for Elements<'a, V> {
-    fn next_back(&mut self) -> Option<Self::Item> {
-        let value = self.values.next_back()?;
-        self.end -= 1;
-        Some((self.block.index_at(self.end), value))
     }
 }

@@ -110,14 +110,13 @@ impl Array {
     /// The elements from `from` to `to`, both included.
     pub fn range(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, Item<'_>)> + Clone {
         let blocks = self.blocks.iter_from_floor(from).take_while(move |(key, _)| *key <= to);
-        let elements = blocks.flat_map(|(_, block)| block.iter());
-        elements.skip_while(move |(index, _)| *index < from).take_while(move |(index, _)| *index <= to)
+        blocks.flat_map(move |(_, block)| block.range(from, to))
     }
 
     /// The elements from `from` down to `to`, both included.
     pub fn range_back(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, Item<'_>)> + Clone {
-        let elements = self.blocks.rev_from(from).flat_map(|(_, block)| block.iter().rev());
-        elements.skip_while(move |(index, _)| *index > from).take_while(move |(index, _)| *index >= to)
+        let blocks = self.blocks.rev_from(from).take_while(move |(_, block)| block.last() >= to);
+        blocks.flat_map(move |(_, block)| block.range_back(from, to))
     }
 
     pub fn blocks_len(&self) -> usize {
@@ -131,7 +130,7 @@ impl Array {
 
     /// The elements of a run of blocks.
     pub(crate) fn run(&self, run: usize) -> impl Iterator<Item = (u64, Item<'_>)> {
-        self.blocks.chunk(run).iter().flat_map(|(_, block)| block.iter())
+        self.blocks.chunk(run).iter().flat_map(|(_, block)| block.range(0, INDEX_MAX))
     }
 
     /// Blocks without gaps, and the others.

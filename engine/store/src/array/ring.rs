@@ -4,21 +4,26 @@
 //! element in `last_inserted`, but not the size of the ring: each ARRING passes that anew.
 
 use super::{Array, INDEX_MAX};
+use crate::listpack::Item;
 
 impl Array {
-    /// The indexes that were filled last, newest first. They count down from the last insertion, and continue at the
-    /// end of the array after index 0. There are at most `count` of them, and no more than the array has elements. In
-    /// an array with gaps, some of them may be empty.
-    pub fn last_places(&self, count: u64) -> Vec<u64> {
+    /// The elements at the indexes that were filled last, newest first. The indexes count down from the last insertion, and
+    /// continue at the end of the array after index 0. There are at most `count` of them, and no more than the array has
+    /// elements. In an array with gaps, some of them may be empty.
+    pub fn last_items(&self, count: u64) -> Vec<Option<Item<'_>>> {
         let Some(end) = self.end().checked_sub(1) else { return Vec::new() };
-        let mut place = self.last_inserted.unwrap_or(end);
-        (0..count.min(self.count()))
-            .map(|_| {
-                let this = place;
-                place = place.checked_sub(1).unwrap_or(end);
-                this
-            })
-            .collect()
+        let count = count.min(self.count()) as usize;
+        let mut items = Vec::with_capacity(count);
+        for start in [self.last_inserted.unwrap_or(end), end] {
+            if items.len() == count {
+                break;
+            }
+            let mut elements = self.range_back(start, 0).peekable();
+            for wanted in (0..=start).rev().take(count - items.len()) {
+                items.push(elements.next_if(|(index, _)| *index == wanted).map(|(_, value)| value));
+            }
+        }
+        items
     }
 
     /// Prepares the array for use as a ring of `size` elements, and returns whether it had to be rebuilt.
