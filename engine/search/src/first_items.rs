@@ -35,6 +35,9 @@ impl<'m, T, C: Fn(&T, &T) -> Ordering> FirstItems<'m, T, C> {
         const FEW: usize = 64;
         if self.count <= FEW {
             self.meter.spend(5);
+            if !self.wants(&item) {
+                return;
+            }
             let place = self.items.partition_point(|kept| (self.compare)(kept, &item).is_le());
             self.items.insert(place, item);
             self.items.truncate(self.count);

@@ -191,7 +191,8 @@ impl Value {
 
     /// By which equal values are found.
     pub fn hash_key(&self) -> Vec<u8> {
-        let mut key = Vec::new();
+        // This is room for the whole key of a number or a text.
+        let mut key = Vec::with_capacity(9 + if let Value::Text(text) = self { text.len() } else { 0 });
         self.append_hash_key(&mut key);
         key
     }

@@ -47,8 +47,15 @@ impl ShardedQuery for TagValues {
     }
 
     fn reply(&self, parts: Vec<Self::ShardResult>, to: &mut Replier<'_, '_>) -> CommandResult {
-        let mut tags = BTreeSet::new();
-        tags.extend(to.meter.each(20, parts.into_iter().flatten()));
+        // The tags of one shard are distinct and in order already.
+        let tags = match <[_; 1]>::try_from(parts) {
+            Ok([tags]) => tags,
+            Err(parts) => {
+                let mut tags = BTreeSet::new();
+                tags.extend(to.meter.each(20, parts.into_iter().flatten()));
+                to.meter.each(2, tags).collect()
+            }
+        };
         to.reply.set(tags.len());
         to.meter.each(10, tags).for_each(|tag| to.reply.bulk(&tag));
         Ok(())

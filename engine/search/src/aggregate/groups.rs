@@ -157,10 +157,11 @@ impl<'g> Groups<'g> {
         self.meter.spend(GROUP_STEPS);
         let bytes = 2 * self.key.len() + self.reducers.len() * size_of::<State>();
         self.unpaid_bytes += bytes.saturating_sub(FREE_ROW_BYTES) as isize;
-        let values =
-            values.map(|value| if value.is_absent() { Value::Null } else { value.clone() }).collect();
+        // The results of the reducers will follow the values.
+        let mut row = Vec::with_capacity(self.by.len() + self.reducers.len());
+        row.extend(values.map(|value| if value.is_absent() { Value::Null } else { value.clone() }));
         self.places.insert(self.key.clone(), self.all.len());
-        self.all.push(Group { values, states: self.reducers.iter().map(Reducer::start).collect() });
+        self.all.push(Group { values: row, states: self.reducers.iter().map(Reducer::start).collect() });
         self.all.len() - 1
     }
 }

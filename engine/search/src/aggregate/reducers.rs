@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
+use foldhash::fast::FixedState;
+use hashbrown::HashSet;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::collect::{Collect, CollectedRows};
 use super::hyperloglog;
@@ -10,7 +12,7 @@ use super::rows::Row;
 use super::steps::Pipeline;
 use crate::arguments::{SearchArgs, parse_float};
 use crate::error::{Result, SearchError};
-use crate::meter::Meter;
+use crate::meter::{Meter, SLICE_STEPS};
 use crate::value::Value;
 
 const SAMPLE_MAX: usize = 1000;
@@ -47,7 +49,7 @@ enum Kind {
 #[derive(Serialize, Deserialize)]
 pub enum State {
     Count(u64),
-    Distinct(BTreeSet<Vec<u8>>),
+    Distinct(#[serde(serialize_with = "write_keys", deserialize_with = "read_keys")] Keys),
     /// Their number, their mean, and the sum of squares of the distances from it.
     Moments {
         count: f64,
@@ -67,11 +69,23 @@ pub enum State {
     Rows(CollectedRows),
 }
 
+/// The keys of distinct values. No result depends on their order.
+type Keys = HashSet<Vec<u8>, FixedState>;
+
+fn write_keys<S: Serializer>(keys: &Keys, to: S) -> std::result::Result<S::Ok, S::Error> {
+    to.collect_seq(keys)
+}
+
+fn read_keys<'d, D: Deserializer<'d>>(from: D) -> std::result::Result<Keys, D::Error> {
+    Vec::<Vec<u8>>::deserialize(from).map(Keys::from_iter)
+}
+
 impl State {
     /// How many values it keeps.
     fn len(&self) -> usize {
         match self {
-            State::Distinct(seen) | State::List(_, seen) => seen.len(),
+            State::Distinct(seen) => seen.len(),
+            State::List(_, seen) => seen.len(),
             State::Numbers(numbers) => numbers.len(),
             State::First(first) => usize::from(first.is_some()),
             State::Sample(sample, _) => sample.len(),
@@ -167,7 +181,7 @@ impl Reducer {
     pub fn start(&self) -> State {
         match &self.kind {
             Kind::Count => State::Count(0),
-            Kind::Hll | Kind::CountDistinct => State::Distinct(BTreeSet::new()),
+            Kind::Hll | Kind::CountDistinct => State::Distinct(Keys::default()),
             Kind::Sum | Kind::Average => State::Sum { count: 0.0, sum: 0.0 },
             Kind::Deviation => State::Moments { count: 0.0, mean: 0.0, squares: 0.0 },
             Kind::Min | Kind::Max => State::Extreme(None),
@@ -320,10 +334,16 @@ impl Reducer {
             State::Moments { count, squares, .. } => Value::Number((squares / (count - 1.0).max(1.0)).sqrt()),
             State::Extreme(extreme) => Value::Number(extreme.unwrap_or(0.0)),
             State::Numbers(mut numbers) => {
-                meter.sort(&mut numbers, &f64::total_cmp);
                 let Kind::Quantile(share) = self.kind else { return Value::Null };
-                let place = (share * numbers.len() as f64).ceil() as usize;
-                Value::Number(numbers.get(place.saturating_sub(1)).copied().unwrap_or(0.0))
+                let place = ((share * numbers.len() as f64).ceil() as usize).saturating_sub(1);
+                // A selection is faster than a sort, but cannot pause.
+                if place < numbers.len() && numbers.len() <= SLICE_STEPS {
+                    meter.spend(numbers.len());
+                    numbers.select_nth_unstable_by(place, f64::total_cmp);
+                } else {
+                    meter.sort(&mut numbers, &f64::total_cmp);
+                }
+                Value::Number(numbers.get(place).copied().unwrap_or(0.0))
             }
             State::List(values, _) => Value::List(values),
             State::Rows(rows) => match &self.kind {

@@ -34,6 +34,9 @@ pub struct ShardRows {
     /// Each with the distance of its document.
     rows: Vec<(f64, Row)>,
     groups: Vec<Group>,
+    /// Whether the groups come from several shards, so that some may be equal.
+    #[serde(skip)]
+    has_equal_groups: bool,
 }
 
 impl ShardRows {
@@ -183,7 +186,12 @@ impl Steps {
             all.dropped = all.dropped.saturating_add(part.dropped);
             all.warnings.add(part.warnings);
             all.rows.extend(meter.each(2, part.rows));
-            all.groups.extend(meter.each(2, part.groups));
+            if all.groups.is_empty() {
+                all.groups = part.groups;
+            } else {
+                all.has_equal_groups = true;
+                all.groups.extend(meter.each(2, part.groups));
+            }
         }
         if let Some(count) = nearest {
             meter.sort(&mut all.rows, &|one, other| one.0.total_cmp(&other.0));
@@ -233,7 +241,11 @@ impl Steps {
                 Step::Load { .. } | Step::LoadAll => {}
                 Step::Group { by, reducers } => {
                     let mut groups = Groups::new(by, reducers, self.bounds.groups_max, meter);
-                    groups.merge(std::mem::take(&mut all.groups));
+                    match std::mem::take(&mut all.groups) {
+                        of_shards if all.has_equal_groups => groups.merge(of_shards),
+                        // A shard sends either groups or rows, so no row will look for these.
+                        of_one_shard => groups.all = of_one_shard,
+                    }
                     groups.check_size()?;
                     meter.each(ROW_STEPS, rows).try_for_each(|row| groups.add(&row))?;
                     rows = groups.finish();
