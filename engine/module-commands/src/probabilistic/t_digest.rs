@@ -100,7 +100,7 @@ pub(super) fn merge(context: &mut DataContext<'_>) -> CommandResult {
     context.charge_repeated_keys(context.args.skip(3).first(count), 2)?;
     let mut sources = Vec::with_capacity(count + 1);
     for source in keys {
-        sources.push(digest(context, source)?.ok_or(NO_KEY)?);
+        sources.push(context.data.read::<TDigest>(db, source)?.ok_or(NO_KEY)?.to_source());
     }
     let (mut wanted, mut overrides) = (None, false);
     while !args.is_empty() {

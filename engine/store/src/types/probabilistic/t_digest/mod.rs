@@ -119,6 +119,12 @@ impl TDigest {
         self.unmerged_weight += weight;
     }
 
+    /// A clone for [`TDigest::absorb`]. The centroids are merged before, so that the original keeps them for the next time.
+    pub fn to_source(&self) -> TDigest {
+        self.centroids();
+        self.clone()
+    }
+
     /// Adds the numbers of another digest.
     pub fn absorb(&mut self, other: &TDigest) -> Result<(), TooLarge> {
         if self.weight() + other.weight() > MERGED_WEIGHT_MAX {
