@@ -65,7 +65,7 @@ impl Config {
         match AT_THE_START.iter().chain(&LINKS).find(|implied| implied.name == parameter.name) {
             Some(_) if self.names(parameter.name) => false,
             Some(implied) if (implied.applies_to)(self) => parameter.show(self) == implied.value,
-            _ if parameter.name == "client-output-buffer-limit" && self.maxmemory_bytes != 0 => {
+            _ if parameter.name == "client-output-buffer-limit" => {
                 self.client_output_buffer_limit == OutputLimits::DEFAULT
             }
             _ => parameter.is_default(self),

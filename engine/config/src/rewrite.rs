@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 
 use squall_base::text::decode;
 
+use crate::kinds::Kind;
+use crate::values::OutputLimitClasses;
 use crate::words::{split_words, words_of};
 use crate::{Config, Parameter};
 
@@ -83,7 +85,9 @@ fn write_parameter(out: &mut Vec<u8>, parameter: &Parameter, config: &Config) {
             }
         }
         "client-output-buffer-limit" => {
-            let words: Vec<&str> = value.split(' ').collect();
+            // A limit that follows `maxmemory` is left out, so that it goes on doing so.
+            let named = OutputLimitClasses.show(&config.client_output_buffer_limit);
+            let words: Vec<&str> = named.split(' ').collect();
             for class in words.chunks(4) {
                 push_line(out, format!("{} {}", parameter.name, class.join(" ")).as_bytes());
             }

@@ -709,6 +709,6 @@ fn buffers_for_other_servers_follow_maxmemory_unless_they_are_named() {
         }
         let parameter = Parameter::by_name(b"client-output-buffer-limit").expect("a parameter");
         assert!(parameter.show(&config).contains(&format!("slave {} ", replica_mb * MB)), "{text}");
-        assert_eq!(rewritten.names(parameter.name), config.names(parameter.name), "{text}");
+        assert_eq!(rewritten.client_output_buffer_limit, config.client_output_buffer_limit, "{text}");
     }
 }

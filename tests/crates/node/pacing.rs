@@ -140,3 +140,41 @@ fn a_sync_is_compressed_only_while_its_link_is_slow() {
     assert!(bytes_of_sync(&[], fast) > 30_000_000);
     assert!(bytes_of_sync(&["--rdbcompression", "yes"], fast) < 22_000_000);
 }
+
+/// Writes 50 MB in 100 ms to a primary whose default limit is 32 MB. Returns for how many milliseconds the writer has waited.
+fn burst(link_bytes_per_ms: usize) -> (Mesh, u64) {
+    let mut mesh = Mesh::of(2, &["--maxmemory", "10mb"]);
+    let wire = begin_to_follow(&mut mesh);
+    mesh.run(seconds(1));
+    // The throttle of the full sync ends when the replica has read a part of the stream.
+    mesh.call(A, &["SET", "key", "first"]);
+    mesh.run(seconds(1));
+    let (value, mut elapsed_ms) = ("v".repeat(500_000), 0);
+    for _ in 0..100 {
+        mesh.send(A, &["SET", "key", &value]);
+        loop {
+            if mesh.wires.contains_key(&wire) {
+                mesh.deliver_down(wire, link_bytes_per_ms);
+            }
+            mesh.wait(Nanos::from_millis(1));
+            elapsed_ms += 1;
+            if mesh.reply(A).is_some() {
+                break;
+            }
+        }
+    }
+    mesh.run(seconds(3));
+    assert_in_step(&mut mesh, &[A, B]);
+    (mesh, elapsed_ms - 100)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_burst_waits_for_a_replica_that_reads_and_hardly_for_one_that_does_not() {
+    let (mut mesh, waited_ms) = burst(50_000);
+    assert!(waited_ms > 100, "{waited_ms} ms");
+    assert_eq!(mesh.info(A, "sync_full"), "1");
+    let (mut mesh, waited_ms) = burst(0);
+    assert!(waited_ms <= 500, "{waited_ms} ms");
+    assert_eq!(mesh.info(A, "sync_full"), "2");
+}

@@ -44,6 +44,7 @@ fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
             soft_duration: Nanos::from_secs(limit.soft_seconds_max),
         },
         throttles_writes: config.repl_throttle_writes,
+        throttles_bursts: config.client_output_buffer_limit.replica.is_none() && config.imitated.is_none(),
         exempts_oversized_writes: config.imitated.is_none(),
         imitates_sync_channel: config.imitates_sync_channel(),
         diskless: config.repl_diskless_sync,

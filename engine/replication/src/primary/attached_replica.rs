@@ -47,6 +47,8 @@ pub(super) struct AttachedReplica {
     pub(super) buffered_until: ReplOffset,
     /// The state of the write throttle, from the beginning of the dataset until the replica has caught up.
     pub(super) throttle: Option<Throttle>,
+    /// When its connection has last taken a part of the dataset or of the stream.
+    pub(super) last_read: Mono,
     /// Set if the server reads the stream before the replica gets it.
     pub(super) screen: Option<Screen>,
 }
@@ -120,6 +122,7 @@ impl AttachedReplica {
             over_soft_limit_since: None,
             buffered_until: ReplOffset(0),
             throttle: None,
+            last_read: Mono(0),
             screen: None,
         }
     }

@@ -58,6 +58,8 @@ pub struct PrimaryOptions {
     pub output_limit: OutputLimit,
     /// `repl-throttle-writes`.
     pub throttles_writes: bool,
+    /// Whether the throttle also keeps a replica that is in sync within the output limit.
+    pub throttles_bursts: bool,
     /// Whether one write that is longer than the backlog may exceed the output limit.
     pub exempts_oversized_writes: bool,
     /// Whether the output limits apply as if a full sync had a separate channel: see `sync_channel`.

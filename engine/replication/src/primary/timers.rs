@@ -80,6 +80,7 @@ impl Primary {
     pub(super) fn enforce_output_limits(&mut self, now: Mono) {
         let hard = self.effective_limit(self.options.output_limit.hard_bytes);
         let soft = self.effective_limit(self.options.output_limit.soft_bytes);
+        self.throttle_bursts();
         for key in self.stalled_replicas(now) {
             self.detach(key, "it takes next to nothing, and clients' writes wait for it");
         }
@@ -112,7 +113,7 @@ impl Primary {
     /// 1. A client writes one value that is longer than the limit, and P disconnects R at once.
     /// 2. The backlog is trimmed, since nobody needs it any more.
     /// 3. R reconnects, and needs a full synchronisation because of that one value.
-    fn oversized_write_for(&self, replica: &AttachedReplica) -> u64 {
+    pub(super) fn oversized_write_for(&self, replica: &AttachedReplica) -> u64 {
         let is_ahead =
             |(end, _): &(crate::ReplOffset, u64)| replica.needs_stream_from().is_some_and(|from| from < *end);
         self.oversized_write.filter(is_ahead).map_or(0, |(_, length)| length)
@@ -170,7 +171,10 @@ impl Primary {
         }
     }
 
-    fn keys_where(&self, mut matches: impl FnMut(&Primary, &AttachedReplica) -> bool) -> Vec<ReplicaKey> {
+    pub(super) fn keys_where(
+        &self,
+        mut matches: impl FnMut(&Primary, &AttachedReplica) -> bool,
+    ) -> Vec<ReplicaKey> {
         self.replicas.iter().filter(|(_, replica)| matches(self, replica)).map(|(key, _)| *key).collect()
     }
 }

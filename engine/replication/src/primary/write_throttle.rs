@@ -24,6 +24,9 @@
 //!
 //! A replica that reads less than [`PROGRESS_BYTES_MIN`] in [`PROGRESS_TIMEOUT`] while clients wait loses its
 //! connection after all. Otherwise one stuck replica would stop all writes.
+//!
+//! Unless the operator has set the limit, a replica that is in sync gets the same throttle when a burst takes it to the
+//! limit, which spares it a full synchronisation. Clients wait only briefly for such a replica if it has stopped reading.
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
@@ -34,6 +37,7 @@ use super::{Framing, Primary, ReplicaKey};
 /// How many bytes a replica has to read within the timeout while clients wait for it.
 const PROGRESS_BYTES_MIN: u64 = 64 * 1024;
 const PROGRESS_TIMEOUT: Nanos = Nanos::from_secs(5);
+const PROGRESS_TIMEOUT_IN_BURST: Nanos = Nanos::from_millis(500);
 /// The allowance is at least the limit divided by this number.
 const ALLOWANCE_DIVISOR: u64 = 4;
 /// When no more than the limit divided by this number waits, the replica has caught up, and the usual limits
@@ -53,13 +57,31 @@ pub(super) struct Throttle {
     /// While clients wait: when the current period of `PROGRESS_TIMEOUT` began, and `sent_bytes` at that
     /// time.
     last_progress: Option<(Mono, u64)>,
+    progress_timeout: Nanos,
 }
 
 impl Throttle {
     pub(super) fn new(framing: Framing, dataset_bytes: u64) -> Throttle {
         let initial_divisor = if framing == Framing::WithLength { 2 } else { ALLOWANCE_DIVISOR };
         let dataset_bytes = dataset_bytes.max(1);
-        Throttle { initial_divisor, dataset_bytes, sent_bytes: 0, ceiling: None, last_progress: None }
+        Throttle {
+            initial_divisor,
+            dataset_bytes,
+            sent_bytes: 0,
+            ceiling: None,
+            last_progress: None,
+            progress_timeout: PROGRESS_TIMEOUT,
+        }
+    }
+
+    fn for_burst(limit: u64, last_read: Mono) -> Throttle {
+        let (ceiling, last_progress) = (Some(limit), Some((last_read, 0)));
+        Throttle {
+            ceiling,
+            last_progress,
+            progress_timeout: PROGRESS_TIMEOUT_IN_BURST,
+            ..Throttle::new(Framing::UntilMark, 0)
+        }
     }
 
     /// How many bytes of the stream may wait before clients have to. The allowance grows with the share of
@@ -81,6 +103,7 @@ impl Primary {
         let Some(replica) = self.replicas.get_mut(&key) else { return };
         let pending = replica.pending(end);
         let online = replica.is_online();
+        replica.last_read = self.now;
         let Some(throttle) = &mut replica.throttle else { return };
         throttle.sent_bytes += count;
         if !online {
@@ -92,6 +115,22 @@ impl Primary {
         throttle.ceiling = Some(ceiling.saturating_sub(count / 2).max(limit / ALLOWANCE_DIVISOR));
         if pending <= limit / IN_SYNC_DIVISOR {
             replica.throttle = None;
+        }
+    }
+
+    /// Throttles writes for the replicas in sync that the hard limit would disconnect.
+    pub(super) fn throttle_bursts(&mut self) {
+        if !self.options.throttles_bursts || !self.can_throttle() {
+            return;
+        }
+        let (limit, end) = (self.stream_limit(), self.history.offset);
+        let overrun = self.keys_where(|primary, replica| {
+            let hard = limit.saturating_add(primary.oversized_write_for(replica));
+            replica.is_online() && replica.throttle.is_none() && replica.pending(end) > hard
+        });
+        for key in overrun {
+            let replica = self.replicas.get_mut(&key).expect("it was just found");
+            replica.throttle = Some(Throttle::for_burst(limit, replica.last_read));
         }
     }
 
@@ -125,7 +164,7 @@ impl Primary {
             let (since, sent_then) = *throttle.last_progress.get_or_insert((now, throttle.sent_bytes));
             if throttle.sent_bytes - sent_then >= PROGRESS_BYTES_MIN {
                 throttle.last_progress = Some((now, throttle.sent_bytes));
-            } else if now.since(since) >= PROGRESS_TIMEOUT {
+            } else if now.since(since) >= throttle.progress_timeout {
                 stalled.push(*key);
             }
         }
@@ -134,8 +173,8 @@ impl Primary {
 
     /// When to check the replica's progress next.
     pub(super) fn next_progress_check(&self, replica: &AttachedReplica) -> Option<Mono> {
-        let (since, _) = replica.throttle.as_ref()?.last_progress?;
-        Some(since + PROGRESS_TIMEOUT)
+        let throttle = replica.throttle.as_ref()?;
+        Some(throttle.last_progress?.0 + throttle.progress_timeout)
     }
 
     fn exceeds_allowance(&self, replica: &AttachedReplica) -> bool {

@@ -77,6 +77,7 @@ pub fn options() -> PrimaryOptions {
         replica_timeout: Nanos::from_secs(60),
         output_limit: OutputLimit { hard_bytes: 4096, soft_bytes: 2048, soft_duration: Nanos::from_secs(20) },
         throttles_writes: true,
+        throttles_bursts: false,
         exempts_oversized_writes: true,
         imitates_sync_channel: false,
         diskless: true,
