@@ -1,5 +1,7 @@
 //! Connections that are refused when they open: over `maxclients` or the limit on open files, or from another machine in protected mode.
 
+use std::collections::VecDeque;
+
 use squall_base::is_local;
 use squall_clock::Nanos;
 use squall_commands::{ClientId, Engine, TOO_MANY_CLIENTS};
@@ -10,6 +12,8 @@ use crate::effect::{Effect, Effects};
 const RESERVED_CONNECTIONS: usize = 16;
 /// So many fit into the files that are set aside for the bus.
 const BUS_STRANGERS_MIN: usize = 32;
+/// So many of the files that the server has set aside for itself may go to connections that it refuses.
+const REFUSED_FILES_MAX: u64 = 8;
 const PROTECTED: &str = "DENIED Squall is running in protected mode: no password is set, so connections are \
 accepted from this machine only. To accept others, set a password with 'requirepass', or turn protected mode \
 off with 'CONFIG SET protected-mode no' from this machine, 'protected-mode no' in the configuration file, or \
@@ -101,6 +105,29 @@ pub(crate) fn make_room(engine: &mut Engine, effects: &mut Effects) {
         engine.clients.iter().filter(|client| client.has_input_ended && !client.session.close_after_reply);
     if let Some(oldest) = lingering.map(|client| client.session.id).min() {
         effects.close_client(engine, oldest);
+    }
+}
+
+/// The refused connections that may still be open, oldest first. With TLS, the error leaves only after the handshake.
+#[derive(Default)]
+pub(crate) struct Refused(VecDeque<ClientId>);
+
+impl Refused {
+    pub fn add(&mut self, id: ClientId) {
+        self.0.push_back(id);
+    }
+
+    /// Closes the oldest without its error, if a new connection would take a file that the server needs.
+    pub fn make_room(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        while self.0.pop_front_if(|id| !engine.clients.contains(*id)).is_some() {}
+        let files = engine.process_info.clients_max;
+        let sockets = (engine.clients.sockets_len() + effects.links.sockets_for_clients()) as u64;
+        if files != 0
+            && sockets >= files / shards_len(engine) + REFUSED_FILES_MAX
+            && let Some(oldest) = self.0.pop_front()
+        {
+            effects.close_client(engine, oldest);
+        }
     }
 }
 

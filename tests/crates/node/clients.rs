@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use squall_clock::Nanos;
-use squall_node::{ClientId, ProcessInfo};
+use squall_node::{ClientId, Effect, ProcessInfo};
 use squall_resp::Value;
 
 use crate::common::{World, bulk, ok};
@@ -592,4 +592,23 @@ fn the_health_names_a_breach_of_the_sizing_rule() {
         assert_eq!(world.info(client, "squall_health"), health);
     }
     assert!(world.info(client, "squall_health_cause").contains("sizing rule"));
+}
+
+/// With TLS, a refused connection stays until its handshake is over, which a silent peer never begins.
+#[test]
+fn refused_connections_that_stay_open_take_only_a_few_files() {
+    let mut world = World::new(&["--maxclients", "10"]);
+    world.node.set_environment(ProcessInfo { clients_max: 10, ..ProcessInfo::default() });
+    let mut open = 0;
+    for _ in 0..100 {
+        world.node.client_opened("127.0.0.1:50000".to_owned(), "127.0.0.1:6379".to_owned(), world.now);
+        open += 1;
+        while let Some(effect) = world.node.poll_effect() {
+            if let Effect::CloseClient(id) = effect {
+                world.node.client_closed(id, world.now);
+                open -= 1;
+            }
+        }
+    }
+    assert_eq!(open, 18);
 }

@@ -386,7 +386,9 @@ impl Session {
     #[inline]
     pub fn output_limit(&self, limits: &OutputLimits) -> Option<OutputLimit> {
         let is_shared_link = self.frontend.is_link() && !self.is_subscribed;
-        let limit = if self.is_subscribed { limits.pubsub } else { limits.normal };
+        // Nothing slows the lines of a monitor down, so it must not be without a limit.
+        let is_unlimited_monitor = self.is_monitor() && limits.normal == OutputLimit::NONE;
+        let limit = if self.is_subscribed || is_unlimited_monitor { limits.pubsub } else { limits.normal };
         (!self.is_replica() && !is_shared_link).then_some(limit)
     }
 

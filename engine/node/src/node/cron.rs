@@ -106,7 +106,7 @@ impl Subsystems {
     }
 
     /// Closes clients that have been silent for longer than `timeout`, except other servers and subscribers.
-    /// Time in which a client waits for this server does not count.
+    /// Time in which a client waits for this server, or reads its replies, does not count.
     ///
     /// This is also where the soft output limit catches clients that send nothing.
     fn close_idle_clients(&mut self, engine: &mut Engine) {
@@ -114,11 +114,13 @@ impl Subsystems {
         let ids: Vec<_> = engine.clients.ids().collect();
         for id in ids {
             let Some(mut client) = engine.clients.take(id) else { continue };
+            // Closing such a client would drop requests that it has sent long ago.
+            let has_to_read = client.output.len() > client.unread_bytes_max;
             let session = &mut client.session;
             let is_held = session.is_postponed || self.effects.gate.holds(session);
             let has_lingered = client.has_input_ended
                 && engine.data.now.mono.since(session.last_interaction) > LINGERING_TIME_MAX;
-            if session.blocked.is_some() || session.proxy_bytes > 0 || is_held {
+            if session.blocked.is_some() || session.proxy_bytes > 0 || is_held || has_to_read {
                 session.last_seen_waiting = engine.data.now.mono;
             }
             let idle = engine.data.now.mono.since(session.last_interaction.max(session.last_seen_waiting));

@@ -34,13 +34,17 @@ pub(super) fn review_long_output(
 /// Lets a client wait until it has read its replies, if more of them would cost keys and no limit closes it.
 ///
 /// Its requests are read meanwhile, because many clients send a whole pipeline before they read. So it goes on while the
-/// waiting requests take more memory than its replies.
+/// waiting requests take more memory than its replies, or come near the limit that would disconnect it.
 pub(super) fn pace(engine: &Engine, client: &mut Client, input_len: usize) {
     let config = &engine.config;
     let is_unlimited = client.session.peer == Peer::Client
         && client.session.output_limit(&config.client_output_buffer_limit) == Some(OutputLimit::NONE)
         && config.maxmemory_clients.bytes_of(config.maxmemory_bytes).is_none();
-    let has_to_read = is_unlimited && config.imitated.is_none() && engine.are_buffers_crowded_with(client);
+    let has_room_for_input = (input_len as u64) < config.client_query_buffer_bytes_max / 2;
+    let has_to_read = is_unlimited
+        && has_room_for_input
+        && config.imitated.is_none()
+        && engine.are_buffers_crowded_with(client);
     client.unread_bytes_max = if has_to_read { input_len.max(SHORT_OUTPUT_BYTES_MAX) } else { usize::MAX };
 }
 

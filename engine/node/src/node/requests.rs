@@ -100,6 +100,7 @@ pub(crate) fn opened(
     local: String,
 ) -> ClientId {
     admission::make_room(engine, &mut subsystems.effects);
+    subsystems.refused.make_room(engine, &mut subsystems.effects);
     let refusal = admission::refusal(engine, &subsystems.effects, &peer);
     let mut session = engine.open_session(peer, local);
     session.frontend = Frontend::at(session.local_port(), &engine.config);
@@ -115,6 +116,7 @@ pub(crate) fn opened(
         && !subsystems.member_reserve.take_in(engine, &mut subsystems.effects, id)
     {
         admission::turn_away(engine, &mut subsystems.effects, id, line);
+        subsystems.refused.add(id);
     }
     id
 }
@@ -225,6 +227,7 @@ pub(crate) fn exchange(
     };
     if let Some(unsent) = unsent {
         client.output.set_unsent(unsent);
+        client.session.last_seen_waiting = engine.data.now.mono;
     }
     let is_replica = client.session.is_replica();
     let thread = engine.stats.io_thread_mut(client.session.io_thread);
@@ -370,6 +373,7 @@ pub(crate) fn output_written(
     engine.stats.output_bytes += count as u64;
     let Some(client) = engine.clients.get_mut(id) else { return false };
     client.session.output_bytes += count as u64;
+    client.session.last_seen_waiting = engine.data.now.mono;
     let is_replica = client.session.is_replica();
     let is_stream = client.output.is_empty();
     let is_ordinary = client.session.peer == Peer::Client;
@@ -469,6 +473,9 @@ fn execute_requests(
             Step::Last => return whole,
             Step::Gathered => break,
             Step::Incomplete => return Taken { consumed: input.len() - rest.len(), ..whole },
+        }
+        if client.session.frontend.uses_proxy() {
+            subsystems.proxy.release_beyond(client, SHORT_OUTPUT_BYTES_MAX);
         }
         if client.output.len() > SHORT_OUTPUT_BYTES_MAX {
             output_limits::review_long_output(engine, subsystems, client, rest.len());

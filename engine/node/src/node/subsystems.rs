@@ -22,7 +22,7 @@ use super::shared_settings::SharedFile;
 use super::shutdown::{self, Restart, Shutdown};
 use super::turn::{Due, Phase};
 use crate::acl_file::AclFile;
-use crate::admission::MemberReserve;
+use crate::admission::{MemberReserve, Refused};
 use crate::cluster::ClusterPart;
 use crate::cluster::slot_migration::SlotMigrator;
 use crate::config_rewrite::ConfigRewrite;
@@ -94,6 +94,7 @@ pub(crate) struct Subsystems {
     pub memcached_command: squall_resp::OwnedArgs,
     pub slow_script: SlowScript,
     pub member_reserve: MemberReserve,
+    pub refused: Refused,
     /// The clients whose next request is postponed by a hold.
     pub waiters: Waiters,
     /// Whether this server still took forwarded writes in the last turn that had waiters.
@@ -147,6 +148,7 @@ impl Subsystems {
             memcached_command: Default::default(),
             slow_script: SlowScript::default(),
             member_reserve: MemberReserve::default(),
+            refused: Refused::default(),
             waiters: Waiters::default(),
             was_serving_proxies: false,
             rounds: Rounds::default(),

@@ -148,6 +148,16 @@ impl Proxy {
         connection.session.proxy_bytes = client.held_bytes();
     }
 
+    /// Hands the replies of a batch over before its end once they exceed `bytes`, so that the limits on output see them.
+    #[inline]
+    pub fn release_beyond(&mut self, connection: &mut Client, bytes: usize) {
+        if let Some(client) = self.client_mut(connection.session.id)
+            && client.queue.staged.len() > bytes
+        {
+            client.queue.release(&mut connection.output);
+        }
+    }
+
     /// Whether all replies are in the client's output, so that more can be written there. If not, the
     /// session is blocked until they are.
     pub fn is_drained(&mut self, connection: &mut Client) -> bool {

@@ -6,7 +6,7 @@ use std::fs;
 use squall_resp::Value;
 
 use crate::client::Client;
-use crate::harness::{Program, Server, eventually};
+use crate::harness::{Program, Server, eventually, free_port};
 
 const CACHE: [&str; 4] = ["--maxmemory", "40mb", "--maxmemory-policy", "allkeys-lru"];
 /// 2.25 × `maxmemory` + 50 MB.
@@ -69,18 +69,49 @@ fn with_events(options: &[&str]) -> Server {
 #[test]
 #[ignore = "slow"]
 fn a_long_pipeline_gets_all_its_replies_and_costs_no_keys() {
-    for threads in ["1", "2"] {
-        let server = with_events(&["--io-threads", threads]);
-        let mut export = server.client();
+    for (threads, uses_proxy) in [("1", false), ("2", false), ("1", true)] {
+        let proxy_port = free_port();
+        let server = with_events(&[
+            "--io-threads",
+            threads,
+            "--proxy-port",
+            &proxy_port.to_string(),
+            "--timeout",
+            "1",
+        ]);
+        let mut export = Client::connect(if uses_proxy { proxy_port } else { server.port() });
         // The requests behind the reads are more than the sockets hold, so the server has to read on while it waits.
         let behind = format!("EXISTS {}\r\n", "k".repeat(1_000)).repeat(4_000);
         assert!(export.send(("LRANGE events 0 -1\r\n".repeat(200) + &behind).as_bytes()));
+        // The waiting client is not idle, unlike this one.
+        assert_eq!(server.client().rest(), b"");
         (0..200)
             .for_each(|_| assert!(matches!(export.read(), Value::Array(events) if events.len() == 1_000)));
         (0..4_000).for_each(|_| assert_eq!(export.read(), Value::Integer(0)));
         assert_eq!(server.info("evicted_keys"), "0");
         assert_within_the_rule(&server);
     }
+}
+
+#[test]
+fn waiting_never_takes_a_pipeline_beyond_the_limit_on_input() {
+    let server = with_events(&["--client-query-buffer-limit", "1mb"]);
+    let mut export = server.client();
+    let behind = format!("EXISTS {}\r\n", "k".repeat(1_000)).repeat(8_000);
+    assert!(export.send(("LRANGE events 0 -1\r\n".repeat(15) + &behind).as_bytes()));
+    (0..15).for_each(|_| assert!(matches!(export.read(), Value::Array(_))));
+    (0..8_000).for_each(|_| assert_eq!(export.read(), Value::Integer(0)));
+}
+
+#[test]
+fn a_monitor_that_does_not_read_has_the_limit_of_subscribers() {
+    let server = Server::squall(&["--client-output-buffer-limit", "pubsub 1mb 0 0"]);
+    let (mut monitor, mut client) = (server.client(), server.client());
+    monitor.done(&["MONITOR"]);
+    eventually("the monitor is closed", || {
+        pipeline(&mut client, &format!("EXISTS {}", "k".repeat(1_000)), 1_000);
+        server.info("client_output_buffer_limit_disconnections") == "1"
+    });
 }
 
 #[test]
