@@ -73,7 +73,8 @@ pub enum State {
 type Keys = HashSet<Vec<u8>, FixedState>;
 
 fn write_keys<S: Serializer>(keys: &Keys, to: S) -> std::result::Result<S::Ok, S::Error> {
-    to.collect_seq(keys)
+    // The order of a hash table depends on the processor, and the bytes of a simulated run must not.
+    to.collect_seq(BTreeSet::from_iter(keys))
 }
 
 fn read_keys<'d, D: Deserializer<'d>>(from: D) -> std::result::Result<Keys, D::Error> {
