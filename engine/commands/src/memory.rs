@@ -5,7 +5,9 @@
 use squall_dataset::budgets::request_bytes_max;
 use squall_store::Defrag;
 
+use crate::Client;
 use crate::engine::Engine;
+use crate::state::buffers::Buffers;
 
 /// Watched keys, subscriptions and tracked keys may each take this part of `maxmemory`, and at least so many bytes.
 const TABLE_DIVISOR: u64 = 8;
@@ -35,6 +37,11 @@ impl Engine {
     #[inline]
     pub fn site_bytes(&self) -> usize {
         self.site.as_ref().map_or(0, |site| site.memory_bytes(self.config.site_log_bytes_max))
+    }
+
+    /// Whether further replies to the client being served could cost keys.
+    pub fn are_buffers_crowded_with(&self, served: &Client) -> bool {
+        Buffers::are_crowded(&self.clients, served, &self.config)
     }
 
     /// Whether the process takes more memory than the sizing rule allows with all its additions. A container of that size

@@ -7,7 +7,7 @@ use squall_dataset::budgets::{OVERSHOOT_BYTES_MIN, request_bytes_max};
 use squall_store::Entry;
 
 use crate::stats::Stats;
-use crate::{Client, Clients, Config, Dataset, Engine};
+use crate::{Client, Clients, Config, Dataset};
 
 /// Between two reviews of loans, so many bytes are sent, left unread or evicted for each client and loan.
 const BYTES_PER_REVIEWED: u64 = 4 << 10;
@@ -35,7 +35,13 @@ impl Buffers {
         clients.buffer_bytes().saturating_sub(config.maxmemory_bytes / BUFFERS_DIVISOR)
     }
 
-    /// The part of them that keys make room for. A burst within the budget of a request costs no keys: its memory is free
+    /// Whether the buffers of all clients, with those of the one being served, exceed their share of `maxmemory`.
+    pub(crate) fn are_crowded(clients: &Clients, served: &Client, config: &Config) -> bool {
+        let share = (config.maxmemory_bytes / BUFFERS_DIVISOR).max(OVERSHOOT_BYTES_MIN as u64);
+        config.maxmemory_bytes != 0 && clients.buffer_bytes() + served.buffer_bytes() > share
+    }
+
+    /// The bytes beyond their share that keys make room for. A burst within the budget of a request costs no keys: its memory is free
     /// again in a moment, and the keys would be gone for good.
     #[inline]
     pub(crate) fn counted_bytes(&self, clients: &Clients, config: &Config) -> u64 {
@@ -89,15 +95,6 @@ impl Buffers {
     /// learn that before it stops. Otherwise the process grows with each write, for as long as the victims are such values.
     pub(crate) fn note_eviction(&mut self, bytes: usize) {
         self.interval_bytes = self.interval_bytes.saturating_sub(bytes as u64);
-    }
-}
-
-impl Engine {
-    /// Whether the buffers of all clients, with those of the one being served, exceed their share of `maxmemory`.
-    pub fn are_buffers_crowded_with(&self, served: &Client) -> bool {
-        let limit = self.config.maxmemory_bytes;
-        let share = (limit / BUFFERS_DIVISOR).max(OVERSHOOT_BYTES_MIN as u64);
-        limit != 0 && self.clients.buffer_bytes() + served.buffer_bytes() > share
     }
 }
 
