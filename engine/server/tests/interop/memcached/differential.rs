@@ -152,6 +152,7 @@ impl Side {
 struct Generator<'a> {
     state: u64,
     numbers: &'a [u64],
+    has_short_numbers: bool,
     unix_seconds: i64,
 }
 
@@ -223,9 +224,11 @@ impl Generator<'_> {
             ),
             14 | 15 => {
                 let mode = self.pick(&["", "", "MS", "ME", "MR", "MA", "MP"]);
+                // `I` asks which of two numbers is older. Short ones tell that only for one item, and these are of any.
+                let stale = if self.has_short_numbers { "" } else { "I" };
                 format!(
                     "ms {key} {len} {mode} {}|{value}",
-                    self.some(&["c", "F9", "I", "k", "Oid", "q", &touch, &compare])
+                    self.some(&["c", "F9", stale, "k", "Oid", "q", &touch, &compare])
                 )
             }
             16 => format!(
@@ -279,8 +282,14 @@ impl Generator<'_> {
 #[test]
 #[ignore = "needs Memcached"]
 fn generated_requests_get_the_replies_of_memcached() {
+    compare_with_memcached(true);
+    compare_with_memcached(false);
+}
+
+fn compare_with_memcached(has_short_numbers: bool) {
     require("memcached");
-    let ((primary, direct), theirs) = (start(&[]), free_port());
+    let options = ["--memcached-short-cas", if has_short_numbers { "yes" } else { "no" }];
+    let ((primary, direct), theirs) = (start(&options), free_port());
     let (_replica, forwarded) = start_replica(&primary);
     let options = ["-u", "nobody", "-l", "127.0.0.1", "-t", "1", "-p", &theirs.to_string()];
     let _memcached =
@@ -298,7 +307,8 @@ fn generated_requests_get_the_replies_of_memcached() {
         let unix_seconds = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs() as i64;
         for batch in 0..BATCHES {
             let [(next, requests, ours), (_, _, theirs)] = sides.each_mut().map(|side| {
-                let mut generator = Generator { state, numbers: &side.numbers, unix_seconds };
+                let mut generator =
+                    Generator { state, numbers: &side.numbers, has_short_numbers, unix_seconds };
                 let draw = |_| if is_binary { generator.binary() } else { generator.text() };
                 let requests: Vec<u8> = (0..=batch % 3).flat_map(draw).collect();
                 let next = generator.state;
