@@ -120,11 +120,11 @@ impl Host for RealHost {
     }
 
     fn sleep_until(&self, deadline: Mono) -> impl Future<Output = ()> + 'static {
-        let instant = self.shared.start.checked_add(Duration::from_nanos(deadline.0));
+        let start = self.shared.start;
         async move {
-            match instant {
+            match start.checked_add(Duration::from_nanos(deadline.0)) {
                 // Tokio rounds a deadline up to its next millisecond, which would allow one slice of due work in each.
-                Some(instant) if instant <= Instant::now() => tokio::task::coop::consume_budget().await,
+                Some(_) if deadline.0 <= elapsed_nanos(start) => tokio::task::coop::consume_budget().await,
                 Some(instant) => tokio::time::sleep_until(instant.into()).await,
                 None => std::future::pending().await,
             }
