@@ -29,7 +29,8 @@ proptest! {
         let mut expected = Set::default();
         members.iter().for_each(|member| assert!(expected.add(member, &limits)));
         let built = Set::of_distinct(&Vec::from_iter(members.iter().map(|member| Item::Bytes(member))), &limits);
-        prop_assert!(built == expected && expected == built);
+        prop_assert!(built == expected);
+        prop_assert!(expected == built);
         prop_assert_eq!(built.encoding(), expected.encoding());
         prop_assert!(integers.iter().all(|number| built.contains_item(Item::Int(*number))));
     }
