@@ -124,8 +124,8 @@ pub struct MigrateRequest {
 pub enum NodeSection {
     Replication,
     Persistence,
-    /// What the section `stats` says of synchronisations.
-    Synchronisations,
+    /// What the section `stats` says of synchronisations and of MIGRATE.
+    Transfers,
     /// What the section `clients` says of the cluster's bus.
     BusLinks,
     Sites,

@@ -348,6 +348,7 @@ fn info_has_the_fields_of_redis() {
         "sync_full",
         "sync_partial_ok",
         "sync_partial_err",
+        "migrate_cached_sockets",
         "cluster_connections",
         "mem_cluster_links",
         "mem_aof_buffer",

@@ -101,6 +101,51 @@ fn only_a_confirmed_key_is_deleted() {
     }
 }
 
+/// A node that has just moved `key` with these further arguments, and still has the key `next`.
+fn after_a_migrate(arguments: &str, replies: &str) -> (World, ClientId) {
+    let mut world = World::new(&["--save", ""]);
+    let client = world.connect();
+    world.call(client, &["MSET", "key", "1", "next", "2"]);
+    assert_eq!(say(&mut world, client, &format!("MIGRATE there 6379 key {arguments}")), None);
+    world.node.link_opened(world.links[0], "here:1".to_owned(), world.now);
+    world.node.link_data(world.links[0], &mut replies.into(), world.now);
+    world.settle();
+    assert_eq!(world.received(client), b"+OK\r\n");
+    (world, client)
+}
+
+#[test]
+fn the_next_migrate_uses_the_same_connection() {
+    let (mut world, client) = after_a_migrate("0 50", "+OK\r\n");
+    let link = world.links[0];
+    assert_eq!(world.info(client, "migrate_cached_sockets"), "1");
+    assert_eq!(say(&mut world, client, "MIGRATE there 6379 next 0 50"), None);
+    world.node.link_data(link, &mut "+OK\r\n".into(), world.now);
+    world.settle();
+    assert_eq!(world.received(client), b"+OK\r\n");
+    assert_eq!(world.call(client, &["DBSIZE"]), Value::Integer(0));
+    world.advance(Nanos::from_millis(500));
+    assert_eq!(world.info(client, "migrate_cached_sockets"), "0");
+}
+
+#[test]
+fn a_connection_is_not_used_again_with_another_login_or_after_stray_replies() {
+    for (first, replies, stray) in [
+        ("0 50 AUTH secret", "+OK\r\n+OK\r\n", ""),
+        ("1 50", "+OK\r\n+OK\r\n", ""),
+        ("0 50", "+OK\r\n+OK\r\n", ""),
+        ("0 50", "+OK\r\n", "+OK\r\n"),
+    ] {
+        let (mut world, client) = after_a_migrate(first, replies);
+        let link = world.links[0];
+        if !stray.is_empty() {
+            world.node.link_data(link, &mut stray.into(), world.now);
+        }
+        assert_eq!(say(&mut world, client, "MIGRATE there 6379 next 0 50"), None);
+        assert_ne!(world.links.last(), Some(&link), "{first}, {replies:?}, {stray:?}");
+    }
+}
+
 #[test]
 fn writes_from_another_database_wait_for_the_key() {
     for (before, write) in [

@@ -10,12 +10,11 @@ use crate::state::latency::LatencyMonitor;
 
 /// Fields of features that Squall does not have (child processes, prefetching by I/O threads, hash templates).
 /// They are constant, for tools that expect them.
-const ABSENT: [&str; 8] = [
+const ABSENT: [&str; 7] = [
     "hash_templates",
     "hash_template_keys",
     "latest_fork_usec",
     "total_forks",
-    "migrate_cached_sockets",
     "slave_expires_tracked_keys",
     "io_threaded_total_prefetch_batches",
     "io_threaded_total_prefetch_entries",
@@ -39,7 +38,7 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("instantaneous_input_repl_kbps", kbps(&rates.replication_input_bytes));
     fields.add("instantaneous_output_repl_kbps", kbps(&rates.replication_output_bytes));
     fields.add("rejected_connections", stats.connections_rejected);
-    source.node.info(source.engine, NodeSection::Synchronisations, text);
+    source.node.info(source.engine, NodeSection::Transfers, text);
     let mut fields = InfoFields(text);
     fields.add("expired_subkeys", data.stats.expired_fields);
     fields.add("expired_subkeys_active", data.stats.expired_fields_active);

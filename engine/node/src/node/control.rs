@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use squall_clock::Nanos;
+use squall_commands::administration::info::InfoFields;
 use squall_commands::cluster::NodeAddress;
 use squall_commands::config::Config;
 use squall_commands::node_control::{
@@ -403,7 +404,10 @@ impl ProcessControl for Subsystems {
                 group::view::info(engine, text);
             }
             NodeSection::Persistence => self.persistence.info(engine, self.replication.incoming(), text),
-            NodeSection::Synchronisations => replication::info_of_synchronisations(engine, text),
+            NodeSection::Transfers => {
+                replication::info_of_synchronisations(engine, text);
+                InfoFields(text).add("migrate_cached_sockets", self.migrate_jobs.spare_links());
+            }
             NodeSection::Sites => site::status::info(engine, self.site.as_deref(), text),
             NodeSection::BusLinks => {
                 text.push_str(&format!(

@@ -298,7 +298,7 @@ impl Subsystems {
             LinkId::Shard(_) | LinkId::Loopback(_) => {
                 self.proxy.link_closed(engine, &mut self.effects, id, reason)
             }
-            LinkId::Migrate(_) => self.migrate_jobs.finish(engine, &mut self.effects, id),
+            LinkId::Migrate(_) => self.migrate_jobs.close(engine, &mut self.effects, id),
             LinkId::SlotMigration(_) => {
                 _ = self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, id))
             }

@@ -61,7 +61,7 @@ deadlines! { Timer(engine, node)
     Cluster: node.cluster_state.running().map(|state| node.next_cluster_timeout(engine, state))
         => node.cluster_timeout(engine),
     Break: engine.node_status.break_until => engine.node_status.break_until = None,
-    Migrate: node.migrate_jobs.next_timeout() => node.migrate_jobs.finish_overdue(engine, &mut node.effects),
+    Migrate: node.migrate_jobs.next_timeout() => node.migrate_jobs.timeout(engine, &mut node.effects),
     Persistence: node.persistence.next_timeout(engine) => {
         if let Some(outcome) = node.persistence.take_delayed_load(engine) {
             node.persistence_outcome(engine, outcome);

@@ -3,9 +3,11 @@
 //! For some values no payload suits all servers, and Redis even accepts one that makes it crash later. Before such a key is
 //! sent, the other server is asked what it is.
 
+mod spare_links;
+
 use std::collections::BTreeMap;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::MigrateRequest;
@@ -15,6 +17,7 @@ use squall_commands::{Engine, ReplyTicket, Role, Session};
 use squall_resp::{Value, encode_command};
 use squall_store::rdb::{self, Dialect};
 
+use self::spare_links::SpareLinks;
 use crate::effect::{Effects, LinkId};
 use crate::peers::{PeerLink, Purpose};
 
@@ -24,12 +27,15 @@ const HANG_TIME: Nanos = Nanos::from_secs(3);
 #[derive(Default)]
 pub(crate) struct MigrateJobs {
     running: BTreeMap<LinkId, MigrateJob>,
+    spare: SpareLinks,
 }
 
 struct MigrateJob {
     requester: ReplyTicket,
     request: MigrateRequest,
     peer: PeerLink,
+    /// The commands AUTH and SELECT, as far as the request needs them.
+    setup: Bytes,
     began: Mono,
     question: Question,
     /// For each reply so far, whether it was a confirmation.
@@ -50,9 +56,14 @@ impl MigrateJobs {
     #[inline(always)]
     pub fn next_timeout(&self) -> Option<Mono> {
         if self.running.is_empty() {
-            return None;
+            return self.spare.next_timeout();
         }
-        self.running.values().filter_map(MigrateJob::deadline).min()
+        self.running.values().filter_map(MigrateJob::deadline).chain(self.spare.next_timeout()).min()
+    }
+
+    /// How many connections are open for later MIGRATEs.
+    pub fn spare_links(&self) -> usize {
+        self.spare.len()
     }
 
     /// Whether a MIGRATE has held its keys for so long that operators should know.
@@ -68,8 +79,11 @@ impl MigrateJobs {
         mut request: MigrateRequest,
     ) {
         let to = Address::new(&request.host, request.port);
-        let mut peer = PeerLink::connect(engine, effects, Purpose::Migrate, to);
-        peer.send(effects, std::mem::take(&mut request.setup).freeze());
+        let setup = std::mem::take(&mut request.setup).freeze();
+        let spare = self.spare.take(&to, &setup);
+        let mut peer = spare.unwrap_or_else(|| PeerLink::connect(engine, effects, Purpose::Migrate, to));
+        // A spare link logs in again, since the target may no longer accept the password.
+        peer.send(effects, setup.clone());
         peer.expect_replies(request.setup_commands, engine.data.now.mono);
         session.reply_later();
         let requester = session.ticket();
@@ -77,8 +91,16 @@ impl MigrateJobs {
         let mut entries =
             request.keys.iter().filter_map(|key| engine.data.keyspace.db(request.db).lookup(key));
         let question = if entries.any(needs_commands) { Question::Due } else { Question::Needless };
-        let mut job =
-            MigrateJob { requester, request, peer, began, question, confirmed: Vec::new(), refusal: None };
+        let mut job = MigrateJob {
+            requester,
+            request,
+            peer,
+            setup,
+            began,
+            question,
+            confirmed: Vec::new(),
+            refusal: None,
+        };
         job.send_keys_after_setup(effects, engine.data.now.mono);
         self.running.insert(job.peer.id, job);
     }
@@ -92,7 +114,11 @@ impl MigrateJobs {
     /// Handles the target's replies. They come in the order of the commands: AUTH and SELECT, a RESTORE for
     /// each key, and then the commands that set the flags of Memcached items.
     pub fn data(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId, input: &mut BytesMut) {
-        let Some(job) = self.running.get_mut(&id) else { return };
+        let Some(job) = self.running.get_mut(&id) else {
+            // The next MIGRATE would take these bytes for the confirmation of a key.
+            input.clear();
+            return self.spare.close(effects, id);
+        };
         while !job.is_complete() {
             let Some(reply) = job.peer.next_reply(input).transpose() else { return };
             match reply.map(|reply| reply.value) {
@@ -121,25 +147,40 @@ impl MigrateJobs {
                 }
             }
         }
-        self.finish(engine, effects, id);
-    }
-
-    pub fn finish_overdue(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        let now = engine.data.now.mono;
-        while let Some((&id, _)) =
-            self.running.iter().find(|(_, job)| job.deadline().is_some_and(|at| at <= now))
-        {
-            self.finish(engine, effects, id);
+        let job = self.running.remove(&id).expect("looked for above");
+        let is_reusable = job.is_complete() && input.is_empty();
+        let (peer, setup) = job.finish(engine, effects);
+        if is_reusable {
+            self.spare.keep(effects, peer, setup, engine.data.now.mono);
+        } else {
+            effects.close_link(id);
         }
     }
 
-    /// Closes the link, deletes the keys that have arrived, and answers the client. A key without a
-    /// confirmation stays. A server that has become a replica meanwhile deletes nothing.
-    pub fn finish(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId) {
-        let Some(job) = self.running.remove(&id) else { return };
+    pub fn timeout(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        let now = engine.data.now.mono;
+        self.spare.close_overdue(effects, now);
+        while let Some((&id, _)) =
+            self.running.iter().find(|(_, job)| job.deadline().is_some_and(|at| at <= now))
+        {
+            self.close(engine, effects, id);
+        }
+    }
+
+    /// Closes a link, and ends the MIGRATE that uses it with the replies that have come so far.
+    pub fn close(&mut self, engine: &mut Engine, effects: &mut Effects, id: LinkId) {
+        let Some(job) = self.running.remove(&id) else { return self.spare.close(effects, id) };
         effects.close_link(id);
-        let is_complete = job.is_complete();
-        let MigrateJob { requester, request, peer, question, confirmed, refusal, .. } = job;
+        job.finish(engine, effects);
+    }
+}
+
+impl MigrateJob {
+    /// Deletes the keys that have arrived, and answers the client. A key without a confirmation stays. A server
+    /// that has become a replica meanwhile deletes nothing. Returns the link and its setup.
+    fn finish(self, engine: &mut Engine, effects: &mut Effects) -> (PeerLink, Bytes) {
+        let is_complete = self.is_complete();
+        let MigrateJob { requester, request, peer, setup, question, confirmed, refusal, .. } = self;
         // The flags follow all keys. If the replies break off, a confirmed key may still lack its flags.
         let may_delete = engine.data.role != Role::Replica && (is_complete || request.flag_commands == 0);
         let has_arrived = |key| may_delete && confirmed.get(request.setup_commands + key) == Some(&true);
@@ -158,10 +199,9 @@ impl MigrateJobs {
             None if !is_complete => reply.error("IOERR error or timeout reading to target instance"),
             None => reply.ok(),
         });
+        (peer, setup)
     }
-}
 
-impl MigrateJob {
     /// Sends the keys once AUTH and SELECT are confirmed. If the keys were pipelined behind one that fails,
     /// they would be restored as another user or in another database.
     fn send_keys_after_setup(&mut self, effects: &mut Effects, now: Mono) {
