@@ -11,6 +11,39 @@ fn text_of(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// INFO keeps its sums over the clients that do not change, so each kind of change has to show in the next one.
+#[test]
+fn info_follows_each_change_of_an_idle_client() {
+    let mut world = World::new(&[]);
+    let (monitor, worker, other) = (world.connect(), world.connect(), world.connect());
+    let counts = |world: &mut World| {
+        ["blocked_clients", "active_clients", "io_thread_0"].map(|field| {
+            let value = world.info(monitor, field);
+            value.trim_start_matches("clients=").split(',').next().expect("a number").to_owned()
+        })
+    };
+    assert_eq!(counts(&mut world), ["0", "3", "3"]);
+    world.advance(Nanos::from_secs(1));
+    assert_eq!(counts(&mut world), ["0", "1", "3"]);
+    let memory = world.info(monitor, "mem_clients_normal");
+
+    assert_eq!(world.try_call(worker, &["BLPOP", "jobs", "2"]), None);
+    assert_eq!(counts(&mut world), ["1", "2", "3"]);
+    world.advance(Nanos::from_secs(3));
+    assert_eq!(counts(&mut world)[0], "0", "the timeout has ended the wait");
+
+    assert_eq!(world.reply(worker), Some(Value::Null));
+    assert_eq!(world.try_call(worker, &["BLPOP", "jobs", "0"]), None);
+    assert_eq!(counts(&mut world)[0], "1");
+    world.call(other, &["RPUSH", "jobs", "job"]);
+    assert_eq!(counts(&mut world)[0], "0", "another client has ended the wait");
+    assert_eq!(world.info(monitor, "mem_clients_normal"), memory);
+
+    world.node.client_closed(other, world.now);
+    world.advance(Nanos::from_secs(1));
+    assert_eq!(counts(&mut world), ["0", "1", "2"]);
+}
+
 #[test]
 fn strangers_are_denied_while_no_password_is_set() {
     let mut world = World::new(&[]);

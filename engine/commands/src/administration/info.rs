@@ -96,6 +96,7 @@ fn info(context: &mut Context<'_>) -> CommandResult {
     let named = |name: &str| wanted.iter().any(|arg| arg == name.as_bytes());
     let every = named("all") || named("everything");
     let defaults = wanted.is_empty() || named("default");
+    context.engine.clients.settle(context.engine.data.now.mono);
     let source = InfoSource::new(context.engine, context.node, Some(context.session));
     // Enough for the usual sections.
     let mut text = Vec::with_capacity(4096);
@@ -279,14 +280,10 @@ fn threads_section(source: &InfoSource<'_>, text: &mut String) {
         reads: engine.stats.reads_processed - threaded.reads,
         writes: engine.stats.writes_processed - threaded.writes,
     };
-    let mut clients_by_thread = vec![0; engine.config.io_threads as usize];
-    let sessions = engine.clients.iter_unordered().map(|client| &client.session).chain(source.caller);
-    for session in sessions.filter(|session| !session.is_shard_link()) {
-        if let Some(clients) = clients_by_thread.get_mut(session.io_thread) {
-            *clients += 1;
-        }
-    }
-    for (number, clients) in clients_by_thread.into_iter().enumerate() {
+    let callers_thread = source.caller.filter(|it| !it.is_shard_link()).map(|it| it.io_thread);
+    for number in 0..engine.config.io_threads as usize {
+        let others = source.census().by_thread.get(number).copied().unwrap_or(0);
+        let clients = others + usize::from(callers_thread == Some(number));
         let thread = if number == 0 { Some(&main) } else { engine.stats.io_threads.get(number) };
         let IoThreadStats { reads, writes } = thread.copied().unwrap_or_default();
         let _ = write!(text, "io_thread_{number}:clients={clients},reads={reads},writes={writes}\r\n");

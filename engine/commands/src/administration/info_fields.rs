@@ -86,6 +86,6 @@ impl<'a> InfoSource<'a> {
     }
 
     pub(super) fn census(&self) -> &Census {
-        self.census.get_or_init(|| Census::of(&self.engine.clients, self.engine.data.now.mono))
+        self.census.get_or_init(|| self.engine.clients.census(self.engine.data.now.mono))
     }
 }

@@ -27,7 +27,7 @@ pub(super) struct MemoryUsage {
 
 impl MemoryUsage {
     pub fn of(engine: &Engine) -> MemoryUsage {
-        MemoryUsage::with_census(engine, &Census::of(&engine.clients, engine.data.now.mono))
+        MemoryUsage::with_census(engine, &engine.clients.census(engine.data.now.mono))
     }
 
     fn with_census(engine: &Engine, census: &Census) -> MemoryUsage {
@@ -47,8 +47,8 @@ impl MemoryUsage {
             not_limited: if engine.config.maxmemory_bytes == 0 { 0 } else { used - limited },
             overhead: used - dataset,
             // The calling client is not in the table while it is being served.
-            clients: census.client_bytes + size_of::<crate::Client>() as u64,
-            replicas: census.replica_bytes,
+            clients: (census.client_bytes + size_of::<crate::Client>()) as u64,
+            replicas: census.replica_bytes as u64,
             keys: engine.data.keyspace.len() as u64,
         }
     }

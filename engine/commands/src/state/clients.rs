@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use squall_clock::Mono;
 use squall_resp::{Loan, Output, Reply, RequestParser};
 
+use super::census::{Census, Register};
 use super::client_map::ClientMap;
 use super::frontend::UNBLOCKED;
 use super::message::Message;
@@ -29,6 +31,8 @@ pub struct Client {
     /// The share of `Clients::total_memory` that belongs to this client; zero while the client is being
     /// served.
     counted_memory: ClientMemory,
+    /// Whether it is part of the sums that [`Register`] keeps.
+    pub(super) is_settled: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -51,6 +55,7 @@ impl Client {
             prefetch_skips_left: 0,
             unread_bytes_max: usize::MAX,
             counted_memory: ClientMemory::default(),
+            is_settled: false,
         }
     }
 
@@ -146,6 +151,7 @@ pub struct Clients {
     /// Upper bound of the buffered bytes that are about evicted keys.
     eviction_message_bytes: u64,
     output_limits: OutputLimits,
+    register: Register,
 }
 
 /// A message that follows the reply to the client's current request.
@@ -200,6 +206,7 @@ impl Clients {
         let client = Client::new(session);
         self.by_id.insert(id, Some(Box::new(client)));
         self.ids.insert(id);
+        self.register.add(id);
         self.shard_links_len += usize::from(id >= FIRST_SHARD_LINK);
     }
 
@@ -207,6 +214,7 @@ impl Clients {
     #[inline]
     pub fn take(&mut self, id: ClientId) -> Option<Box<Client>> {
         let mut client = self.by_id.get_mut(id)?.take()?;
+        self.register.unsettle(&mut client);
         self.total_memory.subtract(std::mem::take(&mut client.counted_memory));
         Some(client)
     }
@@ -226,6 +234,10 @@ impl Clients {
     /// Removes a disconnected client. `None` if it is unknown or being served.
     pub fn remove(&mut self, id: ClientId) -> Option<Box<Client>> {
         self.shard_links_len -= usize::from(self.ids.remove(&id) && id >= FIRST_SHARD_LINK);
+        if let Some(Some(client)) = self.by_id.get_mut(id) {
+            self.register.unsettle(client);
+        }
+        self.register.remove(id);
         let client = self.by_id.remove(id)??;
         self.total_memory.subtract(client.counted_memory);
         Some(client)
@@ -259,12 +271,15 @@ impl Clients {
 
     #[inline]
     pub fn get_mut(&mut self, id: ClientId) -> Option<&mut Client> {
-        self.by_id.get_mut(id)?.as_deref_mut()
+        let client = self.by_id.get_mut(id)?.as_deref_mut()?;
+        self.register.unsettle(client);
+        Some(client)
     }
 
     /// A client that is not being served, to write to its output. Marks it as unflushed.
     pub fn flushed_later(&mut self, id: ClientId) -> Option<&mut Client> {
         let client = self.by_id.get_mut(id)?.as_deref_mut()?;
+        self.register.unsettle(client);
         if self.unflushed.last() != Some(&id) {
             self.unflushed.push(id);
         }
@@ -356,6 +371,20 @@ impl Clients {
 
     pub fn contains(&self, id: ClientId) -> bool {
         self.by_id.get(id).is_some()
+    }
+
+    pub(crate) fn census(&self, now: Mono) -> Census {
+        self.register.census(self.register.unsettled().filter_map(|id| self.get(id)), now)
+    }
+
+    /// Spares later censuses the clients that do not change until then.
+    pub(crate) fn settle(&mut self, now: Mono) {
+        self.register.forget_ended_activity(now);
+        for id in Vec::from_iter(self.register.unsettled()) {
+            if let Some(Some(client)) = self.by_id.get_mut(id) {
+                self.register.settle(client, now);
+            }
+        }
     }
 
     /// Memory of the clients for which `counts` is true.
