@@ -264,6 +264,13 @@ impl Node {
         data.dirty + data.stats.expired_keys_active + data.stats.expired_fields_active
     }
 
+    /// A number that stays the same while the node reads no request and no replication stream, and loads nothing.
+    pub fn activity(&self) -> u64 {
+        let stats = &self.engine.stats;
+        let loading = if self.is_loading() { stats.turns } else { 0 };
+        stats.reads_processed + stats.replication_input_bytes + self.changes_made() + loading
+    }
+
     pub fn memory_usage(&self) -> MemoryUsage {
         MemoryUsage::of(&self.engine, self.subsystems.effects.links.waiting_on_bus().max().unwrap_or(0))
     }

@@ -43,6 +43,8 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// How often INFO's figures about the process are updated, and the service manager is told of changes.
 const OBSERVATION_PERIOD: Nanos = Nanos::from_millis(100);
+/// How often those figures are updated at an idle server, where reading them would be half of all its work.
+const IDLE_OBSERVATION_PERIOD: Nanos = Nanos::from_secs(1);
 
 fn main() -> ExitCode {
     end_at_a_panic();
@@ -214,10 +216,15 @@ async fn observe(
     mut observer: Observer,
     mut supervisor: daemon::Supervisor,
 ) {
+    let (mut seen_activity, mut due) = (0, host.now().mono);
     loop {
         running.inspect(|node| log::follow(node.config()));
-        running.set_environment(observer.observe());
-        running.report_followed_until(observer.followed_until);
+        let (activity, now) = (running.inspect(|node| node.activity()), host.now().mono);
+        if activity != seen_activity || now >= due {
+            running.set_environment(observer.observe());
+            running.report_followed_until(observer.followed_until);
+            (seen_activity, due) = (activity, now + IDLE_OBSERVATION_PERIOD);
+        }
         supervisor.tell(running.inspect(|node| !node.is_ready()));
         host.sleep_until(host.now().mono + OBSERVATION_PERIOD).await;
     }
