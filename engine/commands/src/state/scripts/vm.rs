@@ -8,6 +8,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::LazyLock;
 
 use mlua::chunk::ChunkMode;
 use mlua::state::{GcIncParams, GcMode};
@@ -26,6 +27,14 @@ use super::channel::{
 };
 use super::coroutine::{IdleRunner, Runner, ScriptCoroutine, finish, push_arguments};
 use super::random::Rand48;
+
+/// The bytecode of the prelude, whose compilation would be most of the time that a new interpreter takes. It is compiled in an
+/// interpreter of its own, so that the first one of a process has the same heap as all later ones.
+static PRELUDE: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let lua = Lua::new_with(StdLib::NONE, LuaOptions::new()).expect("an interpreter without libraries");
+    let chunk = lua.load(include_str!("prelude.lua")).set_name(errors::OWN_SOURCE).set_mode(ChunkMode::Text);
+    chunk.into_function().expect("the prelude compiles").dump(false)
+});
 
 /// How much of the memory a step of the garbage collector looks at, as a multiple of what was allocated since the
 /// last step. By its own choice Lua falls behind a script that creates long strings.
@@ -95,11 +104,7 @@ impl Vm {
         let shared = channel.clone();
         squall_lua::set_meter(&lua, move |steps| count_library_call(&shared, steps))?;
         let host = host_table(&lua, &channel, kind)?;
-        let prelude: Table = lua
-            .load(include_str!("prelude.lua"))
-            .set_name(errors::OWN_SOURCE)
-            .set_mode(ChunkMode::Text)
-            .call(host)?;
+        let prelude: Table = lua.load(&PRELUDE[..]).set_mode(ChunkMode::Binary).call(host)?;
         lua.set_globals(prelude.get("globals")?)?;
         let shared = channel.clone();
         squall_lua::set_hook(&lua, INSTRUCTIONS_PER_SLICE, move |stack| {
