@@ -6,7 +6,7 @@ const STARS: &str = "***";
 
 /// The SHA-256 of a password in hexadecimal digits, as ACL LIST shows it after a `#`.
 pub fn password_hash(password: &[u8]) -> String {
-    Sha256::digest(password).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(password))
 }
 
 /// The line, and a message that may quote parts of it, with stars for passwords. The line is invalid, so its name may be

@@ -11,9 +11,8 @@ impl ConfigChange {
     pub fn apply(&self, engine: &mut Engine, node: &mut dyn NodeControl) -> CommandResult {
         let pairs: Vec<_> = self.pairs.iter().map(|(name, value)| (&name[..], &value[..])).collect();
         let before = Arc::clone(&engine.config);
-        let changed = engine
-            .configure(|config| config.set_all(&pairs, self.allows_protected))
-            .map_err(config_set_error)?;
+        let (config, changed) = before.with_all(&pairs, self.allows_protected).map_err(config_set_error)?;
+        engine.set_config(config);
         // A container can be resized while it runs, and a percentage has to refer to its new size.
         if self.includes(|name| name.eq_ignore_ascii_case(b"maxmemory"))
             && let Some(limit) = (engine.read_memory_limit)()

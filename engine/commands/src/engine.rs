@@ -213,11 +213,15 @@ impl Engine {
     pub fn configure<R>(&mut self, change: impl FnOnce(&mut Config) -> R) -> R {
         let mut config = Config::clone(&self.config);
         let result = change(&mut config);
+        self.set_config(config);
+        result
+    }
+
+    pub(crate) fn set_config(&mut self, config: Config) {
         self.config = Arc::new(config);
         self.memory_bytes_max = self.data.own_bytes_max(self.config.maxmemory_bytes);
         self.clients.set_config(&self.config);
         self.data.set_config(Arc::clone(&self.config));
-        result
     }
 
     /// Notes the primary that REPLICAOF or a failover has chosen, for CONFIG REWRITE.
@@ -400,5 +404,5 @@ impl Engine {
 pub fn random_hex_id(rng: &mut impl Rng) -> String {
     let mut bytes = [0; 20];
     rng.fill_bytes(&mut bytes);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(bytes)
 }

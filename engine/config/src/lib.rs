@@ -339,6 +339,17 @@ impl Config {
         pairs: &[(&[u8], &[u8])],
         may_protected: bool,
     ) -> Result<Vec<&'static Parameter>, SetError> {
+        let (changed, parameters) = self.with_all(pairs, may_protected)?;
+        *self = changed;
+        Ok(parameters)
+    }
+
+    /// Like [`Config::set_all`], but returns the result as another configuration.
+    pub fn with_all(
+        &self,
+        pairs: &[(&[u8], &[u8])],
+        may_protected: bool,
+    ) -> Result<(Config, Vec<&'static Parameter>), SetError> {
         let mut changed = self.clone();
         let mut changed_parameters: Vec<&'static Parameter> = Vec::new();
         for &(name, value) in pairs {
@@ -369,8 +380,7 @@ impl Config {
             return Err(SetError::Refused { name: "maxmemory".into(), reason: reason.into() });
         }
         changed_parameters.retain(|parameter| parameter.show(&changed) != parameter.show(self));
-        *self = changed;
-        Ok(changed_parameters)
+        Ok((changed, changed_parameters))
     }
 }
 

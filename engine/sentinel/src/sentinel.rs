@@ -518,5 +518,5 @@ fn text_of(value: &Value) -> Option<String> {
 fn random_id(rng: &mut ChaCha8Rng) -> String {
     let mut bytes = [0; 20];
     rng.fill_bytes(&mut bytes);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(bytes)
 }

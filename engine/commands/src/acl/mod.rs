@@ -234,7 +234,7 @@ fn genpass(context: &mut Context<'_>) -> CommandResult {
     let digits = (bits as usize).div_ceil(4);
     let mut bytes = vec![0; digits.div_ceil(2)];
     context.engine.data.rng.fill_bytes(&mut bytes);
-    let text: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let text = hex::encode(bytes);
     context.reply.bulk_str(&text[..digits]);
     Ok(())
 }

@@ -89,8 +89,7 @@ fn set(context: &mut Context<'_>) -> CommandResult {
     let change = ConfigChange { pairs: owned, allows_protected: may_protected };
     let groups = [Parameter::is_tls, Parameter::is_listening, is_appendonly];
     if groups.into_iter().any(|is_in_group| change.includes(is_in_group)) {
-        let mut wanted = Config::clone(&engine.config);
-        let changed = wanted.set_all(&pairs, may_protected).map_err(config_set_error)?;
+        let (wanted, changed) = engine.config.with_all(&pairs, may_protected).map_err(config_set_error)?;
         let reads = change.needs_certificates(&wanted);
         let is_changed = |is_in_group: fn(&[u8]) -> bool| {
             changed.iter().any(|parameter| is_in_group(parameter.name.as_bytes()))

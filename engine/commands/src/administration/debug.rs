@@ -149,7 +149,7 @@ fn help(context: &mut Context<'_>) -> CommandResult {
 
 fn digest(context: &mut Context<'_>) -> CommandResult {
     let digest = context.engine.data.keyspace.digest();
-    context.reply.simple(&hex(&digest));
+    context.reply.simple(&hex::encode(digest));
     Ok(())
 }
 
@@ -159,13 +159,9 @@ fn digest_value(context: &mut Context<'_>) -> CommandResult {
     for key in keys.iter() {
         let entry = context.engine.data.keyspace.db(context.session.db).lookup(key);
         let digest = entry.map(|entry| entry.digest()).unwrap_or_default();
-        context.reply.simple(&hex(&digest));
+        context.reply.simple(&hex::encode(digest));
     }
     Ok(())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// `DEBUG RELOAD [MERGE] [NOFLUSH] [NOSAVE]`. What is loaded is what was there, so the options only decide about errors.

@@ -249,7 +249,7 @@ fn answer_internal(subscriptions: &Subscriptions, args: Args<'_>, reply: &mut Re
         (PATTERNS, _) => {
             let patterns = subscriptions.active_names(SubscriptionKind::Pattern, b"*");
             reply.array(patterns.len());
-            patterns.into_iter().for_each(|pattern| reply.bulk_bytes(pattern));
+            patterns.into_iter().for_each(|pattern| reply.bulk(pattern));
         }
         _ => reply.ok(),
     }

@@ -77,7 +77,7 @@ fn active(context: &mut Context<'_>, kind: SubscriptionKind) -> CommandResult {
     }
     let names = context.engine.subscriptions.active_names(kind, context.args.get(2).unwrap_or(b"*"));
     context.reply.array(names.len());
-    names.into_iter().for_each(|name| context.reply.bulk_bytes(name));
+    names.into_iter().for_each(|name| context.reply.bulk(name));
     Ok(())
 }
 

@@ -66,7 +66,7 @@ enum Content {
 impl Name {
     fn note(&self) -> String {
         let (Name::Index(name) | Name::Alias(name)) = self;
-        let digits: String = name.iter().map(|byte| format!("{byte:02x}")).collect();
+        let digits = hex::encode(name);
         format!("{}:{digits}", if matches!(self, Name::Index(_)) { "index" } else { "alias" })
     }
 

@@ -104,14 +104,23 @@ impl Subscriptions {
 
     /// The subscribers that get here what PUBLISH or SPUBLISH sends.
     pub(crate) fn subscribers(&self, kind: SubscriptionKind, name: &[u8]) -> impl Iterator<Item = ClientId> {
-        self.hearers(kind, name, self.has_bus && kind != SubscriptionKind::ShardChannel)
+        self.hearers(kind, name, self.is_on_bus(kind))
+    }
+
+    fn is_on_bus(&self, kind: SubscriptionKind) -> bool {
+        self.has_bus && kind != SubscriptionKind::ShardChannel
     }
 
     /// The channels or patterns that have such subscribers, and match `pattern`.
-    pub(crate) fn active_names(&self, kind: SubscriptionKind, pattern: &[u8]) -> Vec<Bytes> {
-        let mut names = self.active(kind, pattern);
-        names.retain(|name| self.subscribers(kind, name).next().is_some());
-        names
+    pub(crate) fn active_names(&self, kind: SubscriptionKind, pattern: &[u8]) -> Vec<&Bytes> {
+        let on_bus = self.is_on_bus(kind);
+        self.all(kind)
+            .filter(|(name, _)| squall_store::glob_match(pattern, name))
+            .filter(|(_, clients)| {
+                self.proxied.is_empty() || clients.iter().any(|id| self.hears(*id, on_bus))
+            })
+            .map(|(name, _)| name)
+            .collect()
     }
 
     /// What [`Subscriptions::publish`] would return.

@@ -30,6 +30,8 @@ pub struct Subscriptions {
     channels: Listeners,
     patterns: Listeners,
     shard_channels: BTreeMap<Slot, Listeners>,
+    /// The number of shard channels in all slots.
+    shard_channels_len: usize,
     by_client: BTreeMap<ClientId, Subscribed>,
     heap_bytes: usize,
     /// The clients with subscriptions or tracking at either end of a proxy's link. True for the link itself.
@@ -86,6 +88,7 @@ impl Subscriptions {
             SubscriptionKind::ShardChannel => self.shard_channels.entry(slot_of(&name)).or_default(),
         };
         let clients = listeners.entry(name).or_default();
+        self.shard_channels_len += usize::from(kind == SubscriptionKind::ShardChannel && clients.is_empty());
         self.heap_bytes -= channel_bytes(clients.len());
         clients.insert(client);
         self.heap_bytes += channel_bytes(clients.len());
@@ -143,7 +146,7 @@ impl Subscriptions {
         SubscriptionCounts {
             channels: self.channels.len(),
             patterns: self.patterns.len(),
-            shard_channels: self.shard_channels.values().map(Listeners::len).sum(),
+            shard_channels: self.shard_channels_len,
         }
     }
 
@@ -186,16 +189,14 @@ impl Subscriptions {
         self.patterns.iter().filter(move |(pattern, _)| glob_match(pattern, channel))
     }
 
-    /// The channels with subscribers that match `pattern`, in order.
-    pub fn active(&self, kind: SubscriptionKind, pattern: &[u8]) -> Vec<Bytes> {
-        let matching = |listeners: &Listeners| -> Vec<Bytes> {
-            listeners.keys().filter(|name| glob_match(pattern, name)).cloned().collect()
+    /// The channels or patterns of a kind, in order, each with its subscribers.
+    pub(super) fn all(&self, kind: SubscriptionKind) -> impl Iterator<Item = (&Bytes, &BTreeSet<ClientId>)> {
+        let (whole, by_slot) = match kind {
+            SubscriptionKind::Channel => (Some(&self.channels), None),
+            SubscriptionKind::Pattern => (Some(&self.patterns), None),
+            SubscriptionKind::ShardChannel => (None, Some(self.shard_channels.values())),
         };
-        match kind {
-            SubscriptionKind::Channel => matching(&self.channels),
-            SubscriptionKind::Pattern => matching(&self.patterns),
-            SubscriptionKind::ShardChannel => self.shard_channels.values().flat_map(matching).collect(),
-        }
+        whole.into_iter().chain(by_slot.into_iter().flatten()).flatten()
     }
 
     /// The subscribers of any shard channel in a slot.
@@ -229,6 +230,7 @@ impl Subscriptions {
         clients.remove(&client);
         if clients.is_empty() {
             listeners.remove(name);
+            self.shard_channels_len -= usize::from(kind == SubscriptionKind::ShardChannel);
         }
         if kind == SubscriptionKind::ShardChannel && listeners.is_empty() {
             self.shard_channels.remove(&slot);

@@ -10,6 +10,11 @@ use crate::table::{Argument, ArgumentKind, Row};
 #[cold]
 pub(crate) fn help(table: &CommandTable, name: &[u8], reply: &mut Reply<'_>) -> CommandResult {
     let container = table.command(name).expect("the subcommand was found through its container");
+    write_lines(reply, container.help.get_or_init(|| help_lines(table, container)));
+    Ok(())
+}
+
+fn help_lines(table: &CommandTable, container: &Row) -> Vec<String> {
     let name = container.command.name.to_uppercase();
     let mut lines = vec![format!("{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:")];
     for row in table.subcommands(container).iter().filter(|row| row.command.name != "help") {
@@ -18,8 +23,7 @@ pub(crate) fn help(table: &CommandTable, name: &[u8], reply: &mut Reply<'_>) -> 
     }
     lines.push("HELP".into());
     lines.push("    Prints this help.".into());
-    write_lines(reply, &lines);
-    Ok(())
+    lines
 }
 
 /// Replies with an array of status replies, the format of HELP.

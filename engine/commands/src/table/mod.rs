@@ -46,6 +46,8 @@ pub struct Row {
     /// The rows of its subcommands, which are consecutive.
     subcommands: std::ops::Range<usize>,
     pub parent: Option<CommandId>,
+    /// The reply to HELP, once a client has asked for it.
+    help: std::sync::OnceLock<Vec<String>>,
 }
 
 /// All commands, followed by all subcommands.
@@ -226,6 +228,7 @@ impl Row {
             footprint: Footprint::of(command),
             subcommands: 0..0,
             parent: parent.map(|parent| parent.id),
+            help: std::sync::OnceLock::new(),
         }
     }
 

@@ -89,14 +89,18 @@ impl User {
 
     /// The rules that recreate this user, as shown by ACL LIST.
     pub fn describe(&self) -> Vec<u8> {
-        let mut text = self.flags().join(" ").into_bytes();
+        // This is enough for a user with one password and a few rules.
+        let mut text = Vec::with_capacity(256);
+        self.flags().iter().for_each(|flag| put_word(&mut text, flag.as_bytes()));
         for hash in &self.passwords {
-            text.extend(format!(" #{hash}").as_bytes());
+            text.push(b'#');
+            put_word(&mut text, hash.as_bytes());
         }
-        text.push(b' ');
-        text.extend(self.root.describe());
+        self.root.describe(&mut text);
         for selector in &self.selectors {
-            text.extend([b" (".as_slice(), &selector.describe(), b")"].concat());
+            text.extend(b" (");
+            selector.describe(&mut text);
+            text.push(b')');
         }
         text
     }
@@ -270,22 +274,28 @@ impl Selector {
         Some(if numbers.is_empty() { "resetdbs".into() } else { format!("db={}", numbers.join(",")) })
     }
 
-    fn describe(&self) -> Vec<u8> {
-        let mut words = Vec::new();
+    fn describe(&self, text: &mut Vec<u8>) {
         if !self.keys.is_empty() {
-            words.push(self.keys_text());
+            put_word(text, &self.keys_text());
         }
         let all_channels = self.channels.iter().any(|name| name == b"*");
         if !all_channels {
-            words.push(b"resetchannels".to_vec());
+            put_word(text, b"resetchannels");
         }
         if !self.channels.is_empty() {
-            words.push(self.channels_text());
+            put_word(text, &self.channels_text());
         }
-        words.extend(self.databases_text().map(String::into_bytes));
-        words.push(self.rules.join(&b' '));
-        words.join(&b' ')
+        if let Some(databases) = self.databases_text() {
+            put_word(text, databases.as_bytes());
+        }
+        text.extend(self.rules.join(&b' '));
     }
+}
+
+/// Appends a word, and the space behind it.
+fn put_word(text: &mut Vec<u8>, word: &[u8]) {
+    text.extend_from_slice(word);
+    text.push(b' ');
 }
 
 /// Joins the words of a selector, which spans several arguments between parentheses. Fails with the first
