@@ -20,14 +20,13 @@ use crate::tls::Tls;
 use readiness::Readiness;
 use replies::ReplyCounter;
 use requests::Batch;
-pub use requests::LARGE_NUMBERS;
 
 const READ_BYTES: usize = 64 * 1024;
 
 /// The requests of a load.
 pub struct Load<'a> {
     /// `__rand_int__` in a word stands for twelve digits: a random number below a million for each request.
-    /// `__rand_big__` is one below [`LARGE_NUMBERS`], and `__rand_few__` one below a hundred.
+    /// `__rand_few__` is one below a hundred.
     pub command: &'a [&'a str],
     /// Requests in a batch.
     pub pipeline: u32,

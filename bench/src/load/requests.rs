@@ -7,9 +7,7 @@ use squall_resp::encode_command;
 
 /// Words that stand for a random number, the second as in redis-benchmark, and how many different numbers they have. Each
 /// number is written with as many digits as the word has letters.
-const PLACEHOLDERS: [(&str, u32); 3] =
-    [("__rand_few__", 100), ("__rand_int__", 1_000_000), ("__rand_big__", LARGE_NUMBERS)];
-pub const LARGE_NUMBERS: u32 = 10_000_000;
+const PLACEHOLDERS: [(&str, u32); 2] = [("__rand_few__", 100), ("__rand_int__", 1_000_000)];
 
 /// One command many times, each with random numbers of its own.
 pub(super) struct Batch {

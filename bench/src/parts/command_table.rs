@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use squall_testkit::free_port;
 
+use super::pauses::follow;
 use super::{Comparison, take_turns};
 use crate::Failure;
+use crate::client::Client;
 use crate::figures::{Row, Table};
-use crate::launch::{Server, StartOptions};
+use crate::launch::{Server, ServerProgram, StartOptions};
 use crate::rows::{Block, Case, Catalogue, CommandNames, Player, Refusal, Template};
 
 const WORST_ROWS: usize = 10;
@@ -98,10 +100,20 @@ impl Run<'_> {
                 let options =
                     StartOptions { core, second_core: None, directory: None, arguments: &arguments };
                 let server = Server::start_with(program, &options, &self.comparison.interrupt)?;
-                players.push((at, Player::new(server, size)?));
+                let replicas = (0..block.replicas).map(|_| self.start_replica(program, &server));
+                let replicas = replicas.collect::<Result<_, _>>()?;
+                players.push((at, Player::new(server, replicas, size)?));
             }
         }
         Ok(players)
+    }
+
+    /// Starts a replica on the core of the load, where it does not interrupt its primary.
+    fn start_replica(&self, program: &ServerProgram, primary: &Server) -> Result<Server, Failure> {
+        Client::connect(primary.port())?.call(&["CONFIG", "SET", "repl-diskless-sync-delay", "0"])?;
+        let replica = Server::start(program, self.comparison.options.load_core, &self.comparison.interrupt)?;
+        follow(self.comparison, &replica, primary)?;
+        Ok(replica)
     }
 
     fn play_case(

@@ -38,7 +38,7 @@ const FIGURES: [(&str, Figure); 4] = [
 ];
 
 /// The labels of a row, the results of its rounds by server, and the goal for the command thread.
-pub type Case = (Vec<String>, Vec<Vec<LoadResult>>, Option<Goal>);
+type Case = (Vec<String>, Vec<Vec<LoadResult>>, Option<Goal>);
 
 pub fn measure(comparison: &Comparison<'_>, transports: &[Transport]) -> Result<Vec<Table>, Failure> {
     let (options, interrupt) = (comparison.options, &comparison.interrupt);
@@ -73,7 +73,7 @@ pub fn measure(comparison: &Comparison<'_>, transports: &[Transport]) -> Result<
 }
 
 /// A table for each figure, with a row for each case.
-pub fn tables_of(labels: &[&'static str], cases: &[Case]) -> Vec<Table> {
+fn tables_of(labels: &[&'static str], cases: &[Case]) -> Vec<Table> {
     let table = |(index, (title, figure)): (usize, (&str, Figure))| {
         let row = |(labels, results, goal): &Case| {
             let rounds: Vec<Vec<f64>> =

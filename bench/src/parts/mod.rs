@@ -1,14 +1,11 @@
 //! The parts of the comparison, one per file.
 
-mod append_log;
 mod backup;
 mod command_table;
 mod commands;
-mod eviction;
 mod groups;
 mod index_restart;
 mod io_threads;
-mod large_dataset;
 mod maxmemory;
 mod memcached;
 mod memory;
@@ -58,8 +55,6 @@ pub enum Part {
     Memory,
     /// Resident memory in a full cache and after deletions. The peer needs active defragmentation, as builds with jemalloc have
     Maxmemory,
-    /// CPU time of a SET that evicts, on a single server and in a cluster
-    Eviction,
     /// The highest resident memory in a long run at maxmemory, with all types, snapshots and a replica
     Soak,
     /// Elapsed and CPU time of WAIT, MIGRATE, a full sync, a slot migration, saving and loading, beside the fastest peer
@@ -68,16 +63,12 @@ pub enum Part {
     Pauses,
     /// Latency and memory while a snapshot is written under load
     Snapshot,
-    /// The cost of the append-only file
-    AppendLog,
     /// Latency and memory while files are backed up under load, and the time to restore them
     Backup,
     /// CPU time of the thread that executes commands, with and without I/O threads
     IoThreads,
     /// The same over TCP and TLS. The peer has to be built with TLS
     IoThreadsTls,
-    /// The same for random keys among ten million, with and without huge pages
-    LargeDataset,
     /// CPU time, accuracy and memory of vector sets. The peer needs them too, as Redis 8 has
     Vectors,
     /// Writes to a group, beside writes to a primary with asynchronous replicas
@@ -131,10 +122,10 @@ impl Part {
     /// The number of connections of its load.
     pub fn clients(self, options: &CompareOptions) -> u32 {
         match self {
-            Part::IoThreads | Part::IoThreadsTls | Part::LargeDataset => io_threads::CLIENTS,
+            Part::IoThreads | Part::IoThreadsTls => io_threads::CLIENTS,
             Part::Vectors | Part::CommandTable | Part::Transfers | Part::Search | Part::Programs => 1,
             Part::Merges | Part::SiteExpiry | Part::SitePauses | Part::OpenLoop => 1,
-            Part::Maxmemory | Part::Eviction | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
+            Part::Maxmemory | Part::Soak | Part::Pauses | Part::IndexRestart => 1,
             _ => options.clients,
         }
     }
@@ -200,12 +191,10 @@ impl Part {
             Part::Proxy => proxy::measure(comparison),
             Part::Memcached => memcached::measure(comparison),
             Part::Maxmemory => maxmemory::measure(comparison),
-            Part::Eviction => eviction::measure(comparison),
             Part::Soak => soak::measure(comparison),
             Part::Transfers => transfers::measure(comparison),
             Part::Pauses => pauses::measure(comparison),
             Part::Snapshot => snapshot::measure(comparison),
-            Part::AppendLog => append_log::measure(comparison),
             Part::Backup => backup::measure(comparison),
             Part::IoThreads => io_threads::measure(comparison, &[Transport::Tcp]),
             Part::IoThreadsTls => io_threads::measure(comparison, &[Transport::Tcp, Transport::Tls]),
@@ -216,7 +205,6 @@ impl Part {
             Part::Search => search::measure(comparison),
             Part::IndexRestart => index_restart::measure(comparison),
             Part::Tails => tails::measure(comparison),
-            Part::LargeDataset => large_dataset::measure(comparison),
             Part::Programs => programs::measure(comparison),
             Part::Sites => sites::measure(comparison),
             Part::SitePauses => site_pauses::measure(comparison),

@@ -8,11 +8,12 @@ use super::format::{self, Block};
 use crate::Failure;
 use crate::client::Client;
 
-const FILES: [&str; 4] = [
+const FILES: [&str; 5] = [
     include_str!("../../rows/keys.txt"),
     include_str!("../../rows/collections.txt"),
     include_str!("../../rows/modules.txt"),
     include_str!("../../rows/server.txt"),
+    include_str!("../../rows/setups.txt"),
 ];
 const EXEMPTIONS: &str = include_str!("../../rows/exempt.txt");
 

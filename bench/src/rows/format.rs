@@ -13,6 +13,8 @@ pub struct Block {
     pub unit: String,
     /// Options for the server's command line.
     pub options: String,
+    /// How many replicas follow the server.
+    pub replicas: usize,
     pub steps: Vec<Step>,
     /// The commands that the steps send.
     pub commands: Vec<String>,
@@ -113,6 +115,10 @@ fn add_line(block: &mut Block, line: &str, known: &CommandNames) -> Result<(), F
         "listeners" => (StepKind::Listeners, first_word(rest)),
         "options" => {
             block.options = rest.to_owned();
+            return Ok(());
+        }
+        "replicas" => {
+            block.replicas = rest.parse()?;
             return Ok(());
         }
         _ => {

@@ -42,6 +42,7 @@ impl Error for Refusal {}
 /// A server with the connections of one block.
 pub struct Player {
     server: Server,
+    replicas: Vec<Server>,
     stream: TcpStream,
     size: usize,
     source: Source,
@@ -53,13 +54,14 @@ pub struct Player {
 }
 
 impl Player {
-    pub fn new(server: Server, size: usize) -> Result<Player, Failure> {
+    pub fn new(server: Server, replicas: Vec<Server>, size: usize) -> Result<Player, Failure> {
         let stream = server.connect()?;
         stream.set_read_timeout(Some(WAIT_MAX))?;
         stream.set_write_timeout(Some(WAIT_MAX))?;
         let (source, input) = (Source::new(size), vec![0; READ_BYTES]);
         Ok(Player {
             server,
+            replicas,
             stream,
             size,
             source,
@@ -134,7 +136,8 @@ impl Player {
         Ok(if case.is_unpipelined { 1 } else { passes.max(1) })
     }
 
-    /// Sends pipelines of `passes` until `duration` is over, and returns the server's CPU time for a request, in µs.
+    /// Sends pipelines of `passes` until `duration` is over, and returns the CPU time of the server and its
+    /// replicas for a request, in µs.
     pub fn time(
         &mut self,
         case: &Case,
@@ -142,14 +145,26 @@ impl Player {
         passes: usize,
         duration: Duration,
     ) -> Result<f64, Failure> {
-        let before = ThreadTimes::at_rest(self.server.pid())?;
+        let before = self.times_at_rest()?;
         let (began, mut requests) = (Instant::now(), 0);
         while requests == 0 || began.elapsed() < duration {
             self.exchange(template, passes, case.may_be_null, |_| ())?;
             requests += passes * template.requests();
         }
-        let time = ThreadTimes::at_rest(self.server.pid())?.since(&before);
+        let after = self.times_at_rest()?;
+        let time: Duration = after.iter().zip(&before).map(|(after, before)| after.since(before)).sum();
         Ok(time.as_secs_f64() * 1e6 / requests as f64)
+    }
+
+    /// The accounts of the server and its replicas, once those have applied all writes.
+    fn times_at_rest(&mut self) -> Result<Vec<ThreadTimes>, Failure> {
+        if !self.replicas.is_empty() {
+            // PUBLISH is replicated, but WAIT covers it only if a write follows.
+            let requests = format!("SET last-write 1 ; WAIT {} 0", self.replicas.len());
+            self.exchange(&Template::new(&requests, self.size)?, 1, false, |_| ())?;
+        }
+        let servers = std::iter::once(&self.server).chain(&self.replicas);
+        servers.map(|server| ThreadTimes::at_rest(server.pid())).collect()
     }
 
     /// Sends one pipeline and checks its replies, whose bytes are shown to `see`.
