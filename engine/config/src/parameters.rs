@@ -316,6 +316,8 @@ parameters! {
     /// Size of a list's nodes: a number of elements, or -1 to -5 for 4, 8, 16, 32 or 64 kB.
     list_max_listpack_size: i32 = -2, "list-max-listpack-size" ("list-max-ziplist-size"),
         Integer::within(i32::MIN as i64, i32::MAX as i64);
+    /// How many nodes at each end of a list are not compressed. The others are, with LZF, unless this is 0. A change applies to the nodes that are written afterwards.
+    list_compress_depth: u32 = 0, "list-compress-depth", COUNT;
     /// Most members of a set that is stored as an array of integers.
     set_max_intset_entries: u64 = 512, "set-max-intset-entries", LONG;
     /// Most members of a set in the compact encoding.

@@ -89,9 +89,6 @@ stored_parameters! {
     "payloads are always validated" {
         "sanitize-dump-payload": SanitizeDump = SanitizeDump::No, OneOf;
     }
-    "lists are not compressed in memory" {
-        "list-compress-depth": u32 = 0, COUNT;
-    }
     "all waiting connections are accepted at once, and TCP_NODELAY is always set" {
         "max-new-connections-per-cycle": u32 = 10, Integer::within(1, 1000);
         "max-new-tls-connections-per-cycle": u32 = 1, Integer::within(1, 1000);

@@ -155,7 +155,7 @@ impl Dataset {
         }
         let entries = args.iter().filter_map(|key| self.keyspace.db(db).lookup(key));
         let distinct: BTreeMap<&[u8], usize> =
-            entries.map(|entry| (entry.key(), entry.memory_bytes())).collect();
+            entries.map(|entry| (entry.key(), entry.expanded_bytes())).collect();
         let named: usize = distinct.values().sum();
         FREE_NAMINGS * (named + args.span_bytes()) + args.len() * REPLY_BYTES_PER_ARGUMENT
     }
@@ -168,6 +168,11 @@ impl Dataset {
     /// The memory of a key; zero if there is none.
     pub fn key_bytes(&self, db: usize, key: &[u8]) -> usize {
         self.keyspace.db(db).lookup(key).map_or(0, |entry| entry.memory_bytes())
+    }
+
+    /// The same with a compressed list at its full size, for estimating what a read of the key costs.
+    pub fn expanded_key_bytes(&self, db: usize, key: &[u8]) -> usize {
+        self.keyspace.db(db).lookup(key).map_or(0, |entry| entry.expanded_bytes())
     }
 
     /// Refuses a write that adds so many bytes to a key, if they would take the server far beyond `maxmemory`.

@@ -181,6 +181,7 @@ pub(crate) fn set_encoding_limits(config: &Config, limits: &mut EncodingLimits) 
     limits.hash_listpack_entries_max = size(config.hash_max_listpack_entries);
     limits.hash_listpack_value_bytes_max = size(config.hash_max_listpack_value_bytes);
     limits.list_node_size = config.list_max_listpack_size;
+    limits.list_compress_depth = config.list_compress_depth;
     limits.set_intset_entries_max = size(config.set_max_intset_entries);
     limits.set_listpack_entries_max = size(config.set_max_listpack_entries);
     limits.set_listpack_value_bytes_max = size(config.set_max_listpack_value_bytes);

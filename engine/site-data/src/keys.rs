@@ -199,7 +199,7 @@ impl Store for Keys<'_> {
         }
         let entry = self.entry(key)?;
         match entry.collection::<List>() {
-            Some(list) => Some(Content::of(list.get(self.beside.lists.index(key, element)?)?.to_vec())),
+            Some(list) => Some(Content::of(list.get(self.beside.lists.index(key, element)?)?)),
             None => content_of(entry, element),
         }
     }

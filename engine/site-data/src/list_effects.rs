@@ -87,15 +87,12 @@ impl Author<'_> {
     /// Gives ids to the `count` outermost elements at one end of the list, which are new, and puts them.
     pub fn pushed(&mut self, key: Key<'_>, list: &List, end: End, count: usize) {
         let mark = self.mark();
-        let outside_in: Vec<_> = match end {
-            End::Head => list.iter().take(count).collect(),
-            End::Tail => list.iter().rev().take(count).collect(),
-        };
         // Each id lies beyond the previous one, so the innermost element comes first.
-        for item in outside_in.into_iter().rev() {
+        let other_end = if end == End::Head { End::Tail } else { End::Head };
+        list.for_each(other_end, list.len().saturating_sub(count), count, |item| {
             let id = list_ids::push(self.shared.beside.lists.edit(key), end, self.now_ms, mark);
             self.put_element(key, &id, item.as_bytes(&mut itoa::Buffer::new()));
-        }
+        });
     }
 
     /// Drops the `count` outermost ids at one end, and writes the removal of their elements.

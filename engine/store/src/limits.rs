@@ -12,6 +12,8 @@ pub struct EncodingLimits {
     pub hash_listpack_value_bytes_max: usize,
     /// `list-max-listpack-size`: elements per node; negative: one of five sizes in bytes.
     pub list_node_size: i32,
+    /// `list-compress-depth`: the nodes at each end of a list that are not compressed; zero: none is compressed.
+    pub list_compress_depth: u32,
     /// `set-max-intset-entries`, `set-max-listpack-entries`, `set-max-listpack-value`
     pub set_intset_entries_max: usize,
     pub set_listpack_entries_max: usize,
@@ -32,6 +34,7 @@ impl EncodingLimits {
             hash_listpack_entries_max: 512,
             hash_listpack_value_bytes_max: 64,
             list_node_size: -2,
+            list_compress_depth: 0,
             set_intset_entries_max: 512,
             set_listpack_entries_max: 128,
             set_listpack_value_bytes_max: 64,

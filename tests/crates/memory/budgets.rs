@@ -272,6 +272,16 @@ fn a_transaction_has_one_budget_and_still_writes() {
 }
 
 #[test]
+fn a_transaction_may_read_all_of_a_compressed_list_in_parts() {
+    let mut server = server_with(&["CONFIG;SET;list-compress-depth;1", "RPUSH;l;<x:1000>*4000"]);
+    let bytes: usize = server.ask("MEMORY USAGE l").trim()[1..].parse().expect("a number");
+    assert!(bytes < 200_000, "the list takes {bytes} bytes");
+    server.run(["MULTI".to_owned()]);
+    server.run((0..40).map(|part| format!("LRANGE l {} {}", part * 100, part * 100 + 99)));
+    assert!(!server.ask("EXEC").contains(BYTES));
+}
+
+#[test]
 fn a_write_that_cannot_fit_is_refused() {
     assert_refused(
         &["JSON.SET;j;$;[<1,:2000>1]", "CONFIG;SET;maxmemory;2mb"],

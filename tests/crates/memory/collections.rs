@@ -60,6 +60,18 @@ fn lists() {
 }
 
 #[test]
+fn compressed_lists() {
+    let mut server = Measured::start();
+    server.run(["CONFIG SET list-compress-depth 1 list-max-listpack-size 16".to_owned()]);
+    let elements = |n: usize| (n..n + 200).map(text).collect::<Vec<_>>().join(" ");
+    server.run((0..1_000).map(|n| format!("RPUSH key:{n} {}", elements(n))));
+    server.assert_counted("compressed lists");
+    server.run((0..1_000).filter(|n| !stays(*n)).map(|n| format!("DEL key:{n}")));
+    server.assert_counted("compressed lists");
+    server.assert_comes_back("compressed lists");
+}
+
+#[test]
 #[ignore = "slow"]
 fn sets() {
     check_collections("SADD", 10_000, 8, text);

@@ -195,7 +195,7 @@ fn elements(context: &mut Context<'_>, key: &[u8]) -> Result<Elements, CommandEr
         return Ok(Elements { texts: Vec::new(), from_set: false });
     };
     let (texts, from_set) = if let Some(list) = entry.collection::<List>() {
-        (list.iter().map(|item| item.to_vec()).collect(), false)
+        (list.copies(End::Head, 0, list.len()), false)
     } else if let Some(set) = entry.collection::<Set>() {
         (LiveSet { set, now }.members().iter().map(|item| item.to_vec()).collect(), true)
     } else if let Some(zset) = entry.collection::<ZSet>() {

@@ -15,8 +15,8 @@ use squall_store::rdb::{self, Dialect};
 use squall_store::stream::StreamId;
 use squall_store::time_series::TimeSeries;
 use squall_store::{
-    Array, Collection, DataType, Entry, ExpiringCollection, Hash, List, ModuleType, ReadableCollection, Set,
-    Stream, Value, ZSet,
+    Array, Collection, DataType, End, Entry, ExpiringCollection, Hash, List, ModuleType, ReadableCollection,
+    Set, Stream, Value, ZSet,
 };
 
 use super::document::DocumentWalk;
@@ -56,7 +56,7 @@ pub(super) struct Part(OwnedArgs);
 impl LargeKey {
     /// Whether the entry is large, and of a type that can be sent in parts.
     pub fn suits(engine: &Engine, entry: &Entry) -> bool {
-        entry.memory_bytes() > SMALL_BYTES_MAX
+        entry.expanded_bytes() > SMALL_BYTES_MAX
             && match entry.data_type() {
                 // The target would index the whole document again after each part.
                 DataType::Module(ModuleType::Json) => !engine.data.indexes.may_have(entry.key()),
@@ -234,14 +234,12 @@ fn put_string(key: &[u8], string: Bytes, from: usize, out: &mut BytesMut) -> Opt
 
 fn put_list(key: &[u8], list: &List, from: u64, out: &mut BytesMut) -> Option<u64> {
     let mut part = Part::of(&[b"RPUSH", key]);
-    let mut elements = list.iter_from(from as usize);
     let mut next = from;
-    while part.has_room(2)
-        && let Some(element) = elements.next()
-    {
+    list.find_map(End::Head, from as usize, |element| {
         part.push_item(element);
         next += 1;
-    }
+        (!part.has_room(2)).then_some(())
+    });
     part.put(2, out);
     (next < list.len() as u64).then_some(next)
 }

@@ -96,7 +96,7 @@ fn steps_of_command(engine: &Engine, db: usize, row: &'static Row, args: Args<'_
     if !lending.is_possible(engine.config.maxmemory_bytes != 0) {
         return None;
     }
-    let of_value = |key| engine.data.key_bytes(db, key) as u64 / VALUE_BYTES_PER_STEP;
+    let of_value = |key| engine.data.expanded_key_bytes(db, key) as u64 / VALUE_BYTES_PER_STEP;
     let steps = match lending.workload {
         Workload::Arguments => args.len() as u64 * STEPS_PER_ARGUMENT,
         Workload::SortedMembers => args.len() as u64 * STEPS_PER_SORTED_ARGUMENT,

@@ -48,7 +48,8 @@ impl TransactionBudget {
         for key in call.key_names() {
             if self.seen.insert([&db.to_le_bytes(), key].concat()) {
                 // Later commands may read the rest of the key.
-                self.replies.add_bytes(data.key_bytes(db, key).saturating_mul(2).saturating_sub(bytes));
+                self.replies
+                    .add_bytes(data.expanded_key_bytes(db, key).saturating_mul(2).saturating_sub(bytes));
                 is_first = true;
             }
         }

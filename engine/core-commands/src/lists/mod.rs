@@ -59,10 +59,7 @@ pub(crate) fn pop_elements(
         let count = count.min(list.len());
         before(reply);
         reply.array(count);
-        match end {
-            End::Head => list.iter().take(count).for_each(|item| reply_item(reply, item)),
-            End::Tail => list.iter().rev().take(count).for_each(|item| reply_item(reply, item)),
-        }
+        list.for_each(end, 0, count, |item| reply_item(reply, item));
         list.drop_end(end, count, limits);
         count
     })?;

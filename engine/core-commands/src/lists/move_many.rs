@@ -71,10 +71,7 @@ pub(crate) fn move_elements(context: &mut DataContext<'_>, request: MoveMany) ->
     let MoveMany { from, to, .. } = request;
     let count = request.count.min(len);
     let moved = context.data.edit(db, source, |list: &mut List, limits| {
-        let mut moved: Vec<Vec<u8>> = match from {
-            End::Head => list.iter().take(count).map(|item| item.to_vec()).collect(),
-            End::Tail => list.iter().rev().take(count).map(|item| item.to_vec()).collect(),
-        };
+        let mut moved = list.copies(from, 0, count);
         let is_reversed = if request.one_by_one { to == End::Head } else { from == End::Tail };
         if is_reversed {
             moved.reverse();

@@ -15,8 +15,8 @@ pub(super) fn lindex(context: &mut DataContext<'_>) -> CommandResult {
         return Ok(());
     };
     let index = integer(context.args.at(2))?;
-    match index_within(index, list.len()).and_then(|index| list.get(index)) {
-        Some(element) => reply_item(&mut context.reply, element),
+    match index_within(index, list.len()) {
+        Some(index) => list.for_each(End::Head, index, 1, |element| reply_item(&mut context.reply, element)),
         None => context.reply.null(),
     }
     Ok(())
@@ -40,7 +40,8 @@ pub(super) fn linsert(context: &mut DataContext<'_>) -> CommandResult {
     let after = one_of(context.arg(2), &[("AFTER", 1), ("BEFORE", 0)]).ok_or(CommandError::Syntax)?;
     let (db, key, pivot, element) = (context.db, context.arg(1), context.arg(3), context.arg(4));
     let len = context.data.edit(db, key, |list: &mut List, limits| {
-        let pivot = list.iter().position(|item| item.is(pivot))?;
+        let mut indexes = 0_usize..;
+        let pivot = list.find_map(End::Head, 0, |item| indexes.next().filter(|_| item.is(pivot)))?;
         list.insert(pivot + after, element, limits);
         Some((pivot + after, list.len()))
     })?;
@@ -145,18 +146,17 @@ impl LposOptions {
             Some(0) => usize::MAX,
             Some(count) => count,
         };
-        let skipped = usize::try_from(self.skipped).unwrap_or(usize::MAX);
-        match self.end {
-            End::Head => {
-                let equal =
-                    list.iter().take(self.compared_max).enumerate().filter(|(_, item)| item.is(element));
-                equal.map(|(index, _)| index).skip(skipped).take(count).collect()
+        let (mut found, mut compared, mut matches) = (Vec::new(), 0, 0);
+        list.find_map(self.end, 0, |item| {
+            if item.is(element) {
+                matches += 1;
+                if matches > self.skipped {
+                    found.push(if self.end == End::Head { compared } else { list.len() - 1 - compared });
+                }
             }
-            End::Tail => {
-                let compared = list.iter().rev().take(self.compared_max);
-                let equal = compared.enumerate().filter(|(_, item)| item.is(element));
-                equal.map(|(index, _)| list.len() - 1 - index).skip(skipped).take(count).collect()
-            }
-        }
+            compared += 1;
+            (found.len() == count || compared == self.compared_max).then_some(())
+        });
+        found
     }
 }

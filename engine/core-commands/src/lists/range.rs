@@ -4,7 +4,7 @@ use squall_config::EventClass;
 use squall_dataset::collections::reply_item;
 use squall_dataset::{CommandResult, DataContext, ElementChange};
 use squall_resp::Reply;
-use squall_store::List;
+use squall_store::{End, List};
 
 use super::range_of;
 
@@ -27,7 +27,7 @@ pub(super) fn lrange(context: &mut DataContext<'_>) -> CommandResult {
 
 fn reply_elements(reply: &mut Reply<'_>, list: &List, first: usize, count: usize) {
     reply.array(count);
-    list.iter_from(first).take(count).for_each(|item| reply_item(reply, item));
+    list.for_each(End::Head, first, count, |item| reply_item(reply, item));
 }
 
 pub(super) fn ltrim(context: &mut DataContext<'_>) -> CommandResult {

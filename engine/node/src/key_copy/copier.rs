@@ -61,7 +61,7 @@ impl KeyCopier {
             && let Some((db, key)) = self.keys.pop_first()
         {
             if let Some(max) = key_bytes_max
-                && engine.data.keyspace.db(db).lookup(&key).is_some_and(|it| it.memory_bytes() > max)
+                && engine.data.keyspace.db(db).lookup(&key).is_some_and(|it| it.expanded_bytes() > max)
             {
                 return false;
             }

@@ -94,7 +94,7 @@ impl SnapshotReader {
 
 fn copy(db: usize, entry: &Entry) -> CopiedKey {
     let mut commands = BytesMut::new();
-    if entry.memory_bytes() > SMALL_BYTES_MAX {
+    if entry.expanded_bytes() > SMALL_BYTES_MAX {
         put_as_commands(entry, &mut commands);
     } else {
         put_entry(entry, Form::Portable, &mut commands);

@@ -145,6 +145,15 @@ impl Entry {
         self.block_bytes() + self.object().map_or(0, Value::heap_bytes)
     }
 
+    /// The memory that the entry would take if no list were compressed. This tells how much a reader of all of it gets.
+    #[inline]
+    pub fn expanded_bytes(&self) -> usize {
+        match self.object() {
+            Some(Value::List(list)) => self.memory_bytes() + list.saved_bytes(),
+            _ => self.memory_bytes(),
+        }
+    }
+
     /// Begins to load the elements of a small collection, so that a snapshot need not wait for each in turn.
     #[inline]
     pub(crate) fn prefetch_small_collection(&self) {

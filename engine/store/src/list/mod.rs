@@ -1,6 +1,10 @@
 //! Lists: elements in order. A small list is a listpack, a large one a sequence of nodes with a listpack each
-//! (`quicklist.rs`). `rdb.rs` has the RDB format.
+//! (`quicklist.rs`), of which the inner ones may be compressed. `rdb.rs` has the RDB format.
+//!
+//! An element of a compressed node exists only while that node is read. So a list has no iterator, and hands its
+//! elements to a function instead.
 
+pub mod compressed_node;
 pub mod quicklist;
 pub mod quicklist_node;
 pub(crate) mod rdb;
@@ -13,7 +17,7 @@ use crate::entry::Value;
 use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack};
 use quicklist::Quicklist;
-use quicklist_node::NodeSize;
+use quicklist_node::{BlockFill, NodeSize, find_map_in_block};
 
 /// An end of a list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -47,12 +51,9 @@ impl List {
         self.len() == 0
     }
 
-    /// The element with this index.
-    pub fn get(&self, index: usize) -> Option<Item<'_>> {
-        match &self.form {
-            ListForm::Listpack(listpack) => listpack.nth(index).map(|at| listpack.get(at)),
-            ListForm::Quicklist(nodes) => nodes.get(index),
-        }
+    /// A copy of the element with this index.
+    pub fn get(&self, index: usize) -> Option<Vec<u8>> {
+        self.find_map(End::Head, index, |element| Some(element.to_vec()))
     }
 
     /// The first or the last element.
@@ -69,7 +70,7 @@ impl List {
         match (self.listpack_with_room(element, size), end) {
             (Some(listpack), End::Head) => listpack.push_front(Item::of(element)),
             (Some(listpack), End::Tail) => listpack.push_back(Item::of(element)),
-            (None, end) => self.quicklist_mut().push(end, element, size),
+            (None, end) => self.quicklist_mut(limits).push(end, element, size),
         }
     }
 
@@ -91,7 +92,7 @@ impl List {
                 let at = listpack.nth(index).expect("the index is below the length");
                 listpack.replace(at, Item::of(element));
             }
-            None => self.quicklist_mut().set(index, element, size),
+            None => self.quicklist_mut(limits).set(index, element, size),
         }
         self.shrink(size);
         true
@@ -105,7 +106,7 @@ impl List {
                 Some(at) => listpack.insert_before(at, Item::of(element)),
                 None => listpack.push_back(Item::of(element)),
             },
-            None => self.quicklist_mut().insert(index, element, size),
+            None => self.quicklist_mut(limits).insert(index, element, size),
         }
     }
 
@@ -118,7 +119,10 @@ impl List {
                     listpack.remove(at, count);
                 }
             }
-            ListForm::Quicklist(nodes) => nodes.remove_range(index, count, size),
+            ListForm::Quicklist(nodes) => {
+                nodes.set_depth(limits.list_compress_depth);
+                nodes.remove_range(index, count, size);
+            }
         }
         self.shrink(size);
     }
@@ -128,37 +132,46 @@ impl List {
         let size = NodeSize::of(limits.list_node_size);
         let removed = match &mut self.form {
             ListForm::Listpack(listpack) => remove_equal_in_listpack(listpack, Item::of(element), count, end),
-            ListForm::Quicklist(nodes) => nodes.remove_equal(Item::of(element), count, end, size),
+            ListForm::Quicklist(nodes) => {
+                nodes.set_depth(limits.list_compress_depth);
+                nodes.remove_equal(Item::of(element), count, end, size)
+            }
         };
         self.shrink(size);
         removed
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = Item<'_>> {
-        let (listpack, nodes) = self.forms();
-        listpack
-            .into_iter()
-            .flat_map(|listpack| listpack.iter())
-            .chain(nodes.into_iter().flat_map(Quicklist::iter))
+    /// Visits the elements from one end, except the `skipped` outermost ones, until `visit` returns a result.
+    #[inline]
+    pub fn find_map<T>(
+        &self,
+        from: End,
+        skipped: usize,
+        mut visit: impl FnMut(Item<'_>) -> Option<T>,
+    ) -> Option<T> {
+        match &self.form {
+            ListForm::Listpack(listpack) => find_map_in_block(listpack, from, skipped, &mut visit),
+            ListForm::Quicklist(nodes) => nodes.find_map(from, skipped, &mut visit),
+        }
     }
 
-    /// The elements from this index on.
-    pub fn iter_from(&self, index: usize) -> impl Iterator<Item = Item<'_>> {
-        let (listpack, nodes) = self.forms();
-        let listpack = listpack.and_then(|listpack| listpack.nth(index).map(|at| listpack.iter_from(at)));
-        let nodes = nodes.into_iter().flat_map(move |nodes| nodes.iter_from(index));
-        listpack.into_iter().flatten().chain(nodes)
+    /// Visits up to `count` elements from one end, after the `skipped` outermost ones.
+    #[inline]
+    pub fn for_each(&self, from: End, skipped: usize, mut count: usize, mut visit: impl FnMut(Item<'_>)) {
+        if count > 0 {
+            self.find_map(from, skipped, |element| {
+                visit(element);
+                count -= 1;
+                (count == 0).then_some(())
+            });
+        }
     }
 
-    /// The elements before this index in reverse order.
-    pub fn iter_back_from(&self, index: usize) -> impl Iterator<Item = Item<'_>> {
-        let (listpack, nodes) = self.forms();
-        let last = index.min(self.len()).checked_sub(1);
-        let listpack = listpack
-            .zip(last)
-            .and_then(|(listpack, last)| listpack.nth(last).map(|at| listpack.iter_until(at)));
-        let nodes = nodes.into_iter().flat_map(move |nodes| nodes.iter_back_from(index));
-        listpack.into_iter().flat_map(|items| items.rev()).chain(nodes)
+    /// Copies of the elements that [`List::for_each`] visits.
+    pub fn copies(&self, from: End, skipped: usize, count: usize) -> Vec<Vec<u8>> {
+        let mut copies = Vec::with_capacity(count.min(self.len().saturating_sub(skipped)));
+        self.for_each(from, skipped, count, |element| copies.push(element.to_vec()));
+        copies
     }
 
     pub fn encoding(&self) -> &'static str {
@@ -173,6 +186,14 @@ impl List {
         match &self.form {
             ListForm::Listpack(listpack) => listpack.heap_bytes(),
             ListForm::Quicklist(nodes) => box_bytes::<Quicklist>() + nodes.heap_bytes(),
+        }
+    }
+
+    /// How many bytes the compression of nodes saves.
+    pub(crate) fn saved_bytes(&self) -> usize {
+        match &self.form {
+            ListForm::Listpack(_) => 0,
+            ListForm::Quicklist(nodes) => nodes.saved_bytes(),
         }
     }
 
@@ -191,7 +212,10 @@ impl List {
     }
 
     pub(crate) fn listpack(&self) -> Option<&Listpack> {
-        self.forms().0
+        match &self.form {
+            ListForm::Listpack(listpack) => Some(listpack),
+            ListForm::Quicklist(_) => None,
+        }
     }
 
     pub(crate) fn into_buffer(self) -> Vec<u8> {
@@ -203,7 +227,7 @@ impl List {
 
     pub(crate) fn mix_into<H: DigestHash>(&self, digest: &mut Digest) {
         let mut digits = itoa::Buffer::new();
-        self.iter().for_each(|element| mix::<H>(digest, element.as_bytes(&mut digits)));
+        self.for_each(End::Head, 0, self.len(), |element| mix::<H>(digest, element.as_bytes(&mut digits)));
     }
 
     /// Frees a part of a removed list; returns false when nothing is left.
@@ -214,29 +238,27 @@ impl List {
         }
     }
 
-    fn forms(&self) -> (Option<&Listpack>, Option<&Quicklist>) {
-        match &self.form {
-            ListForm::Listpack(listpack) => (Some(listpack), None),
-            ListForm::Quicklist(nodes) => (None, Some(nodes)),
-        }
-    }
-
     /// The listpack of a small list, if it has room for the element.
     #[inline]
     fn listpack_with_room(&mut self, element: &[u8], size: NodeSize) -> Option<&mut Listpack> {
         match &mut self.form {
-            ListForm::Listpack(listpack) if size.has_room(listpack, element.len()) => Some(listpack),
+            ListForm::Listpack(listpack) if size.has_room(BlockFill::of(listpack), element.len()) => {
+                Some(listpack)
+            }
             _ => None,
         }
     }
 
     /// The nodes; converts a small list first.
-    fn quicklist_mut(&mut self) -> &mut Quicklist {
+    fn quicklist_mut(&mut self, limits: &EncodingLimits) -> &mut Quicklist {
         if let ListForm::Listpack(listpack) = &mut self.form {
             self.form = ListForm::Quicklist(Box::new(Quicklist::of(std::mem::take(listpack))));
         }
         match &mut self.form {
-            ListForm::Quicklist(nodes) => nodes,
+            ListForm::Quicklist(nodes) => {
+                nodes.set_depth(limits.list_compress_depth);
+                nodes
+            }
             ListForm::Listpack(_) => unreachable!("the list was just converted"),
         }
     }
@@ -285,7 +307,10 @@ impl Default for List {
 /// Lists are equal if their elements are, in whatever encoding.
 impl PartialEq for List {
     fn eq(&self, other: &List) -> bool {
-        self.len() == other.len() && self.iter().zip(other.iter()).all(|(one, other)| one == other)
+        const PART_LEN: usize = 4096;
+        let is_equal_from =
+            |first| self.copies(End::Head, first, PART_LEN) == other.copies(End::Head, first, PART_LEN);
+        self.len() == other.len() && (0..self.len()).step_by(PART_LEN).all(is_equal_from)
     }
 }
 

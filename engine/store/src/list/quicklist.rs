@@ -3,10 +3,17 @@
 //! Inserting at the front of a block moves all of its bytes. Therefore, in a list of several blocks, elements
 //! pushed to the head are collected in a small block before the first one. The two count as one block in
 //! every respect, and are joined when the small one has grown, or before any other change of them.
+//!
+//! With a depth above zero, the *inner* nodes are compressed: those with at least that many blocks on either side. A
+//! reader expands a copy, and a change compresses its node again at once. After a change of the depth, a node adapts
+//! only when it is changed or crosses the new depth. The first and the last node are never compressed.
 
 use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
 
 use super::End;
+use super::compressed_node::CompressedNode;
 use super::quicklist_node::{Node, NodeSize};
 use crate::defrag::Defrag;
 use crate::listpack::{Item, Listpack};
@@ -16,8 +23,11 @@ pub struct Quicklist {
     nodes: VecDeque<Node>,
     len: usize,
     heap_bytes: usize,
+    saved_bytes: usize,
     /// Whether the first two nodes are parts of one block.
     is_front_split: bool,
+    /// `list-compress-depth` at the last change.
+    depth: u32,
 }
 
 /// The front part of a block is joined to the rest when it is larger than this.
@@ -49,6 +59,11 @@ impl Quicklist {
         self.heap_bytes
     }
 
+    /// How many bytes the compression of nodes saves.
+    pub fn saved_bytes(&self) -> usize {
+        self.saved_bytes
+    }
+
     pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
         defrag.deque(&mut self.nodes);
         defrag.each(&mut self.nodes, Node::defragment);
@@ -67,6 +82,12 @@ impl Quicklist {
         if self.nodes.len() == 1 { self.nodes[0].block() } else { None }
     }
 
+    /// Sets the depth of compression for the changes that follow.
+    #[inline]
+    pub fn set_depth(&mut self, depth: u32) {
+        self.depth = depth;
+    }
+
     pub fn push(&mut self, end: End, element: &[u8], size: NodeSize) {
         match end {
             End::Head => self.push_front(element, size),
@@ -75,8 +96,8 @@ impl Quicklist {
     }
 
     fn push_back(&mut self, element: &[u8], size: NodeSize) {
-        match self.nodes.back().and_then(Node::block) {
-            Some(block) if size.has_room(block, element.len()) => {
+        match self.nodes.back().and_then(Node::fill) {
+            Some(fill) if size.has_room(fill, element.len()) => {
                 self.change(self.nodes.len() - 1, |block| block.push_back(Item::of(element)));
             }
             _ => self.insert_node(self.nodes.len(), node_of(element, size)),
@@ -87,10 +108,10 @@ impl Quicklist {
         if self.is_front_split && !self.front_has_room(element.len(), size) {
             self.join_front();
         }
-        match self.nodes.front().and_then(Node::block) {
-            Some(block) if size.has_room(block, element.len()) => {
-                if !self.is_front_split && self.nodes.len() > 1 && block.byte_len() > FRONT_BYTES_MAX {
-                    self.insert_node(0, Node::listpack(Listpack::empty()));
+        match self.nodes.front().and_then(Node::fill) {
+            Some(fill) if size.has_room(fill, element.len()) => {
+                if !self.is_front_split && self.nodes.len() > 1 && fill.bytes > FRONT_BYTES_MAX {
+                    self.place_node(0, Node::listpack(Listpack::empty()));
                     self.is_front_split = true;
                 }
                 self.change(0, |block| block.push_front(Item::of(element)));
@@ -119,15 +140,10 @@ impl Quicklist {
         self.insert_node(self.nodes.len(), node);
     }
 
-    pub fn get(&self, index: usize) -> Option<Item<'_>> {
-        let location = self.locate(index)?;
-        Some(self.nodes[location.node].get(location.index))
-    }
-
     pub fn end(&self, end: End) -> Option<Item<'_>> {
         match end {
-            End::Head => self.nodes.front()?.iter().next(),
-            End::Tail => self.nodes.back()?.iter().next_back(),
+            End::Head => self.nodes.front()?.end(end),
+            End::Tail => self.nodes.back()?.end(end),
         }
     }
 
@@ -135,6 +151,7 @@ impl Quicklist {
     pub fn set(&mut self, index: usize, element: &[u8], size: NodeSize) {
         self.join_front();
         let location = self.locate(index).expect("the caller has checked the index");
+        self.expand(location.node);
         let place = self.nodes[location.node].block().and_then(|block| {
             let at = block.nth(location.index).expect("the element exists");
             size.has_room_to_replace(block, block.get(at), element.len()).then_some(at)
@@ -154,11 +171,11 @@ impl Quicklist {
         if location.index == 0 && location.node > 0 {
             // Between two nodes: the one before may have room.
             let before = location.node - 1;
-            if self.nodes[before].block().is_some_and(|block| size.has_room(block, element.len())) {
+            if self.nodes[before].fill().is_some_and(|fill| size.has_room(fill, element.len())) {
                 return self.change(before, |block| block.push_back(Item::of(element)));
             }
         }
-        if self.nodes[location.node].block().is_some_and(|block| size.has_room(block, element.len())) {
+        if self.nodes[location.node].fill().is_some_and(|fill| size.has_room(fill, element.len())) {
             return self.change(location.node, |block| {
                 let at = block.nth(location.index).expect("the element exists");
                 block.insert_before(at, Item::of(element));
@@ -176,7 +193,7 @@ impl Quicklist {
             self.join_front();
         }
         let Some(mut location) = self.locate(index) else { return };
-        let first = location.node;
+        let (first, nodes_before) = (location.node, self.nodes.len());
         while left > 0 {
             let len = self.nodes[location.node].len();
             let here = left.min(len - location.index);
@@ -191,6 +208,9 @@ impl Quicklist {
             }
             location.index = 0;
             left -= here;
+        }
+        if self.nodes.len() < nodes_before {
+            self.expand_ends(nodes_before - self.nodes.len());
         }
         if index > 0 && first < self.nodes.len() {
             self.merge_around(first, size);
@@ -210,6 +230,7 @@ impl Quicklist {
                 (number, visited) = (number + 1, visited + 1);
             } else if here.len() == self.nodes[at].len() {
                 self.remove_node(at);
+                self.expand_ends(1);
             } else {
                 self.change(at, |block| {
                     for index in here.into_iter().rev() {
@@ -228,24 +249,24 @@ impl Quicklist {
         removed
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = Item<'_>> {
-        self.nodes.iter().flat_map(Node::iter)
-    }
-
-    /// The elements from this index on.
-    pub fn iter_from(&self, index: usize) -> impl Iterator<Item = Item<'_>> {
-        let location = self.locate(index).unwrap_or(Location { node: self.nodes.len(), index: 0 });
-        let first = self.nodes.get(location.node).map(|node| node.iter_from(location.index));
-        let rest = self.nodes.iter().skip(location.node + 1).flat_map(Node::iter);
-        first.into_iter().flatten().chain(rest)
-    }
-
-    /// The elements before this index in reverse order.
-    pub fn iter_back_from(&self, index: usize) -> impl Iterator<Item = Item<'_>> {
-        let location = self.locate(index).unwrap_or(Location { node: self.nodes.len(), index: 0 });
-        let first = self.nodes.get(location.node).map(|node| node.iter_until(location.index).rev());
-        let rest = self.nodes.range(..location.node).rev().flat_map(|node| node.iter().rev());
-        first.into_iter().flatten().chain(rest)
+    /// See [`List::find_map`](super::List::find_map).
+    pub fn find_map<T>(
+        &self,
+        from: End,
+        skipped: usize,
+        visit: &mut impl FnMut(Item<'_>) -> Option<T>,
+    ) -> Option<T> {
+        let last = self.len.checked_sub(1)?;
+        let start = self.locate(if from == End::Head { skipped } else { last.checked_sub(skipped)? })?;
+        let first = &self.nodes[start.node];
+        match from {
+            End::Head => first.find_map(from, start.index, visit).or_else(|| {
+                self.nodes.range(start.node + 1..).find_map(|node| node.find_map(from, 0, visit))
+            }),
+            End::Tail => first.find_map(from, first.len() - 1 - start.index, visit).or_else(|| {
+                self.nodes.range(..start.node).rev().find_map(|node| node.find_map(from, 0, visit))
+            }),
+        }
     }
 
     /// Removes a node, to free a large list in steps.
@@ -281,6 +302,9 @@ impl Quicklist {
     /// Changes a block, and updates the list's length and memory size.
     #[inline]
     fn change(&mut self, number: usize, change: impl FnOnce(&mut Listpack)) {
+        if self.saved_bytes > 0 {
+            self.expand(number);
+        }
         let node = &mut self.nodes[number];
         // Computed before the block is copied, since the copy may have less spare capacity.
         let (bytes, len) = (node.heap_bytes(), node.len());
@@ -288,9 +312,69 @@ impl Quicklist {
         change(block);
         self.heap_bytes = self.heap_bytes + node.heap_bytes() - bytes;
         self.len = self.len + node.len() - len;
+        if self.depth > 0 {
+            self.compress_if_inner(number);
+        }
     }
 
+    /// Inserts a node, and compresses what has become an inner node.
     fn insert_node(&mut self, at: usize, node: Node) {
+        self.place_node(at, node);
+        let inner = self.inner_nodes();
+        if !inner.is_empty() {
+            // A node that is inserted near an end pushes another one across the depth.
+            self.compress_if_inner(at.clamp(inner.start, inner.end - 1));
+        }
+    }
+
+    /// The numbers of the nodes that belong compressed.
+    fn inner_nodes(&self) -> Range<usize> {
+        match self.depth as usize {
+            0 => 0..0,
+            depth => depth + usize::from(self.is_front_split)..self.nodes.len().saturating_sub(depth),
+        }
+    }
+
+    #[inline(never)]
+    fn compress_if_inner(&mut self, number: usize) {
+        if self.inner_nodes().contains(&number)
+            && let Some(compressed) = CompressedNode::of(&self.nodes[number])
+        {
+            self.replace_form(number, Node::Compressed(Arc::new(compressed)));
+        }
+    }
+
+    /// Expands the nodes that may have come within the depth of an end, because this many were removed.
+    fn expand_ends(&mut self, removed: usize) {
+        if self.saved_bytes == 0 {
+            return;
+        }
+        let (len, depth) = (self.nodes.len(), self.depth as usize);
+        // The outermost nodes are named as well, because they may have been compressed at a smaller depth.
+        let distances = |outer: usize| (outer.saturating_sub(removed)..outer).chain([0]);
+        for distance in distances(len.min(depth + usize::from(self.is_front_split))) {
+            self.expand(distance);
+        }
+        for distance in distances(len.min(depth)) {
+            self.expand(len - 1 - distance);
+        }
+    }
+
+    fn expand(&mut self, number: usize) {
+        if let Node::Compressed(compressed) = &self.nodes[number] {
+            self.replace_form(number, compressed.expand());
+        }
+    }
+
+    /// Replaces a node by one with the same elements.
+    fn replace_form(&mut self, number: usize, node: Node) {
+        self.heap_bytes = self.heap_bytes + node.heap_bytes() - self.nodes[number].heap_bytes();
+        self.saved_bytes = self.saved_bytes + node.saved_bytes() - self.nodes[number].saved_bytes();
+        self.nodes[number] = node;
+    }
+
+    /// Inserts a node that is not compressed, and leaves the others as they are.
+    fn place_node(&mut self, at: usize, node: Node) {
         self.heap_bytes += node.heap_bytes();
         self.len += node.len();
         self.nodes.insert(at, node);
@@ -299,6 +383,7 @@ impl Quicklist {
     fn remove_node(&mut self, at: usize) -> Node {
         let node = self.nodes.remove(at).expect("the node exists");
         self.heap_bytes -= node.heap_bytes();
+        self.saved_bytes -= node.saved_bytes();
         self.len -= node.len();
         if self.nodes.len() * 4 < self.nodes.capacity() {
             self.nodes.shrink_to(self.nodes.len() * 2);
@@ -330,12 +415,13 @@ impl Quicklist {
 
     /// Merges a node with the next one, if both are small.
     fn merge(&mut self, number: usize, size: NodeSize) {
-        let blocks = (self.nodes.get(number), self.nodes.get(number + 1));
-        let (Some(Node::Listpack(one)), Some(Node::Listpack(next))) = blocks else { return };
+        let fill = |number: usize| self.nodes.get(number).and_then(Node::fill);
+        let (Some(one), Some(next)) = (fill(number), fill(number + 1)) else { return };
         if size.half().holds_both(one, next) {
-            let next = self.remove_node(number + 1);
+            let next = self.remove_node(number + 1).expanded();
             let next = next.block().expect("the node has a block");
             self.change(number, |block| block.append(next));
+            self.expand_ends(1);
         }
     }
 }
@@ -352,19 +438,14 @@ fn node_of(element: &[u8], size: NodeSize) -> Node {
 /// The indexes of the first elements equal to `text`, counted from `end`, in ascending order.
 fn equal_in(node: &Node, text: &[u8], count: usize, end: End) -> Vec<usize> {
     let len = node.len();
-    let mut found: Vec<usize> = match end {
-        End::Head => node
-            .iter()
-            .enumerate()
-            .filter(|(_, item)| item.is(text))
-            .map(|(index, _)| index)
-            .take(count)
-            .collect(),
-        End::Tail => {
-            let back = node.iter().rev().enumerate().filter(|(_, item)| item.is(text));
-            back.map(|(index, _)| len - 1 - index).take(count).collect()
+    let (mut found, mut visited) = (Vec::new(), 0);
+    node.find_map(end, 0, &mut |item| {
+        if item.is(text) {
+            found.push(if end == End::Head { visited } else { len - 1 - visited });
         }
-    };
+        visited += 1;
+        (found.len() == count).then_some(())
+    });
     found.sort_unstable();
     found
 }

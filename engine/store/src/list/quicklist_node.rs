@@ -1,7 +1,10 @@
 //! A node of a large list: a block (a listpack) of a few KiB, or one element that is too large for such a block.
+//! Either may be compressed (`compressed_node.rs`).
 
 use std::sync::Arc;
 
+use super::End;
+use super::compressed_node::CompressedNode;
 use crate::allocation::{Buffer, arc_bytes};
 use crate::defrag::Defrag;
 use crate::listpack::{self, Item, Listpack};
@@ -11,6 +14,20 @@ use crate::listpack::{self, Item, Listpack};
 pub struct NodeSize {
     bytes_max: usize,
     elements_max: usize,
+}
+
+/// How full a block is. A compressed block knows this too, so a list has the same nodes at every depth of compression.
+#[derive(Clone, Copy, Debug)]
+pub struct BlockFill {
+    pub(super) bytes: usize,
+    pub(super) elements: usize,
+}
+
+impl BlockFill {
+    #[inline]
+    pub fn of(block: &Listpack) -> BlockFill {
+        BlockFill { bytes: block.byte_len(), elements: block.len() }
+    }
 }
 
 /// Largest block in bytes if the directive limits the number of elements.
@@ -47,8 +64,8 @@ impl NodeSize {
 
     /// Whether a block has room for an element of this length.
     #[inline]
-    pub fn has_room(self, listpack: &Listpack, text_bytes: usize) -> bool {
-        listpack.byte_len() + text_bytes <= self.bytes_max && listpack.len() < self.elements_max
+    pub fn has_room(self, fill: BlockFill, text_bytes: usize) -> bool {
+        fill.bytes + text_bytes <= self.bytes_max && fill.elements < self.elements_max
     }
 
     /// The same for an element that takes the place of `old`.
@@ -65,15 +82,17 @@ impl NodeSize {
     }
 
     /// Whether the two blocks can be merged.
-    pub fn holds_both(self, one: &Listpack, other: &Listpack) -> bool {
-        one.byte_len() + other.byte_len() <= self.bytes_max && one.len() + other.len() <= self.elements_max
+    pub fn holds_both(self, one: BlockFill, other: BlockFill) -> bool {
+        one.bytes + other.bytes <= self.bytes_max && one.elements + other.elements <= self.elements_max
     }
 }
 
 #[derive(Clone, Debug)]
 pub enum Node {
     Listpack(Arc<Listpack>),
-    Plain(Arc<[u8]>),
+    /// The box keeps the pointer thin, so that every node takes two words in its list.
+    Plain(Arc<Box<[u8]>>),
+    Compressed(Arc<CompressedNode>),
 }
 
 /// A node's place in the list, which has spare capacity.
@@ -85,7 +104,7 @@ impl Node {
     }
 
     pub fn plain(element: &[u8]) -> Node {
-        Node::Plain(element.into())
+        Node::Plain(Arc::new(element.into()))
     }
 
     #[inline]
@@ -93,6 +112,7 @@ impl Node {
         match self {
             Node::Listpack(listpack) => listpack.len(),
             Node::Plain(_) => 1,
+            Node::Compressed(compressed) => compressed.len(),
         }
     }
 
@@ -100,98 +120,103 @@ impl Node {
         PLACE_BYTES
             + match self {
                 Node::Listpack(listpack) => arc_bytes(size_of::<Listpack>()) + listpack.heap_bytes(),
-                Node::Plain(element) => element.buffer_bytes(),
+                Node::Plain(element) => arc_bytes(size_of::<Box<[u8]>>()) + element.buffer_bytes(),
+                Node::Compressed(compressed) => compressed.heap_bytes(),
             }
+    }
+
+    /// How many bytes the node saves by being compressed.
+    pub fn saved_bytes(&self) -> usize {
+        match self {
+            Node::Compressed(compressed) => compressed.saved_bytes(),
+            Node::Listpack(_) | Node::Plain(_) => 0,
+        }
     }
 
     pub(super) fn defragment(&mut self, defrag: &mut Defrag) {
         match self {
             Node::Listpack(listpack) => defrag.shared(listpack, Listpack::defragment),
-            Node::Plain(element) => defrag.arc_slice(element),
+            Node::Plain(element) => defrag.shared(element, |element, defrag| defrag.boxed_slice(element)),
+            Node::Compressed(compressed) => defrag.shared(compressed, CompressedNode::defragment),
         }
     }
 
-    /// The block for a change; it is copied first if a clone shares it.
+    /// The block for a change, unless it is compressed. It is copied first if a clone shares it.
     #[inline]
     pub fn block_mut(&mut self) -> Option<&mut Listpack> {
         match self {
             Node::Listpack(listpack) => Some(Arc::make_mut(listpack)),
-            Node::Plain(_) => None,
+            Node::Plain(_) | Node::Compressed(_) => None,
         }
     }
 
+    /// The block, unless it is compressed.
     pub fn block(&self) -> Option<&Listpack> {
         match self {
             Node::Listpack(listpack) => Some(listpack),
+            Node::Plain(_) | Node::Compressed(_) => None,
+        }
+    }
+
+    /// How full the block is, or `None` for a large element.
+    #[inline]
+    pub fn fill(&self) -> Option<BlockFill> {
+        match self {
+            Node::Listpack(listpack) => Some(BlockFill::of(listpack)),
             Node::Plain(_) => None,
+            Node::Compressed(compressed) => compressed.fill(),
         }
     }
 
-    /// The element with this index.
-    pub fn get(&self, index: usize) -> Item<'_> {
+    /// The node in its expanded form, which shares the memory of one that is not compressed.
+    pub fn expanded(&self) -> Node {
         match self {
-            Node::Listpack(listpack) => {
-                listpack.get(listpack.nth(index).expect("the index is below the length"))
-            }
-            Node::Plain(element) => Item::Bytes(element),
+            Node::Compressed(compressed) => compressed.expand(),
+            node => node.clone(),
         }
     }
 
-    pub fn iter(&self) -> NodeIter<'_> {
-        match self {
-            Node::Listpack(listpack) => NodeIter::Listpack(listpack.iter()),
-            Node::Plain(element) => NodeIter::Plain(Some(element)),
-        }
-    }
-
-    /// The elements from this index on.
-    pub fn iter_from(&self, index: usize) -> NodeIter<'_> {
-        match self {
-            Node::Listpack(listpack) => match listpack.nth(index) {
-                Some(at) => NodeIter::Listpack(listpack.iter_from(at)),
-                None => NodeIter::Plain(None),
-            },
-            Node::Plain(element) => NodeIter::Plain((index == 0).then_some(element)),
-        }
-    }
-
-    /// The elements before this index.
-    pub fn iter_until(&self, index: usize) -> NodeIter<'_> {
-        match (self, index.checked_sub(1)) {
-            (_, None) => NodeIter::Plain(None),
-            (Node::Listpack(listpack), Some(last)) => match listpack.nth(last) {
-                Some(at) => NodeIter::Listpack(listpack.iter_until(at)),
-                None => NodeIter::Listpack(listpack.iter()),
-            },
-            (Node::Plain(element), Some(_)) => NodeIter::Plain(Some(element)),
-        }
-    }
-}
-
-/// The elements of a node, from both ends.
-pub enum NodeIter<'a> {
-    Listpack(listpack::Iter<'a>),
-    Plain(Option<&'a [u8]>),
-}
-
-impl<'a> Iterator for NodeIter<'a> {
-    type Item = Item<'a>;
-
+    /// The first or the last element of a node that is not compressed.
     #[inline]
-    fn next(&mut self) -> Option<Item<'a>> {
+    pub fn end(&self, end: End) -> Option<Item<'_>> {
+        match (self, end) {
+            (Node::Listpack(listpack), End::Head) => listpack.iter().next(),
+            (Node::Listpack(listpack), End::Tail) => listpack.iter().next_back(),
+            (Node::Plain(element), _) => Some(Item::Bytes(element)),
+            (Node::Compressed(_), _) => unreachable!("the ends of a list are never compressed"),
+        }
+    }
+
+    /// [`List::find_map`](super::List::find_map) within this node, of which not all elements are skipped.
+    pub fn find_map<T>(
+        &self,
+        from: End,
+        skipped: usize,
+        visit: &mut impl FnMut(Item<'_>) -> Option<T>,
+    ) -> Option<T> {
         match self {
-            NodeIter::Listpack(items) => items.next(),
-            NodeIter::Plain(element) => element.take().map(Item::Bytes),
+            Node::Listpack(listpack) => find_map_in_block(listpack, from, skipped, visit),
+            Node::Plain(element) => visit(Item::Bytes(element)),
+            Node::Compressed(compressed) => compressed.expand().find_map(from, skipped, visit),
         }
     }
 }
 
-impl DoubleEndedIterator for NodeIter<'_> {
-    #[inline]
-    fn next_back(&mut self) -> Option<Self::Item> {
-        match self {
-            NodeIter::Listpack(items) => items.next_back(),
-            NodeIter::Plain(element) => element.take().map(Item::Bytes),
-        }
+/// [`List::find_map`](super::List::find_map) within one block.
+#[inline]
+pub(super) fn find_map_in_block<T>(
+    block: &Listpack,
+    from: End,
+    skipped: usize,
+    visit: &mut impl FnMut(Item<'_>) -> Option<T>,
+) -> Option<T> {
+    let mut items = match (from, skipped) {
+        (_, 0) => block.iter(),
+        (End::Head, _) => block.iter_from(block.nth(skipped)?),
+        (End::Tail, _) => block.iter_until(block.nth(block.len().checked_sub(skipped)?.checked_sub(1)?)?),
+    };
+    match from {
+        End::Head => items.find_map(visit),
+        End::Tail => items.rev().find_map(visit),
     }
 }

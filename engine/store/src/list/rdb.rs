@@ -55,6 +55,14 @@ pub(crate) fn put_piece(
                         put_length(out, CONTAINER_PLAIN);
                         put_string(out, element, compressed);
                     }
+                    // These bytes are the cheapest to write, even for a file that is not to be compressed.
+                    Node::Compressed(node) => {
+                        put_length(
+                            out,
+                            if node.fill().is_some() { CONTAINER_PACKED } else { CONTAINER_PLAIN },
+                        );
+                        node.put_string(out);
+                    }
                 },
             }
             number < nodes.node_count()
@@ -140,7 +148,7 @@ fn push_block(list: &mut List, listpack: Listpack, limits: &EncodingLimits) {
     } else if list.is_empty() {
         list.form = ListForm::Listpack(listpack);
     } else {
-        list.quicklist_mut().push_node(Node::listpack(listpack));
+        list.quicklist_mut(limits).push_node(Node::listpack(listpack));
     }
 }
 

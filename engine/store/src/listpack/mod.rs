@@ -92,6 +92,11 @@ impl Listpack {
         Ok(listpack)
     }
 
+    /// A listpack of bytes that [`ListpackBytes::as_listpack`] has returned, which need no check.
+    pub(crate) fn of_own_bytes(bytes: Vec<u8>) -> Listpack {
+        Listpack { bytes }
+    }
+
     /// A listpack of these elements, in one allocation.
     pub(crate) fn of_items(items: &[Item<'_>]) -> Listpack {
         let len = EMPTY_BYTES + items.iter().map(|item| encoded_len(*item)).sum::<usize>();
