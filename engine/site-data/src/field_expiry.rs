@@ -226,9 +226,7 @@ fn may_keep_expired_fields(entry: &Entry, now: UnixMs) -> bool {
     let Value::Hash(hash) = &*value else { return false };
     let Some(times) = hash.expiry_times() else { return false };
     // The times are sorted, so one lookup tells whether more than `rank` fields have expired.
-    let has_expired = |rank: usize| {
-        rank < times.len() && times.range(rank..rank + 1, false).any(|(_, at)| at as u64 <= now.0)
-    };
+    let has_expired = |rank: usize| times.nth(rank).is_some_and(|at| at <= now);
     let has_many = has_expired(UNNAMED_FIELDS_MAX);
     let has_live_field = !has_expired(len_of(entry) - 1);
     has_many && !entry.is_expired(now) && (has_live_field || expiry_of(entry).is_none())
@@ -245,8 +243,7 @@ fn expired_fields(entry: &Entry, time: UnixMs, count: usize) -> Option<BTreeMap<
 fn expired_names(entry: &Entry, time: UnixMs, count: usize) -> Option<Vec<Vec<u8>>> {
     let value = entry.next_field_expiry().filter(|at| *at <= time).and_then(|_| entry.value())?;
     let Value::Hash(hash) = &*value else { return None };
-    let expired = hash.expiry_times()?.iter().take(count).take_while(|(_, at)| *at as u64 <= time.0);
-    Some(expired.map(|(name, _)| name.to_vec()).collect())
+    Some(hash.expiry_times()?.expired(time, count))
 }
 
 impl Author<'_> {

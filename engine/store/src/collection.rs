@@ -5,10 +5,10 @@ use std::ops::Deref;
 use squall_clock::UnixMs;
 
 use crate::entry::{Entry, Value};
+use crate::expiry_times::ExpiryTimes;
 use crate::limits::EncodingLimits;
 use crate::rdb::RDB_VERSION;
 use crate::time_series::Labels;
-use crate::zset::ZSet;
 
 /// A data type with elements. `Default` is an empty one.
 pub trait Collection: Default {
@@ -88,14 +88,13 @@ pub trait ExpiringCollection: Collection {
     /// Sets or removes the expiry time of an existing element.
     fn set_expiry(&mut self, element: &[u8], at: Option<UnixMs>, limits: &EncodingLimits);
 
-    /// The elements that expire, with their times as scores.
-    fn expiry_times(&self) -> Option<&ZSet>;
+    /// The elements that expire, with their times.
+    fn expiry_times(&self) -> Option<ExpiryTimes<'_>>;
 
     /// Removes up to `count` expired elements, and returns their names.
     fn take_expired(&mut self, now: UnixMs, count: usize) -> Vec<Vec<u8>> {
         let Some(times) = self.expiry_times() else { return Vec::new() };
-        let expired = times.iter().take(count).take_while(|(_, at)| *at as u64 <= now.0);
-        let elements: Vec<Vec<u8>> = expired.map(|(element, _)| element.to_vec()).collect();
+        let elements = times.expired(now, count);
         for element in &elements {
             self.remove(element);
         }

@@ -42,6 +42,7 @@ mod digest;
 mod distinct;
 #[doc(hidden)]
 pub mod entry;
+mod expiry_times;
 mod hash;
 #[doc(hidden)]
 pub mod hash_position;
@@ -76,6 +77,7 @@ pub use defrag::{Defrag, Moves, SizeClasses};
 pub use digest::{Digest, Mixer};
 pub use distinct::DistinctItems;
 pub use entry::{DataType, Entry, INLINE_BYTES_MAX, ItemMetadata, Removed, StringRef, StringValue, Value};
+pub use expiry_times::ExpiryTimes;
 pub use hash::{FIELD_EXPIRY_MAX, Hash, HashView};
 pub use hash_position::POSITION_END;
 pub use hash_position::Partitioning;

@@ -99,6 +99,8 @@ fn hashes() {
 #[test]
 fn elements_that_expire() {
     check_keys("fields", 8_000, |key, n| vec![format!("HSETEX {key} EX {} FIELDS 1 f {}", 100 + n, text(n))]);
+    let add = |n| vec![format!("HSETEX hash EX {} FIELDS 1 f{n} {}", 100 + n * 7919 % 1000, text(n))];
+    check("one hash", 50_000, add, |n| format!("HDEL hash f{n}"));
     check_keys("members", 8_000, |key, n| {
         vec![format!("SADD {key} a {}", text(n)), format!("SEXPIRE {key} {} MEMBERS 1 a", 100 + n)]
     });

@@ -47,7 +47,7 @@ impl ExpiredBetween {
     /// Removes the elements' expiry times that lie in this interval. Returns whether there were any.
     fn persist_elements(self, collection: &mut impl ExpiringCollection, limits: &EncodingLimits) -> bool {
         let Some(times) = collection.expiry_times() else { return false };
-        let expired = times.iter().filter(|(_, at)| self.contains(UnixMs(*at as u64)));
+        let expired = times.iter().filter(|(_, at)| self.contains(*at));
         let elements: Vec<Vec<u8>> = expired.map(|(element, _)| element.to_vec()).collect();
         for element in &elements {
             collection.set_expiry(element, None, limits);

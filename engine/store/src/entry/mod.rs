@@ -115,8 +115,7 @@ impl Entry {
     pub fn has_only_expired_fields(&self, now: UnixMs) -> bool {
         let Some(Value::Hash(hash)) = self.object() else { return false };
         let Some(times) = hash.expiry_times().filter(|times| times.len() == hash.len()) else { return false };
-        // The times are sorted, so the last one decides.
-        times.range(times.len().saturating_sub(1)..times.len(), false).any(|(_, at)| at as u64 <= now.0)
+        times.latest().is_some_and(|at| at <= now)
     }
 
     /// The labels of a time series.

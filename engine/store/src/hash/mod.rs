@@ -1,6 +1,7 @@
 //! Hashes: fields with values. A small hash is a listpack of field, value, field, value; a large one a table.
-//! The expiry times of fields are stored next to that in a sorted set, which finds them by field and by time
-//! (`expiry.rs`). `view.rs` reads hashes, and `rdb.rs` has the RDB format.
+//! The expiry times of fields are found by field and by time (`expiry.rs`): those of a small hash in a sorted set, and
+//! those of a large one in its table and an index (`expiry_order.rs`). `view.rs` reads hashes, and `rdb.rs` has the RDB
+//! format.
 //!
 //! The listpack of a small hash lies in the block of its entry, next to the key. It becomes a [`Hash`] only for a
 //! change.
@@ -9,11 +10,13 @@
 //! name ignore expired fields, and `take_expired` removes them.
 
 mod expiry;
+mod expiry_order;
 pub(crate) mod rdb;
 pub(crate) mod template;
 mod view;
 
 pub use expiry::FIELD_EXPIRY_MAX;
+pub(crate) use expiry_order::ExpiryOrder;
 pub use view::HashView;
 
 use squall_clock::UnixMs;
@@ -27,7 +30,7 @@ use crate::limits::EncodingLimits;
 use crate::listpack::{Item, Listpack, ListpackBytes};
 use crate::rdb::{RDB_VERSION, RDB_VERSION_FIELD_EXPIRY};
 use crate::table::Table;
-use crate::zset::ZSet;
+use expiry::Expiries;
 use view::{FieldsView, pairs, value_of};
 
 /// A hash.
@@ -53,8 +56,7 @@ enum Fields {
 #[derive(Clone, Debug)]
 struct FieldsWithExpiry {
     fields: Fields,
-    /// The expiry times of the fields that have one, as scores.
-    expiries: ZSet,
+    expiries: Expiries,
 }
 
 impl Hash {
@@ -137,9 +139,7 @@ impl Hash {
     /// Sets a field and removes its expiry time; returns true if the field is new.
     #[inline]
     pub fn set(&mut self, field: &[u8], value: &[u8], limits: &EncodingLimits) -> bool {
-        if let Some(expiries) = self.expiries_mut() {
-            expiries.remove(field);
-        }
+        self.remove_expiry(field);
         self.set_keeping_expiry(field, value, limits)
     }
 
@@ -162,6 +162,9 @@ impl Hash {
                 return found.is_none();
             }
             *self.fields_mut() = Fields::Table(Box::new(table_of(listpack, limits)));
+            if let HashForm::Expiring(hash) = &mut self.form {
+                hash.adapt_expiries();
+            }
         }
         match self.fields_mut() {
             Fields::Table(table) => table.insert(field, value),
@@ -171,9 +174,7 @@ impl Hash {
 
     /// Removes a field; returns false if it does not exist.
     pub fn remove(&mut self, field: &[u8]) -> bool {
-        if let Some(expiries) = self.expiries_mut() {
-            expiries.remove(field);
-        }
+        self.remove_expiry(field);
         match self.fields_mut() {
             Fields::Listpack(listpack) => match listpack.find(listpack.first(), Item::of(field), 2) {
                 Some(at) => {
@@ -237,24 +238,18 @@ impl Hash {
 
     /// The expiry times, if the hash has ever had any.
     #[inline]
-    fn expiries(&self) -> Option<&ZSet> {
+    fn expiries(&self) -> Option<&Expiries> {
         match &self.form {
             HashForm::Plain(_) => None,
             HashForm::Expiring(hash) => Some(&hash.expiries),
         }
     }
 
-    #[inline]
-    fn expiries_mut(&mut self) -> Option<&mut ZSet> {
-        match &mut self.form {
-            HashForm::Plain(_) => None,
-            HashForm::Expiring(hash) => Some(&mut hash.expiries),
-        }
-    }
-
     /// Frees a part of a removed hash; returns false when nothing is left.
     pub(crate) fn free_part(&mut self) -> bool {
-        if self.expiries_mut().is_some_and(ZSet::free_part) {
+        if let HashForm::Expiring(hash) = &mut self.form
+            && hash.expiries.free_part()
+        {
             return true;
         }
         match self.fields_mut() {

@@ -3,18 +3,19 @@
 use rand_core::Rng;
 use squall_clock::UnixMs;
 
+use super::expiry::Expiries;
 use crate::digest::{Digest, DigestHash, add, mix};
+use crate::expiry_times::ExpiryTimes;
 use crate::listpack::{Item, ListpackBytes, Position};
 use crate::sampling::{below, sample};
 use crate::table::Table;
-use crate::zset::ZSet;
 
 /// A hash for reading.
 #[derive(Clone, Copy)]
 pub struct HashView<'a> {
     pub(super) fields: FieldsView<'a>,
     /// The expiry times, if the hash has ever had any.
-    pub(super) expiries: Option<&'a ZSet>,
+    pub(super) expiries: Option<&'a Expiries>,
 }
 
 #[derive(Clone, Copy)]
@@ -100,9 +101,21 @@ impl<'a> HashView<'a> {
         }
     }
 
+    /// The expiry times, if the hash has ever had any.
+    #[inline]
+    pub(super) fn expiry_times(self) -> Option<ExpiryTimes<'a>> {
+        Some(match (self.expiries?, self.fields) {
+            (Expiries::OfListpack(times), _) => ExpiryTimes::of_scores(times),
+            (Expiries::OfTable(order), FieldsView::Table(table)) => ExpiryTimes::of_stamps(order, table),
+            (Expiries::OfTable(_), FieldsView::Listpack(_)) => {
+                unreachable!("a table never becomes a listpack")
+            }
+        })
+    }
+
     /// When a field expires, if ever.
     pub fn expiry(self, field: &[u8]) -> Option<UnixMs> {
-        self.expiries?.score(field).map(|at| UnixMs(at as u64))
+        self.expiry_times()?.of(field)
     }
 
     /// Whether a field has not expired at `now`.
@@ -123,13 +136,12 @@ impl<'a> HashView<'a> {
 
     /// How many fields have not expired at `now`.
     pub fn live_len(self, now: UnixMs) -> usize {
-        self.len() - self.expiries.map_or(0, |expiries| expiries.partition_point(|at, _| at as u64 <= now.0))
+        self.len() - self.expiry_times().map_or(0, |times| times.expired_len(now))
     }
 
     /// When the first field expires, if any does.
     pub fn next_expiry(self) -> Option<UnixMs> {
-        let (_, at) = self.expiries?.iter().next()?;
-        Some(UnixMs(at as u64))
+        self.expiry_times()?.nth(0)
     }
 
     pub(crate) fn mix_into<H: DigestHash>(self, digest: &mut Digest) {

@@ -151,8 +151,7 @@ fn has_nan_samples(series: &TimeSeries) -> bool {
 
 fn has_far_expiry(hash: &Hash) -> bool {
     let Some(times) = hash.expiry_times() else { return false };
-    let latest = times.range(0..times.len(), true).next();
-    latest.is_some_and(|(_, at)| at > REDIS_FIELD_EXPIRY_MAX.0 as f64)
+    times.latest().is_some_and(|at| at > REDIS_FIELD_EXPIRY_MAX)
 }
 
 /// Whether the value has one of the three lengths that servers write in two ways (`listpack/padding.rs`), so that no

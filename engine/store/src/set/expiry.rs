@@ -4,6 +4,7 @@ use squall_clock::UnixMs;
 
 use super::{MembersWithExpiry, Set, SetForm};
 use crate::collection::ExpiringCollection;
+use crate::expiry_times::ExpiryTimes;
 use crate::hash::FIELD_EXPIRY_MAX;
 use crate::limits::EncodingLimits;
 use crate::zset::ZSet;
@@ -65,7 +66,7 @@ impl ExpiringCollection for Set {
         self.form = SetForm::Expiring(set);
     }
 
-    fn expiry_times(&self) -> Option<&ZSet> {
-        self.expiries()
+    fn expiry_times(&self) -> Option<ExpiryTimes<'_>> {
+        self.expiries().map(ExpiryTimes::of_scores)
     }
 }

@@ -4,6 +4,7 @@
 //! heads:   | tag (8 bits), offset (24 bits) | ... |                 one u32 per record, in the order of the records
 //! records: | key length | value length | key | value |  ...         lengths: one byte, or 0xff and a u32 LE
 //! large:   key length 0xfe: the record has its own allocation, and a u32 LE is its index
+//! stamped: | 0xfd | stamp: u48 LE | record |                        see `stamps.rs`
 //! ```
 //! A lookup compares the tags of all heads at once, then the one record that probably matches.
 
@@ -23,6 +24,9 @@ const OFFSET_MAX: usize = (1 << OFFSET_BITS) - 1;
 const LONG: u8 = 0xff;
 const LARGE: u8 = 0xfe;
 const LARGE_RECORD_BYTES: usize = 5;
+const STAMPED: u8 = 0xfd;
+/// The length of a stamp with its mark.
+const STAMP_BYTES: usize = 7;
 /// How much of a record is prefetched. Its real length is not known before it has been loaded.
 const PREFETCHED_RECORD_BYTES: usize = 32;
 
@@ -174,16 +178,59 @@ impl Chunk {
         self.append_record(key, value);
     }
 
-    /// Replaces the value of a record.
-    pub fn set_value(&mut self, index: usize, value: &[u8]) {
+    /// Adds a record of another chunk, with the stamp that it has there.
+    pub fn push_stamped(&mut self, hash: u64, record: Record<'_>, stamp: Option<u64>) {
+        self.push(hash, record.key, record.value);
+        if stamp.is_some() {
+            self.set_stamp(self.heads.len() - 1, stamp);
+        }
+    }
+
+    #[inline]
+    pub fn stamp(&self, index: usize) -> Option<u64> {
+        let [STAMPED, stamp @ ..] = self.records[offset(self.heads[index])..].first_chunk::<STAMP_BYTES>()?
+        else {
+            return None;
+        };
+        let mut bytes = [0; 8];
+        bytes[..stamp.len()].copy_from_slice(stamp);
+        Some(u64::from_le_bytes(bytes))
+    }
+
+    pub fn set_stamp(&mut self, index: usize, stamp: Option<u64>) {
         let at = offset(self.heads[index]);
+        match (self.records[at] == STAMPED, stamp) {
+            (false, Some(_)) => {
+                let end = self.records.len();
+                assert!(end + STAMP_BYTES <= OFFSET_MAX, "a chunk is split long before this");
+                reserve_to_class(&mut self.records, STAMP_BYTES);
+                self.records.resize(end + STAMP_BYTES, 0);
+                self.records.copy_within(at..end, at + STAMP_BYTES);
+                self.heads[index + 1..].iter_mut().for_each(|head| *head += STAMP_BYTES as u32);
+            }
+            (true, None) => {
+                self.records.drain(at..at + STAMP_BYTES);
+                self.heads[index + 1..].iter_mut().for_each(|head| *head -= STAMP_BYTES as u32);
+            }
+            (true, Some(_)) | (false, None) => {}
+        }
+        if let Some(stamp) = stamp {
+            let [bytes @ .., 0, 0] = stamp.to_le_bytes() else { panic!("a stamp has 48 bits") };
+            self.records[at] = STAMPED;
+            self.records[at + 1..at + STAMP_BYTES].copy_from_slice(&bytes);
+        }
+    }
+
+    /// Replaces the value of a record, which keeps its stamp.
+    pub fn set_value(&mut self, index: usize, value: &[u8]) {
+        let at = self.after_stamp(offset(self.heads[index]));
         let old = self.record_at(at);
         if old.value.len() == value.len() && self.records[at] != LARGE {
             let end = at + self.record_len(at);
             self.records[end - value.len()..end].copy_from_slice(value);
             return;
         }
-        let key = old.key.to_vec();
+        let (key, stamp) = (old.key.to_vec(), self.stamp(index));
         let (head, last) = (self.heads[index], self.heads.len() - 1);
         self.remove(index);
         let start = self.records.len();
@@ -192,17 +239,21 @@ impl Chunk {
         self.heads.push(head & !(OFFSET_MAX as u32) | start as u32);
         self.append_record(&key, value);
         debug_assert_eq!(last, self.heads.len() - 1);
+        if stamp.is_some() {
+            self.set_stamp(last, stamp);
+        }
     }
 
     pub fn remove(&mut self, index: usize) {
-        let at = offset(self.heads[index]);
-        let len = self.record_len(at);
+        let start = offset(self.heads[index]);
+        let at = self.after_stamp(start);
+        let len = at - start + self.record_len(at);
         if self.records[at] == LARGE {
             let slot = self.large_record_index(at);
             let removed = self.large_records[slot].take().expect("a large record has an index");
             self.large_record_bytes -= removed.bytes();
         }
-        self.records.drain(at..at + len);
+        self.records.drain(start..start + len);
         self.heads.remove(index);
         // The records after it have moved to the front.
         self.heads[index..].iter_mut().for_each(|head| *head -= len as u32);
@@ -240,7 +291,7 @@ impl Chunk {
     #[inline(always)]
     fn record_at(&self, at: usize) -> Record<'_> {
         match self.records[at..] {
-            [key_len @ 0..LARGE, value_len @ 0..LARGE, ref rest @ ..] => {
+            [key_len @ 0..STAMPED, value_len @ 0..STAMPED, ref rest @ ..] => {
                 let (key, rest) = rest.split_at(usize::from(key_len));
                 Record { key, value: &rest[..usize::from(value_len)] }
             }
@@ -248,8 +299,15 @@ impl Chunk {
         }
     }
 
-    /// A record that has its own allocation, or a length of more than one byte.
+    /// The offset of the record itself, given that of its head.
+    #[inline]
+    fn after_stamp(&self, at: usize) -> usize {
+        if self.records[at] == STAMPED { at + STAMP_BYTES } else { at }
+    }
+
+    /// A record that has a stamp, its own allocation, or a length of more than one byte.
     fn long_record_at(&self, at: usize) -> Record<'_> {
+        let at = self.after_stamp(at);
         if self.records[at] == LARGE {
             let record = self.large_records[self.large_record_index(at)]
                 .as_ref()
@@ -302,12 +360,12 @@ fn offset(head: u32) -> usize {
 }
 
 fn length_bytes(len: usize) -> usize {
-    if len < usize::from(LARGE) { 1 } else { 5 }
+    if len < usize::from(STAMPED) { 1 } else { 5 }
 }
 
 fn put_length(records: &mut Vec<u8>, len: usize) {
     match u8::try_from(len) {
-        Ok(len) if len < LARGE => records.push(len),
+        Ok(len) if len < STAMPED => records.push(len),
         _ => {
             records.push(LONG);
             records.extend_from_slice(&(len as u32).to_le_bytes());

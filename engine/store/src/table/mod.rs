@@ -18,11 +18,13 @@
 mod chunk;
 mod prefetch;
 mod seeded_hasher;
+mod stamps;
 
 pub use chunk::Record;
 #[doc(hidden)]
 pub use prefetch::RecordPrefetch;
 pub use seeded_hasher::SeededHasher;
+pub use stamps::Fingerprint;
 
 use std::sync::Arc;
 
@@ -296,10 +298,10 @@ impl Table {
         let number = self.chunks - bit;
         let old = self.take_chunk(number);
         let (mut lower, mut upper) = (old.for_half(), old.for_half());
-        for record in old.iter() {
+        for (index, record) in old.iter().enumerate() {
             let hash = self.hasher.hash(record.key);
             let half = if hash as usize & bit == 0 { &mut lower } else { &mut upper };
-            half.push(hash, record.key, record.value);
+            half.push_stamped(hash, record, old.stamp(index));
         }
         self.heap_bytes += lower.heap_bytes();
         self.put_chunk(number, lower);
@@ -330,7 +332,9 @@ impl Table {
         let number = self.chunks - self.floor();
         let hasher = self.hasher.clone();
         self.change(number, |chunk| {
-            last.iter().for_each(|record| chunk.push(hasher.hash(record.key), record.key, record.value));
+            for (index, record) in last.iter().enumerate() {
+                chunk.push_stamped(hasher.hash(record.key), record, last.stamp(index));
+            }
         });
     }
 
