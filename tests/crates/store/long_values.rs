@@ -140,3 +140,18 @@ fn a_snapshot_keeps_a_long_string_that_changes_in_place_without_a_copy() {
         assert!(load_file(&file, 1 << 20) == Ok(Value::string(&text)));
     }
 }
+
+#[test]
+fn a_string_that_grows_by_appending_has_little_spare_room_and_seldom_moves() {
+    let mut keyspace = Keyspace::new(1, 7, Partitioning::ByHash);
+    let db = keyspace.db_mut(0);
+    db.insert(b"key", Value::string(b""), None);
+    let mut sizes = Vec::new();
+    for count in 1..=1_000 {
+        db.lookup_mut(b"key").unwrap().append(&[b'a'; 4_000]);
+        assert!(db.entry_bytes() <= count * 5_000 + 200, "{} bytes after {count} parts", db.entry_bytes());
+        sizes.push(db.entry_bytes());
+    }
+    sizes.dedup();
+    assert!(sizes.len() <= 40, "the string has had {} sizes", sizes.len());
+}

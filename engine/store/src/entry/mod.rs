@@ -17,10 +17,11 @@ pub use value::{DataType, StringRef, StringValue, Value};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use squall_clock::UnixMs;
 
 use self::value::BUFFER_BYTES_MAX;
+use crate::allocation::reserve_to_class;
 use crate::collection::{Collection, ExpiringCollection};
 use crate::cpu_cache::prefetch;
 use crate::hash::{Hash, HashView};
@@ -165,12 +166,21 @@ impl Entry {
     }
 
     pub fn append(&mut self, tail: &[u8]) {
+        // Size classes grow by a seventh to a quarter, which keeps appending linear and the spare room small.
         match self.string_len() + tail.len() > BUFFER_BYTES_MAX {
-            true => self.long_buffer_mut().extend_from_slice(tail),
+            true => {
+                let buffer = self.long_buffer_mut();
+                if buffer.len() + tail.len() > buffer.capacity() {
+                    // `BytesMut` itself would double its capacity. These conversions keep the allocation.
+                    let mut grown = Vec::from(std::mem::take(buffer));
+                    reserve_to_class(&mut grown, tail.len());
+                    *buffer = Bytes::from(grown).into();
+                }
+                buffer.extend_from_slice(tail);
+            }
             false => {
                 let buffer = self.buffer_mut(tail.len());
-                // Size classes grow by up to a quarter, which is enough to keep appending linear.
-                crate::allocation::reserve_to_class(buffer, tail.len());
+                reserve_to_class(buffer, tail.len());
                 buffer.extend_from_slice(tail);
             }
         }
@@ -248,7 +258,7 @@ impl Entry {
 impl std::fmt::Debug for Entry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Entry")
-            .field("key", &bytes::Bytes::copy_from_slice(self.key()))
+            .field("key", &Bytes::copy_from_slice(self.key()))
             .field("value", &self.stored_value())
             .field("expire_at", &self.expire_at())
             .finish()
