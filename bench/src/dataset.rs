@@ -115,6 +115,35 @@ pub fn fill_large(
     fill(server, kind, (0..entries).map(|n| (kind.name().to_owned(), n)), interrupt)
 }
 
+/// This many entries in one list whose inner nodes are compressed.
+pub fn fill_compressed_list(server: &Server, entries: usize, interrupt: &Interrupt) -> Result<(), Failure> {
+    Client::connect(server.port())?.call(&["CONFIG", "SET", "list-compress-depth", "1"])?;
+    fill_large(server, DataType::List, entries, interrupt)
+}
+
+/// This many fields in one hash, which expire at scattered times of the next day.
+pub fn fill_expiring_hash(server: &Server, fields: usize, interrupt: &Interrupt) -> Result<(), Failure> {
+    let requests = (0..fields).flat_map(|n| {
+        let set = DataType::Hash.request("hash".to_owned(), n);
+        let seconds = (3_600 + n * 7919 % 86_400).to_string();
+        let expire = ["HEXPIRE", "hash", &seconds, "FIELDS", "1", &set[2]].map(str::to_owned).to_vec();
+        [set, expire]
+    });
+    Client::connect(server.port())?.call_all(requests, interrupt)
+}
+
+/// Strings that grow in parallel, each by this many APPENDs of `part_bytes`.
+pub fn fill_appended_strings(
+    server: &Server,
+    keys: usize,
+    (parts, part_bytes): (usize, usize),
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    let append =
+        |n: usize| vec!["APPEND".to_owned(), format!("key:{:012}", n % keys), format!("{n:0part_bytes$}")];
+    Client::connect(server.port())?.call_all((0..keys * parts).map(append), interrupt)
+}
+
 fn fill(
     server: &Server,
     kind: DataType,

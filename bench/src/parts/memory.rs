@@ -8,7 +8,10 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use super::Comparison;
-use crate::dataset::{DataType, SMALL_ENTRIES, fill_integers, fill_large, fill_small, fill_strings};
+use crate::dataset::{
+    DataType, SMALL_ENTRIES, fill_appended_strings, fill_compressed_list, fill_expiring_hash, fill_integers,
+    fill_large, fill_small, fill_strings,
+};
 use crate::figures::{Goal, Row, Table};
 use crate::interrupt::Interrupt;
 use crate::launch::Server;
@@ -74,6 +77,18 @@ fn cases() -> Vec<(String, Fill, Option<Goal>)> {
         add(what, less, Box::new(move |server, stop| fill_small(server, kind, ENTRIES, stop)));
         let what = format!("one {name} of {ENTRIES} entries");
         add(what, less, Box::new(move |server, stop| fill_large(server, kind, ENTRIES, stop)));
+    }
+    let about_as_much = Some(Goal::RatioAtMost(1.1));
+    let what = format!("one list of {ENTRIES} entries with list-compress-depth 1");
+    add(what, about_as_much, Box::new(|server, stop| fill_compressed_list(server, ENTRIES, stop)));
+    let what = format!("one hash of {ENTRIES} entries with TTLs");
+    add(what, about_as_much, Box::new(|server, stop| fill_expiring_hash(server, ENTRIES, stop)));
+    for (keys, parts, bytes) in [(100_000, 10, 32), (50, 300, 4_000)] {
+        let what = format!("{keys} strings, each of {parts} APPENDs of {bytes} bytes");
+        let fill = move |server: &Server, stop: &Interrupt| {
+            fill_appended_strings(server, keys, (parts, bytes), stop)
+        };
+        add(what, about_as_much, Box::new(fill));
     }
     cases
 }
