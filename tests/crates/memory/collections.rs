@@ -60,6 +60,18 @@ fn lists() {
 }
 
 #[test]
+fn compressed_lists() {
+    let mut server = Measured::start();
+    server.run(["CONFIG SET list-compress-depth 1 list-max-listpack-size 16".to_owned()]);
+    let elements = |n: usize| (n..n + 200).map(text).collect::<Vec<_>>().join(" ");
+    server.run((0..1_000).map(|n| format!("RPUSH key:{n} {}", elements(n))));
+    server.assert_counted("compressed lists");
+    server.run((0..1_000).filter(|n| !stays(*n)).map(|n| format!("DEL key:{n}")));
+    server.assert_counted("compressed lists");
+    server.assert_comes_back("compressed lists");
+}
+
+#[test]
 #[ignore = "slow"]
 fn sets() {
     check_collections("SADD", 10_000, 8, text);
@@ -87,6 +99,8 @@ fn hashes() {
 #[test]
 fn elements_that_expire() {
     check_keys("fields", 8_000, |key, n| vec![format!("HSETEX {key} EX {} FIELDS 1 f {}", 100 + n, text(n))]);
+    let add = |n| vec![format!("HSETEX hash EX {} FIELDS 1 f{n} {}", 100 + n * 7919 % 1000, text(n))];
+    check("one hash", 50_000, add, |n| format!("HDEL hash f{n}"));
     check_keys("members", 8_000, |key, n| {
         vec![format!("SADD {key} a {}", text(n)), format!("SEXPIRE {key} {} MEMBERS 1 a", 100 + n)]
     });
