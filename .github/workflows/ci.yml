@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The scripts install Debian's packages, and the test of the container image mounts file systems. Daemons that end need a reaper.
-    container: { image: "rust:1.95.0-bookworm", options: --privileged --init }
+    container: { image: "rust:1.100.1-bookworm", options: --privileged --init }
     env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4
@@ -55,8 +55,8 @@ jobs:
       - uses: actions/setup-python@v5
         with: { python-version: "3.11" }
       - uses: actions/setup-node@v4
-        with: { node-version: 20 }
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+        with: { node-version: 26 }
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - uses: actions/cache@v4
         with:
           path: |

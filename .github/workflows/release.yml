@@ -12,14 +12,14 @@ permissions:
 
 env:
   # The version that CI tests.
-  RUST_VERSION: 1.95.0
+  RUST_VERSION: 1.100.1
 
 jobs:
   # These include the checks that CI runs only when their own files have changed.
   checks:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    container: { image: "rust:1.95.0-bookworm", options: --privileged --init }
+    container: { image: "rust:1.100.1-bookworm", options: --privileged --init }
     env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4

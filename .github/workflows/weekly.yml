@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     # The scripts install Debian's packages, and the test of the container image mounts file systems. Daemons that end need a reaper.
-    container: { image: "rust:1.95.0-bookworm", options: --privileged --init }
+    container: { image: "rust:1.100.1-bookworm", options: --privileged --init }
     env: { PIP_BREAK_SYSTEM_PACKAGES: "1" }
     steps:
       - uses: actions/checkout@v4

@@ -1,4 +1,4 @@
-# Prepares the container `rust:1.95.0-bookworm` for `.ci/run` and `.ci/weekly`, which install the rest themselves.
+# Prepares the container `rust:1.100.1-bookworm` for `.ci/run` and `.ci/weekly`, which install the rest themselves.
 name: prepare
 description: Installs what the scripts in .ci expect to find
 
@@ -7,9 +7,9 @@ runs:
   steps:
     - uses: mamba-org/setup-micromamba@v2
       with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none }
-    # Debian 12 has Node.js 18, and ioredis needs 20.
+    # Debian 12 has only Node.js 18.
     - uses: actions/setup-node@v4
-      with: { node-version: 20 }
+      with: { node-version: 26 }
     - name: Trust the checkout, which belongs to the runner's user
       shell: bash
       run: git config --system --add safe.directory "$GITHUB_WORKSPACE"

@@ -25,9 +25,10 @@ impl Kind<Vec<SavePoint>> for SavePoints {
         let number = |word: &[u8], min: i64| {
             squall_store::parse_i64(word).filter(|&number| number >= min).ok_or(INVALID).map(|n| n as u64)
         };
-        let pairs = words.chunks_exact(2);
-        let point =
-            |pair: &[&[u8]]| Ok(SavePoint { seconds: number(pair[0], 1)?, changes: number(pair[1], 0)? });
+        let pairs = words.as_chunks().0.iter();
+        let point = |&[seconds, changes]: &[&[u8]; 2]| {
+            Ok(SavePoint { seconds: number(seconds, 1)?, changes: number(changes, 0)? })
+        };
         pairs.map(point).collect()
     }
 
@@ -83,7 +84,7 @@ impl Kind<OutputLimits> for OutputLimitClasses {
             return Err("Wrong number of arguments in buffer limit configuration.".into());
         }
         let mut changed = *limits;
-        for group in words.chunks_exact(4) {
+        for group in words.as_chunks::<4>().0 {
             let class = match group[0].to_ascii_lowercase().as_slice() {
                 b"normal" => &mut changed.normal,
                 b"slave" | b"replica" => changed.replica.insert(OutputLimit::NONE),

@@ -43,7 +43,7 @@ impl ReplId {
     /// Makes an id from twenty random bytes.
     pub fn from_random(bytes: [u8; 20]) -> ReplId {
         let mut digits = [0; 40];
-        for (pair, byte) in digits.chunks_exact_mut(2).zip(bytes) {
+        for (pair, byte) in digits.as_chunks_mut::<2>().0.iter_mut().zip(bytes) {
             pair[0] = HEX[usize::from(byte >> 4)];
             pair[1] = HEX[usize::from(byte & 15)];
         }

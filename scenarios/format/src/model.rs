@@ -322,7 +322,7 @@ impl OutputLimit {
         let words: Vec<&str> = value.split_whitespace().collect();
         let is_of_replicas =
             |class: &str| ["replica", "slave"].iter().any(|it| it.eq_ignore_ascii_case(class));
-        let class = words.chunks_exact(4).rfind(|class| is_of_replicas(class[0]))?;
+        let class = words.as_chunks::<4>().0.iter().rfind(|class| is_of_replicas(class[0]))?;
         let hard = parse_memory(class[1])?;
         let soft = parse_memory(class[2])?;
         Some(OutputLimit { hard, soft, soft_seconds: class[3].parse().ok()? })

@@ -95,7 +95,7 @@ impl Reader {
                 "a body from another file needs a command of curl, with `--data-binary @FILE`".to_owned()
             );
         }
-        request.body.get_or_insert_default().extend(line.bytes().chain([b'\n']));
+        request.body.get_or_insert_default().extend(line.bytes().chain(*b"\n"));
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 use squall_runner::measures::{Measure, key_measures, measure_by_name};
 use squall_runner::run::seeds::Seeds;
@@ -190,7 +190,7 @@ impl VariantTable<'_> {
     }
 
     /// One measure, with a bar for each variant.
-    fn panel(&self, measure: &Measure) -> Markup {
+    fn panel(&self, measure: &Measure) -> Html {
         let all = self.rows.iter().flat_map(|row| row.figures.values(measure.name));
         let top = all.filter_map(|value| value.number()).max().unwrap_or(0).max(1) as f64;
         let bar = |row: &VariantRow<'_>| {
@@ -214,7 +214,7 @@ impl VariantTable<'_> {
         }
     }
 
-    fn html_table(&self, measures: &[&Measure]) -> Markup {
+    fn html_table(&self, measures: &[&Measure]) -> Html {
         html! {
             table {
                 tr {

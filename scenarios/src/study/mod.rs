@@ -232,8 +232,8 @@ pub fn conduct(
 ) -> StudyResults {
     let mut tasks = Vec::new();
     for (sweep, parameter) in plan.sweeps.iter().enumerate() {
-        for point in 0..parameter.points.len() {
-            let seeds = parameter.points[point].experiment.seeds(seeds);
+        for (point, setting) in parameter.points.iter().enumerate() {
+            let seeds = setting.experiment.seeds(seeds);
             tasks.extend((1..=seeds).map(|seed| (sweep, point, seed)));
         }
     }

@@ -1,6 +1,6 @@
 //! The page of a study, suitable for printing: the question, the method, and each figure with its numbers.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use squall_sim::page::static_page;
 
 use super::StudyResults;
@@ -9,7 +9,7 @@ const STYLE: &str = include_str!("page.css");
 const FAILED_RUNS_SHOWN_MAX: usize = 50;
 
 /// The layout that studies share with searches, sizings and tables of variants.
-pub(crate) fn layout(title: &str, kind: &str, lead: &str, content: &Markup) -> String {
+pub(crate) fn layout(title: &str, kind: &str, lead: &str, content: &Html) -> String {
     let body = html! {
         main {
             p.eyebrow { "Squall · " (kind) }
@@ -37,7 +37,7 @@ pub(super) fn render(results: &StudyResults, figures: &[(usize, usize, String)])
         }
         @for (number, (sweep, outcome, svg)) in figures.iter().enumerate() {
             figure {
-                (PreEscaped(svg))
+                (Html::from_already_escaped(svg.clone()))
                 figcaption {
                     b { "Figure " (number + 1) "." } " " (capitalised(&study.outcomes[*outcome].axis))
                     ", for each value of: " (study.sweeps[*sweep].axis) "."
@@ -53,7 +53,7 @@ pub(super) fn render(results: &StudyResults, figures: &[(usize, usize, String)])
     layout(&study.title, &format!("study {}", study.name), &study.method, &content)
 }
 
-fn table(results: &StudyResults, sweep: usize, outcome: usize) -> Markup {
+fn table(results: &StudyResults, sweep: usize, outcome: usize) -> Html {
     let parameter = &results.plan.sweeps[sweep];
     let rounded = |value| results.rounded(outcome, value);
     html! {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use squall_clock::Nanos;
 use squall_runner::rules::SquallRules;
 use squall_runner::run::detail::Detail;
@@ -349,7 +349,7 @@ impl SearchResult {
         to_csv(&self.rows())
     }
 
-    pub(crate) fn to_html_table(&self) -> Markup {
+    pub(crate) fn to_html_table(&self) -> Html {
         html! {
             table.trials {
                 @for (number, row) in self.rows().iter().enumerate() {

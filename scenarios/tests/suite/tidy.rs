@@ -155,7 +155,8 @@ fn no_unfinished_notes_remain() {
 
 /// The crates that may have `unsafe` anywhere, and the files that may have it in the others.
 const UNSAFE_CRATES: [&str; 2] = ["engine/lua/", "engine/store/"];
-const UNSAFE_FILES: [&str; 3] = [
+const UNSAFE_FILES: [&str; 4] = [
+    "engine/server/src/bin/squall-server/allocator.rs",
     "net/src/real/tls/context.rs",
     "scenarios/runner/src/tls/fixed_randomness.rs",
     "sim/guest/src/linux/sys.rs",
@@ -169,8 +170,15 @@ fn unsafe_code_lives_only_in_the_listed_places() {
             continue;
         }
         let is_root = path.ends_with("/lib.rs") || path.ends_with("/main.rs");
-        let has_unsafe_file = |folder| UNSAFE_FILES.iter().any(|file| file.starts_with(folder));
-        let level = if path.strip_suffix("lib.rs").is_some_and(has_unsafe_file) { "deny" } else { "forbid" };
+        // The folder `bin` holds programs, which are no part of the library beside it.
+        let has_unsafe_file = |folder| {
+            UNSAFE_FILES
+                .iter()
+                .filter_map(|file| file.strip_prefix(folder))
+                .any(|rest| !rest.starts_with("bin/"))
+        };
+        let folder = path.strip_suffix("lib.rs").or(path.strip_suffix("main.rs"));
+        let level = if folder.is_some_and(has_unsafe_file) { "deny" } else { "forbid" };
         if is_root && !text.contains(&format!("#![{level}(unsafe_code)]")) {
             faults.push(format!("{path}: no `#![{level}(unsafe_code)]`"));
         }

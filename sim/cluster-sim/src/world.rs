@@ -151,7 +151,7 @@ impl World {
             Action::Persisted { machine, incarnation, generation, text }
                 if self.is_running(machine, incarnation) =>
             {
-                self.machines[machine].nodes_conf = Some(text).filter(|_| self.options.formats_nodes_conf);
+                self.machines[machine].nodes_conf = self.options.formats_nodes_conf.then_some(text);
                 let now = self.time();
                 self.machines[machine].cluster.as_mut().expect("it lives").persisted(generation, now);
                 self.handle_events(machine);

@@ -8,7 +8,7 @@
 
 mod operations;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use serde_json::{Value, json};
 use squall_clock::Mono;
 
@@ -49,16 +49,16 @@ pub struct TimelineView<'a> {
 
 /// The page with this data. Texts in the data stay texts.
 pub fn render(title: &str, data: &Value) -> String {
-    let body = html! { (PreEscaped(SKELETON)) (embed_data(data)) script { (PreEscaped(SCRIPT)) } };
+    let body = html! { (Html::from_already_escaped_const(SKELETON)) (embed_data(data)) script { (Html::from_already_escaped_const(SCRIPT)) } };
     document(title, STYLE, &format!("{POLICY}; script-src 'unsafe-inline'"), &body)
 }
 
 /// A page in which no script runs. `style` adds to the colours and fonts that such pages share.
-pub fn static_page(title: &str, style: &'static str, body: &Markup) -> String {
+pub fn static_page(title: &str, style: &'static str, body: &Html) -> String {
     document(title, &[STATIC_STYLE, style].concat(), POLICY, body)
 }
 
-fn document(title: &str, style: &str, policy: &str, body: &Markup) -> String {
+fn document(title: &str, style: &str, policy: &str, body: &Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -70,7 +70,7 @@ fn document(title: &str, style: &str, policy: &str, body: &Markup) -> String {
                 meta http-equiv="Content-Security-Policy" content=(policy);
                 link rel="icon" href="data:,";
                 title { (title) }
-                style { (PreEscaped(style)) }
+                style { (Html::from_already_escaped(style.to_owned())) }
             }
             body { (body) }
         }
@@ -79,7 +79,7 @@ fn document(title: &str, style: &str, policy: &str, body: &Markup) -> String {
 }
 
 /// A text in which the words between backticks are code.
-pub fn with_code_spans(text: &str) -> Markup {
+pub fn with_code_spans(text: &str) -> Html {
     html! {
         @for (position, part) in text.split('`').enumerate() {
             @if position % 2 == 1 { code { (part) } } @else { (part) }
@@ -88,10 +88,10 @@ pub fn with_code_spans(text: &str) -> Markup {
 }
 
 /// The element that carries data within a page.
-pub fn embed_data(data: &Value) -> Markup {
+pub fn embed_data(data: &Value) -> Html {
     // A browser decodes no entities in a script, so this needs JSON's escape: `</` would end the element, and `<!--`
     // would hide its end.
-    PreEscaped(format!("{DATA_BEGINS}{}</script>", data.to_string().replace('<', "\\u003c")))
+    Html::from_already_escaped(format!("{DATA_BEGINS}{}</script>", data.to_string().replace('<', "\\u003c")))
 }
 
 /// The data that a page carries.

@@ -154,15 +154,18 @@ fn text(value: &Value) -> Option<String> {
 
 /// The value of a field, in a list of names and values.
 fn field(fields: &Value, name: &str) -> Option<String> {
-    let pair =
-        items(fields)?.chunks_exact(2).find(|pair| text(&pair[0]).is_some_and(|known| known == name))?;
+    let pair = items(fields)?
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .find(|pair| text(&pair[0]).is_some_and(|known| known == name))?;
     text(&pair[1])
 }
 
 fn documents_of_search(reply: &Value) -> Option<Found> {
     let (total, rest) = items(reply)?.split_first()?;
-    let document = |pair: &[Value]| Some((text(&pair[0])?, vec![field(&pair[1], "n")?.parse().ok()?]));
-    let documents: Found = rest.chunks_exact(2).map(document).collect::<Option<_>>()?;
+    let document = |pair: &[Value; 2]| Some((text(&pair[0])?, vec![field(&pair[1], "n")?.parse().ok()?]));
+    let documents: Found = rest.as_chunks().0.iter().map(document).collect::<Option<_>>()?;
     (*total == Value::Integer(documents.len() as i64)).then_some(documents)
 }
 

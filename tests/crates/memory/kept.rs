@@ -1,6 +1,6 @@
 //! What clients make the server keep beside keys: cursors, prepared fields, scripts, functions and users.
 
-use crate::measured::Measured;
+use crate::measured::{Measured, allocated_by_thread};
 
 /// A query in a transaction ends at once.
 fn open_cursor(server: &mut Measured) -> String {
@@ -101,8 +101,7 @@ fn users_and_their_log_are_counted() {
 fn a_change_of_one_user_does_not_go_through_the_others() {
     let mut server = Measured::start();
     server.run((0..2_000).map(|n| format!("ACL SETUSER u{n} on >password ~* +get")));
-    let allocated = tikv_jemalloc_ctl::thread::allocatedp::read().expect("statistics are on");
-    let before = allocated.get();
+    let before = allocated_by_thread();
     server.run(["ACL SETUSER u8 off", "ACL DELUSER u9"].map(String::from));
-    assert!(allocated.get() - before < 20_000);
+    assert!(allocated_by_thread() - before < 20_000);
 }

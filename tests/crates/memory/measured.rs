@@ -2,7 +2,7 @@
 
 use squall_commands::{ClientId, Dispatched};
 use squall_store::{Defrag, SizeClasses};
-use tikv_jemalloc_ctl::{Access, AsName, epoch};
+use tikv_jemalloc_ctl::{epoch, raw, thread};
 
 use crate::world::World;
 
@@ -20,9 +20,13 @@ pub struct Measured {
 
 impl Measured {
     pub fn start() -> Measured {
-        let arena: u32 = "arenas.create\0".name().read().expect("an arena");
-        "thread.arena\0".name().write(arena).expect("the arena exists");
-        "thread.tcache.enabled\0".name().write(false).expect("a setting of jemalloc");
+        // SAFETY: the number of an arena is an `unsigned`, and the thread of a test is not ending.
+        let arena = unsafe {
+            let arena: u32 = raw::read(b"arenas.create\0").expect("an arena");
+            raw::write(b"thread.arena\0", arena).expect("the arena exists");
+            thread::tcache_enabled::write(false).expect("a setting of jemalloc");
+            arena
+        };
         let mut world = World::start();
         let client = world.connect();
         let mut measured = Measured { world, client, arena, allocated_before: 0, counted_before: 0 };
@@ -53,17 +57,16 @@ impl Measured {
     /// The reply, and the most bytes that the request held at one time, to within 100 kB.
     pub fn reply_and_peak(&mut self, words: &[&[u8]]) -> (String, usize) {
         let held = self.allocated();
-        let fresh = tikv_jemalloc_ctl::thread::allocatedp::read().expect("statistics are on");
-        let before = fresh.get();
+        let before = allocated_by_thread();
         let (dispatched, mut reply) = self.world.send_words(self.client, words);
         assert_eq!(dispatched, Dispatched::Done);
         while self.world.engine.tasks.next_timeout().is_some() {
             self.world.engine.run_task_slice();
         }
         reply += &self.world.received(self.client);
-        let peak: u64 = "thread.peak.read\0".name().read().expect("statistics are on");
+        let peak = number("thread.peak.read");
         // The peak is that of the thread's whole life, so the request's own allocations bound it, too.
-        (reply, (peak as usize).saturating_sub(held).min((fresh.get() - before) as usize))
+        (reply, peak.saturating_sub(held).min(allocated_by_thread() - before))
     }
 
     /// The engine counts what was allocated since the measurement began, within 5 %.
@@ -109,11 +112,22 @@ impl Measured {
     }
 
     fn active(&self) -> usize {
-        self.figure("pactive") * "arenas.page\0".name().read().unwrap_or(4096_usize)
+        self.figure("pactive") * number("arenas.page")
     }
 
     fn figure(&self, name: &str) -> usize {
         epoch::advance().expect("statistics are on");
-        format!("stats.arenas.{}.{name}\0", self.arena).as_str().name().read().expect("a figure of jemalloc")
+        number(&format!("stats.arenas.{}.{name}", self.arena))
     }
+}
+
+/// All bytes that this thread has ever allocated.
+pub fn allocated_by_thread() -> usize {
+    number("thread.allocated")
+}
+
+fn number(name: &str) -> usize {
+    // SAFETY: the callers name only numbers of 64 bits.
+    let number: u64 = unsafe { raw::read(format!("{name}\0").as_bytes()) }.expect("a figure of jemalloc");
+    number as usize
 }

@@ -15,7 +15,7 @@ dcdb0b00fa08616f662d62617365c000f2010201610162f20307000142016101620163027a7a0362
 
 fn bytes(hex: &str) -> Vec<u8> {
     let digit = |digit: u8| char::from(digit).to_digit(16).expect("hexadecimal digits") as u8;
-    hex.as_bytes().chunks_exact(2).map(|pair| digit(pair[0]) << 4 | digit(pair[1])).collect()
+    hex.as_bytes().as_chunks::<2>().0.iter().map(|pair| digit(pair[0]) << 4 | digit(pair[1])).collect()
 }
 
 fn hash_of(pairs: &[(&str, &str)]) -> Value {

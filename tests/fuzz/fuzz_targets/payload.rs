@@ -34,7 +34,7 @@ fuzz_target!(|data: &[u8]| {
     SERVER.with_borrow_mut(|(server, payloads)| {
         let (body, footer) = payloads[choice].split_at(payloads[choice].len() - FOOTER_BYTES);
         let mut payload = body.to_vec();
-        for change in changes.chunks_exact(3) {
+        for change in changes.as_chunks::<3>().0 {
             let at = (usize::from(change[0]) | usize::from(change[1] & 0x7f) << 8) % payload.len();
             if change[1] & 0x80 == 0 { payload[at] = change[2] } else { payload.insert(at, change[2]) }
         }

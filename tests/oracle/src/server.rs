@@ -250,16 +250,16 @@ impl ServerInfo {
 
 /// Parses COMMAND DOCS in RESP2: names, each followed by a list of keys and values.
 fn gather_tokens(docs: &[Value], tokens: &mut BTreeMap<String, BTreeSet<String>>) {
-    for pair in docs.chunks_exact(2) {
+    for pair in docs.as_chunks::<2>().0 {
         let (Value::Bulk(name), Value::Array(facts)) = (&pair[0], &pair[1]) else { continue };
         // Redis writes the commands of its modules in capitals.
         let own = tokens.entry(String::from_utf8_lossy(name).to_ascii_lowercase()).or_default();
-        for fact in facts.chunks_exact(2) {
+        for fact in facts.as_chunks::<2>().0 {
             if fact[0] == Value::Bulk("arguments".into()) {
                 tokens_within(&fact[1], own);
             }
         }
-        for fact in facts.chunks_exact(2) {
+        for fact in facts.as_chunks::<2>().0 {
             if let (true, Value::Array(inner)) = (fact[0] == Value::Bulk("subcommands".into()), &fact[1]) {
                 gather_tokens(inner, tokens);
             }

@@ -7,7 +7,7 @@ use jiff::{Timestamp, Unit};
 /// `2026-12-20 14:03:05`, in local time.
 pub fn text(second: u64) -> String {
     let at = i64::try_from(second).ok().and_then(|second| Timestamp::from_second(second).ok());
-    let at = at.unwrap_or(Timestamp::MAX).to_zoned(TimeZone::system());
+    let at = at.unwrap_or(Timestamp::MAX).to_zoned_datetime(TimeZone::system());
     at.strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 

@@ -159,7 +159,7 @@ impl Ranges {
 
 impl Message {
     pub fn body(&self) -> Body {
-        Body::Management(postcard::to_allocvec(self).expect("all lengths are known").into())
+        Body::Management(postcard::to_vec(self).expect("all lengths are known").into())
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Message> {

@@ -103,8 +103,7 @@ impl Survey {
             let joined = cluster.members.iter().filter(|node| node.has_joined());
             let rows: Vec<Row> = joined.map(|node| row_of(cluster, node, &header)).collect();
             let descriptions: Vec<&Description> = rows.iter().map(|row| &row.description).collect();
-            let described =
-                fnv::digest(&postcard::to_allocvec(&descriptions).expect("all lengths are known"));
+            let described = fnv::digest(&postcard::to_vec(&descriptions).expect("all lengths are known"));
             // A new manager assumes that the nodes know what it knows. Its own row tells new nodes who it is.
             let is_first = sent.rows.is_empty();
             let is_told =

@@ -485,7 +485,7 @@ mod tests {
             for (kind, one, other) in changes {
                 match (kind, members.get_mut(id(one))) {
                     (_, None) => members.insert(Member::new(id(one), JoinState::Joined)),
-                    (0, Some(node)) => node.primary = Some(id(other)).filter(|_| other < 4),
+                    (0, Some(node)) => node.primary = (other < 4).then(|| id(other)),
                     (1, Some(node)) => node.shard = shard(other),
                     (2, _) => members.set_owner(Slot::at(other.into()), Some(id(one))),
                     _ if one == 0 => {}

@@ -35,7 +35,7 @@ pub enum LoginMessage {
 
 impl LoginMessage {
     pub fn encode(&self) -> Bytes {
-        let data = postcard::to_allocvec(self).expect("a vector takes everything");
+        let data = postcard::to_vec(self).expect("a vector takes everything");
         let mut output = BytesMut::with_capacity(HEADER_BYTES + data.len());
         output.put_slice(b"RCmb");
         output.put_u32((HEADER_BYTES + data.len()) as u32);

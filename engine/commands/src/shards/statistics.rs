@@ -66,7 +66,7 @@ pub(super) fn integer(value: &Value) -> i64 {
 /// The fields of a map in RESP2.
 fn fields(map: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let words = if let Value::Array(words) = map { &words[..] } else { &[] };
-    words.chunks_exact(2).filter_map(|pair| match &pair[0] {
+    words.as_chunks::<2>().0.iter().filter_map(|pair| match &pair[0] {
         Value::Bulk(name) => Some((std::str::from_utf8(name).ok()?, &pair[1])),
         _ => None,
     })

@@ -146,7 +146,7 @@ fn gather_from<P: DeserializeOwned>(
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("all sequences have a length")
+    postcard::to_vec(value).expect("all sequences have a length")
 }
 
 fn decode<P: DeserializeOwned>(

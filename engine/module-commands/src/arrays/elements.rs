@@ -137,7 +137,7 @@ pub(super) fn ardelrange(context: &mut DataContext<'_>) -> CommandResult {
         return Err(CommandError::Arity { command: "ardelrange".to_owned() });
     }
     let bounds = bounds.iter().map(parse_index).collect::<Result<Vec<u64>, _>>()?;
-    let ranges = bounds.chunks_exact(2).map(|pair| (pair[0].min(pair[1]), pair[0].max(pair[1])));
+    let ranges = bounds.as_chunks::<2>().0.iter().map(|pair| (pair[0].min(pair[1]), pair[0].max(pair[1])));
     delete_ranges(context, ranges, "ardelrange")
 }
 

@@ -88,7 +88,7 @@ impl SitePrimary {
                 range.refusal = Some(BETWEEN_WRITERS.to_owned());
             }
         }
-        self.fitted = Some(routes).filter(|_| may_fit);
+        self.fitted = may_fit.then_some(routes);
     }
 
     /// Installs some more keys of a dataset that has been received, here or by an earlier primary.

@@ -102,7 +102,7 @@ impl RangeWriter {
         let mut begun = RangeWriter {
             slots,
             exchange: Exchange::new(options(engine), writer, joins),
-            links: SiteLinks::new(Some(slots).filter(|_| engine.config.cluster_enabled), slow_links.clone()),
+            links: SiteLinks::new(engine.config.cluster_enabled.then_some(slots), slow_links.clone()),
             safety: Safety::default(),
             full_sync: None,
             recovery: RecoveryProgress::default(),
@@ -254,7 +254,7 @@ impl RangeWriter {
         // against the limit.
         let is_sweeping = range.state().is_some_and(|state| state.versions.is_sweeping());
         self.exchange
-            .set_memory(self.bytes_max, Some(range.version_bytes(self.bytes_max)).filter(|_| !is_sweeping));
+            .set_memory(self.bytes_max, (!is_sweeping).then_some(range.version_bytes(self.bytes_max)));
     }
 
     fn next_record(&mut self, engine: &Engine) -> Option<Record> {

@@ -71,7 +71,7 @@ fn distances_are_the_fewest_edits_and_a_walk_skips_no_near_word() {
             assert!(whole.is_sorted_by(|one, other| one < other));
             for (word, distance, of_beginning) in &with_distances {
                 let case = || format!("{word:?} and {sought:?} within {most}");
-                assert_eq!(fuzzy.distance(word), Some(*distance).filter(|_| *distance <= most), "{}", case());
+                assert_eq!(fuzzy.distance(word), (*distance <= most).then_some(*distance), "{}", case());
                 assert!(*distance > most || whole.binary_search(word).is_ok(), "{}", case());
                 assert!(*of_beginning > most || begun.binary_search(word).is_ok(), "{}", case());
             }

@@ -232,7 +232,7 @@ impl Dict {
     /// Halves the directory as long as no segment needs its last bit.
     fn shrink_directory(&mut self) {
         // A segment that uses all bits has one directory entry, which differs from the neighbouring one.
-        while self.depth > 0 && self.directory.chunks_exact(2).all(|pair| pair[0] == pair[1]) {
+        while self.depth > 0 && self.directory.as_chunks().0.iter().all(|[one, other]| one == other) {
             self.depth -= 1;
             self.directory = match self.depth {
                 0 => Vec::new(),

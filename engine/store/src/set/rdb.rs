@@ -127,10 +127,10 @@ fn read_small(len: u64, reader: &mut Reader<'_>, limits: &EncodingLimits) -> Opt
     let (mut ahead, mut members) = (reader.clone(), Vec::with_capacity(len));
     for _ in 0..len {
         let text = ahead.text().ok()??;
-        members.push(
-            Some(Item::of(text))
-                .filter(|_| text.len() <= limits.set_listpack_value_bytes_max.min(SMALL_MEMBER_BYTES_MAX))?,
-        );
+        if text.len() > limits.set_listpack_value_bytes_max.min(SMALL_MEMBER_BYTES_MAX) {
+            return None;
+        }
+        members.push(Item::of(text));
     }
     members.iter().find(|member| matches!(member, Item::Bytes(_)))?;
     *reader = ahead;

@@ -317,7 +317,7 @@ fn bytes_of(value: &Value) -> Vec<u8> {
 
 /// The value after `name` in a reply that alternates between names and values.
 fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
-    elements(map).chunks_exact(2).find(|pair| show(&pair[0]) == name).map(|pair| &pair[1])
+    elements(map).as_chunks::<2>().0.iter().find(|pair| show(&pair[0]) == name).map(|pair| &pair[1])
 }
 
 /// The names in a list of groups or consumers.

@@ -146,7 +146,7 @@ pub fn run(arguments: &TestArguments) -> ExitCode {
 fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
     let worlds = arguments.worlds()?;
     let accepted = read_accepted(&arguments.accepted)?;
-    let to_accept = Some(&arguments.accepted).filter(|_| arguments.accept);
+    let to_accept = arguments.accept.then_some(&arguments.accepted);
     for path in arguments.junit.iter().chain(&arguments.report).chain(to_accept) {
         prepare_output(path)?;
     }
@@ -291,7 +291,7 @@ impl TestArguments {
     }
 
     fn options_for_replay(&self) -> Vec<String> {
-        let seed = Some(self.seed.to_string()).filter(|_| self.seed != DEFAULT_SEED);
+        let seed = (self.seed != DEFAULT_SEED).then(|| self.seed.to_string());
         let mode = self.mode.name().filter(|_| self.mode != Mode::Auto);
         let mut options = vec![
             ("--mode", &mode),

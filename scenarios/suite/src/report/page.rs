@@ -1,6 +1,6 @@
 //! The report as one page that works offline, and has no script.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use squall_sim::page::{static_page, with_code_spans};
 
 use super::{Report, counted, remedies, shell_line};
@@ -40,7 +40,7 @@ impl Report<'_> {
         static_page(&format!("squall test: {verdict}"), STYLE, &body)
     }
 
-    fn card(&self, number: usize, finding: &Finding) -> Markup {
+    fn card(&self, number: usize, finding: &Finding) -> Html {
         let other_titles = finding.locations.iter().flat_map(|location| &location.other_titles);
         html! {
             article.finding.accepted[finding.is_accepted] id={ "finding-" (number) } {
@@ -65,7 +65,7 @@ impl Report<'_> {
     }
 
     /// The steps, and the data that is wrong.
-    fn example_part(&self, example: &Example) -> Markup {
+    fn example_part(&self, example: &Example) -> Html {
         html! {
             ol.steps { @for step in &example.steps { (self.step_item(step)) } }
             @if !example.wrong.is_empty() {
@@ -86,7 +86,7 @@ impl Report<'_> {
         }
     }
 
-    fn step_item(&self, step: &Step) -> Markup {
+    fn step_item(&self, step: &Step) -> Html {
         match step {
             Step::Event(text) => html! { li.event { (text) } },
             Step::Request { source, text } => html! {
@@ -101,7 +101,7 @@ impl Report<'_> {
     }
 }
 
-fn contents(findings: &[&Finding]) -> Markup {
+fn contents(findings: &[&Finding]) -> Html {
     html! {
         nav {
             table {
@@ -118,7 +118,7 @@ fn contents(findings: &[&Finding]) -> Markup {
     }
 }
 
-fn badge(finding: &Finding) -> Markup {
+fn badge(finding: &Finding) -> Html {
     html! {
         span.badge.tolerated[finding.is_accepted] {
             (finding.cause.rule.name())

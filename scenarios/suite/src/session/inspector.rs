@@ -258,7 +258,8 @@ impl Inspector {
         for group in groups.iter().flat_map(elements) {
             let fields = elements(group);
             let field = |name: &str| {
-                let pair = fields.chunks_exact(2).find(|pair| leaves(pair[0]).concat() == name.as_bytes());
+                let pair =
+                    fields.as_chunks::<2>().0.iter().find(|pair| leaves(pair[0]).concat() == name.as_bytes());
                 String::from_utf8_lossy(&pair.map(|pair| leaves(pair[1]).concat()).unwrap_or_default())
                     .into_owned()
             };
@@ -320,7 +321,7 @@ fn entry_of(kind: &[u8], value: &Value, expires: Option<Mono>) -> Option<Entry> 
         b"string" => (Shape::Text, without_fields(leaves(value))),
         b"hash" | b"zset" => (
             Shape::Fields,
-            leaves(value).chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
+            leaves(value).as_chunks::<2>().0.iter().map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
         ),
         b"list" | b"set" => (Shape::Members, without_fields(leaves(value))),
         b"stream" => {

@@ -122,7 +122,7 @@ impl World {
     pub fn fresh_id(&mut self) -> ReplId {
         self.last_id += 1;
         let mut bytes = [0; 20];
-        bytes.chunks_exact_mut(4).for_each(|part| part.copy_from_slice(&self.last_id.to_be_bytes()));
+        bytes.as_chunks_mut().0.fill(self.last_id.to_be_bytes());
         ReplId::from_random(bytes)
     }
 

@@ -135,14 +135,14 @@ impl Settings {
     pub fn digest(&self) -> u64 {
         let mut digest = Xxh3::new();
         for (name, entry) in &self.entries {
-            digest.update(&postcard::to_allocvec(&(name, entry.version)).expect("names have a length"));
+            digest.update(&postcard::to_vec(&(name, entry.version)).expect("names have a length"));
         }
         if self.entries.is_empty() { 0 } else { digest.digest() }
     }
 
     /// The format, a checksum, and the content in the format of the crate `postcard`.
     pub fn encode(&self) -> Vec<u8> {
-        let content = postcard::to_allocvec(self).expect("all sequences have a length");
+        let content = postcard::to_vec(self).expect("all sequences have a length");
         [FORMAT, &xxh3_64(&content).to_le_bytes(), &content].concat()
     }
 

@@ -128,7 +128,7 @@ impl Manifest {
         let mut sequence = None;
         let mut kind = None;
         let mut kept_bytes = None;
-        for pair in words.chunks_exact(2) {
+        for pair in words.as_chunks::<2>().0 {
             let value = std::str::from_utf8(&pair[1]).map_err(|_| "it is not UTF-8")?;
             match pair[0].to_ascii_lowercase().as_slice() {
                 b"file" if value.contains('/') || value.is_empty() => {

@@ -8,7 +8,9 @@ use squall_driver::RunningServer;
 use squall_net::Host;
 use squall_net::real::RealHost;
 use squall_node::{Config, Defrag, DefragProgress, SizeClasses};
-use tikv_jemalloc_ctl::{Access, AsName, epoch, stats};
+use tikv_jemalloc_ctl::{epoch, stats};
+
+use crate::allocator::{self, Bin, without_thread_cache};
 
 /// How often the fragmentation is measured, and during a pass the load of the thread.
 const CHECK_PERIOD: Nanos = Nanos::from_millis(100);
@@ -21,8 +23,6 @@ const WORK_PER_STEP: usize = 256;
 /// Timers are too coarse for shorter pauses, so a slice is made long enough to earn such a pause, up to a limit.
 const PAUSE_MIN: Nanos = Nanos::from_millis(3);
 const SLICE_STRETCH_MAX: Nanos = Nanos::from_millis(2);
-/// jemalloc's number for the sum of all arenas.
-const ALL_ARENAS: u32 = 4096;
 /// A size class is left alone if its slabs are this full.
 const FULL_PERCENT: usize = 97;
 
@@ -40,11 +40,7 @@ impl Fragmentation {
         let _ = epoch::advance();
         let allocated_bytes = stats::allocated::read().unwrap_or(0) as u64;
         let mut found = Fragmentation { allocated_bytes, ..Fragmentation::default() };
-        for bin in 0..read::<u32>("arenas.nbins") {
-            let size: usize = read(&format!("arenas.bin.{bin}.size"));
-            let per_slab = read::<u32>(&format!("arenas.bin.{bin}.nregs")) as usize;
-            let [slabs, used] = ["curslabs", "curregs"]
-                .map(|name| read::<usize>(&format!("stats.arenas.{ALL_ARENAS}.bins.{bin}.{name}")));
+        for Bin { size, per_slab, slabs, used } in allocator::bins() {
             let unused = (slabs * per_slab).saturating_sub(used);
             found.unused_bytes += (unused * size) as u64;
             if unused > per_slab && used * 100 < slabs * per_slab * FULL_PERCENT {
@@ -159,20 +155,4 @@ async fn pass(host: &RealHost, running: &RunningServer<RealHost>, mut fragmentat
     }
     running.report_defrag(DefragProgress::default(), Nanos::ZERO);
     is_done
-}
-
-/// The cache would hand out again what was just freed, wherever that lies.
-fn without_thread_cache<R>(work: impl FnOnce() -> R) -> R {
-    let switch = "thread.tcache.enabled\0".name();
-    let was_enabled = switch.update(false).unwrap_or(true);
-    let result = work();
-    let _ = switch.write(was_enabled);
-    result
-}
-
-fn read<T: Default>(name: &str) -> T
-where
-    tikv_jemalloc_ctl::Name: Access<T>,
-{
-    format!("{name}\0").as_str().name().read().unwrap_or_default()
 }

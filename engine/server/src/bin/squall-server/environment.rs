@@ -9,9 +9,9 @@ use rustix::time::{ClockId, clock_gettime};
 use squall_clock::Mono;
 use squall_net::real::platform;
 use squall_node::{Config, ProcessInfo};
-use tikv_jemalloc_ctl::{Access, AsName, background_thread, epoch, stats, version};
+use tikv_jemalloc_ctl::{background_thread, epoch, stats, version};
 
-use crate::open_files;
+use crate::{allocator, open_files};
 
 /// Reads the figures, and keeps those that do not change.
 pub struct Observer {
@@ -35,10 +35,7 @@ impl Observer {
     pub fn new(config: &Config) -> Observer {
         // Freed memory goes back to the system even if the server is idle. On macOS, jemalloc declines.
         let _ = background_thread::write(true);
-        // For the arenas that are made later, and for that of this thread.
-        for name in ["arenas.dirty_decay_ms\0", "arena.0.dirty_decay_ms\0"] {
-            let _ = name.name().write(FREE_PAGES_KEPT_MS);
-        }
+        allocator::keep_free_pages_for(FREE_PAGES_KEPT_MS);
         let executable = std::env::current_exe().unwrap_or_default();
         let system = rustix::system::uname();
         let constant = ProcessInfo {

@@ -171,9 +171,11 @@ where
 
 fn time_text(at: Timestamp, zone: &TimeZone, form: LogTimestampFormat) -> String {
     match form {
-        LogTimestampFormat::Legacy => at.to_zoned(zone.clone()).strftime("%d %b %Y %H:%M:%S%.3f").to_string(),
+        LogTimestampFormat::Legacy => {
+            at.to_zoned_datetime(zone.clone()).strftime("%d %b %Y %H:%M:%S%.3f").to_string()
+        }
         LogTimestampFormat::Iso8601 => {
-            at.to_zoned(zone.clone()).strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
+            at.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
         }
         LogTimestampFormat::Milliseconds => at.as_millisecond().to_string(),
     }

@@ -1,7 +1,8 @@
 //! `squall-server`: runs the driver on this machine. This program owns what belongs to a process: arguments, log,
 //! signals, daemon mode, allocator. The node decides everything about data and clients.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
+mod allocator;
 mod certificate_check;
 mod check;
 mod client;

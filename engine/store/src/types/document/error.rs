@@ -248,7 +248,7 @@ impl Scan<'_> {
         if !is_first_of_pair(first) {
             return Ok(());
         }
-        for expected in [b'\\', b'u'] {
+        for expected in *b"\\u" {
             match self.next() {
                 Some(byte) if byte == expected => {}
                 Some(_) => return self.was_wrong("unexpected end of hex escape"),

@@ -118,7 +118,7 @@ impl Translator for ToRedis {
     fn step(&mut self, args: &[&[u8]], out: &mut Outbox) -> Translated {
         match (self.state, args) {
             (SourceState::Greeting, [b"CONF", options @ ..]) => {
-                let named = options.chunks_exact(2).find(|option| option[0] == b"NODE-ID");
+                let named = options.as_chunks::<2>().0.iter().find(|option| option[0] == b"NODE-ID");
                 self.target = named.and_then(|option| NodeId::parse(option[1])).or(self.target);
                 out.line(Main, "+OK");
             }

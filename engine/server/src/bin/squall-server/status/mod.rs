@@ -134,7 +134,7 @@ fn fields(reply: Value) -> Vec<(String, String)> {
         other => format!("{other:?}"),
     };
     let Value::Array(words) = reply else { return Vec::new() };
-    words.chunks_exact(2).map(|pair| (word(&pair[0]), word(&pair[1]))).collect()
+    words.as_chunks::<2>().0.iter().map(|pair| (word(&pair[0]), word(&pair[1]))).collect()
 }
 
 fn explained(error: &io::Error) -> String {
@@ -490,7 +490,8 @@ impl Page {
     fn persistence(&mut self, info: Info<'_>, now: i64, zone: &TimeZone) {
         let at = |seconds: u64| {
             let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
-            let time = Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX).to_zoned(zone.clone());
+            let time =
+                Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX).to_zoned_datetime(zone.clone());
             let ago = u64::try_from(now - seconds).unwrap_or(0);
             format!("{}, {} ago", time.strftime("%Y-%m-%d %H:%M:%S"), duration(ago))
         };

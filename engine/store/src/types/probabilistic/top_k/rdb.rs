@@ -95,7 +95,8 @@ pub(crate) fn begin(
         draws: (&heap[RANKED_BYTES - 4..]).get_u32_le(),
         item_bytes: 0,
     };
-    for (place, mut stored) in heap.chunks_exact(RANKED_BYTES).enumerate() {
+    for (place, stored) in heap.as_chunks::<RANKED_BYTES>().0.iter().enumerate() {
+        let mut stored = &stored[..];
         let (print, _, address, count) =
             (stored.get_u32_le(), stored.get_u32_le(), stored.get_u64_le(), stored.get_u32_le());
         if address != 0 {
