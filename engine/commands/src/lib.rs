@@ -77,7 +77,8 @@ pub use squall_dataset::{
     Change, ClientId, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,
     access_clock,
 };
-pub use state::clients::{Client, Clients};
+pub use state::client::Client;
+pub use state::clients::Clients;
 pub use state::frontend::Frontend;
 pub use state::pending::{PendingReplies, ReplyTicket};
 pub use state::process_info::ProcessInfo;

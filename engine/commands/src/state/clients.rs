@@ -3,129 +3,17 @@
 use std::collections::BTreeSet;
 
 use squall_clock::Mono;
-use squall_resp::{Loan, Output, Reply, RequestParser};
+use squall_resp::{Loan, Output, Reply};
 
 use super::census::{Census, Register};
+use super::client::{Client, ClientMemory};
 use super::client_map::ClientMap;
 use super::frontend::UNBLOCKED;
 use super::message::Message;
-use super::reply_segments::ReplySegments;
 use super::session::FIRST_SHARD_LINK;
 use crate::config::{Config, OutputLimits, Shard};
 use crate::session::ClientId;
-use crate::{BlockedOn, Dataset, Frontend, ProcessInfo, ReplyTicket, Session};
-
-/// A client: its session, which commands read and change, and the buffers in both directions.
-pub struct Client {
-    pub session: Session,
-    pub parser: RequestParser,
-    pub output: Output,
-    /// The parts of `output` that wait for less than the client's latest replies do.
-    pub segments: ReplySegments,
-    /// The client has closed the connection, or only its sending side. The server cannot tell which.
-    pub has_input_ended: bool,
-    /// Number of request batches for which the node skips prefetching.
-    pub prefetch_skips_left: u8,
-    /// With more replies to read, the client is not served. The node lowers it while memory is short.
-    pub unread_bytes_max: usize,
-    /// The share of `Clients::total_memory` that belongs to this client; zero while the client is being
-    /// served.
-    counted_memory: ClientMemory,
-    /// Whether it is part of the sums that [`Register`] keeps.
-    pub(super) is_settled: bool,
-}
-
-#[derive(Clone, Copy, Default)]
-struct ClientMemory {
-    memory_bytes: u64,
-    /// Bytes in buffers that keys may have to make room for. Zero for connections that belong to replication.
-    buffer_bytes: u64,
-    /// Connections that are links of a proxy.
-    links: usize,
-}
-
-impl Client {
-    pub fn new(session: Session) -> Client {
-        Client {
-            session,
-            parser: RequestParser::new(),
-            output: Output::new(),
-            segments: ReplySegments::default(),
-            has_input_ended: false,
-            prefetch_skips_left: 0,
-            unread_bytes_max: usize::MAX,
-            counted_memory: ClientMemory::default(),
-            is_settled: false,
-        }
-    }
-
-    /// Drops all replies that have not left yet.
-    pub fn discard_output(&mut self) {
-        self.output.clear();
-        self.segments.clear();
-    }
-
-    /// Memory of this connection: the client itself, its output, queued commands and incomplete requests.
-    pub fn memory_bytes(&self) -> u64 {
-        self.memory().memory_bytes
-    }
-
-    /// Bytes in its buffers that keys may have to make room for.
-    pub(crate) fn buffer_bytes(&self) -> u64 {
-        self.memory().buffer_bytes
-    }
-
-    /// How many more bytes its incomplete request needs, as far as that is known.
-    #[inline]
-    pub fn bytes_wanted(&self) -> usize {
-        match &self.session.frontend {
-            Frontend::Memcached(it) => it.decoder.bytes_wanted(self.session.pending_input_bytes),
-            _ => self.parser.bytes_wanted(self.session.pending_input_bytes),
-        }
-    }
-
-    #[inline(always)]
-    fn memory(&self) -> ClientMemory {
-        let queued = self.session.transaction.as_ref().map_or(0, |transaction| transaction.queued_bytes());
-        let prepared = self.session.field_sets.heap_bytes();
-        let buffer_bytes = (self.output.held_bytes()
-            + queued
-            + prepared
-            + self.session.pending_input_bytes
-            + self.session.proxy_bytes) as u64;
-        let is_of_replication = self.session.is_replica() || self.session.is_primary_link();
-        let spared = (self.output.lent_bytes() + self.session.spared_input_bytes) as u64;
-        ClientMemory {
-            memory_bytes: (size_of::<Client>() + self.session.other_bytes) as u64 + buffer_bytes,
-            buffer_bytes: if is_of_replication { 0 } else { buffer_bytes.saturating_sub(spared) },
-            links: usize::from(self.session.frontend.is_link()),
-        }
-    }
-
-    /// Whether it has to read before it is served again.
-    #[inline(always)]
-    pub fn is_behind(&self) -> bool {
-        let Session { frontend, authenticated, .. } = &self.session;
-        let unread = self.output.len();
-        unread > self.unread_bytes_max
-            || !frontend.is_direct() && unread > frontend.unread_bytes_max(*authenticated)
-    }
-}
-
-impl ClientMemory {
-    fn add(&mut self, other: ClientMemory) {
-        self.memory_bytes += other.memory_bytes;
-        self.buffer_bytes += other.buffer_bytes;
-        self.links += other.links;
-    }
-
-    #[inline]
-    fn subtract(&mut self, other: ClientMemory) {
-        self.memory_bytes -= other.memory_bytes;
-        self.buffer_bytes -= other.buffer_bytes;
-        self.links -= other.links;
-    }
-}
+use crate::{BlockedOn, Dataset, ProcessInfo, ReplyTicket, Session};
 
 /// All clients. The client being served is taken out of its place, so that its commands can access the other
 /// clients.

@@ -3,6 +3,7 @@
 pub mod acl;
 pub(crate) mod buffers;
 pub(crate) mod census;
+pub(crate) mod client;
 mod client_map;
 pub mod clients;
 pub(crate) mod command_log;
