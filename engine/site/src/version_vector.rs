@@ -107,6 +107,16 @@ impl VersionVector {
         self.0.retain(|(_, number)| *number > 0);
     }
 
+    /// These batches without `version` and the later ones of its writer.
+    pub(crate) fn before(&self, version: Version) -> VersionVector {
+        let mut earlier = VersionVector::default();
+        for (writer, number) in self.iter() {
+            let last = if writer == version.writer { version.number.saturating_sub(1) } else { number };
+            earlier.raise(writer, number.min(last));
+        }
+        earlier
+    }
+
     /// The entries in which this vector is ahead of `other`. Uniting them with `other` gives the same result
     /// as uniting the whole vector, so they serve as a delta.
     pub(crate) fn beyond(&self, other: &VersionVector) -> VersionVector {

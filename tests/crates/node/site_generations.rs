@@ -548,3 +548,108 @@ fn a_union_lasts_while_one_of_its_parts_is_prolonged() {
     assert_eq!(say(mesh, A, "SCARD k"), "3");
     assert_at_rest(mesh, &[A, B, C]);
 }
+
+/// `A` creates the list `l` with four seconds to live. `C` is cut off before it knows that to be stable, and makes the list
+/// persistent, so its time names the origin of the list. With `is_stable`, the other two sites forget that origin.
+fn persist_apart(is_stable: bool) -> Mesh {
+    let mut whole = sites(3);
+    let mesh = &mut whole;
+    mesh.servers[B].hold_syncs = true;
+    say(mesh, A, "RPUSH l old; EXPIRE l 4");
+    if is_stable {
+        // `C` reports the list, while `B` cannot yet.
+        mesh.run(Nanos::from_millis(1_500));
+    }
+    mesh.isolate(C);
+    mesh.servers[B].hold_syncs = false;
+    mesh.run(seconds(1));
+    assert_eq!([A, B, C].map(|at| figure(mesh, at, "site_versions") == 0), [is_stable, is_stable, false]);
+    assert_eq!(say(mesh, C, "PERSIST l"), "1");
+    whole
+}
+
+/// `B` adds to the list, and `A` runs `end` when the list has expired. The two meet without `C`, and show `shown`.
+fn end_beside_a_late_write(mesh: &mut Mesh, end: &str, shown: &str) {
+    mesh.isolate(B);
+    say(mesh, B, "RPUSH l late");
+    mesh.run(seconds(8));
+    say(mesh, A, end);
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(2));
+    assert_eq!(say(mesh, B, "LRANGE l 0 -1"), shown, "{end}");
+}
+
+#[test]
+fn a_prolongation_brings_back_a_late_write_whether_or_not_its_key_is_stable() {
+    for is_stable in [false, true] {
+        for (end, apart, merged) in [("RPUSH l new", "new", "old late new"), ("DEL l", "", "late")] {
+            let mesh = &mut persist_apart(is_stable);
+            end_beside_a_late_write(mesh, end, apart);
+            heal(mesh);
+            heal(mesh);
+            assert_eq!(say(mesh, A, "LRANGE l 0 -1"), merged, "{end}, stable: {is_stable}");
+            assert_at_rest(mesh, &[A, B, C]);
+        }
+    }
+}
+
+#[test]
+fn a_prolongation_brings_back_a_late_write_of_a_key_that_has_come_back_before() {
+    let mesh = &mut persist_apart(false);
+    mesh.isolate(B);
+    say(mesh, B, "RPUSH l early; EXPIRE l 8");
+    mesh.run(seconds(4));
+    say(mesh, A, "RPUSH l between; EXPIRE l 6");
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(2));
+    assert_eq!(say(mesh, A, "LRANGE l 0 -1"), "old early between");
+    end_beside_a_late_write(mesh, "RPUSH l new", "new");
+    heal(mesh);
+    heal(mesh);
+    assert_eq!(say(mesh, A, "LRANGE l 0 -1"), "old early between late new");
+    assert_at_rest(mesh, &[A, B, C]);
+}
+
+#[test]
+fn a_prolongation_brings_back_the_writes_of_a_successor_that_has_expired_beside_a_namesake() {
+    for is_stable in [false, true] {
+        let mesh = &mut persist_apart(is_stable);
+        mesh.isolate(B);
+        mesh.run(seconds(4));
+        say(mesh, B, "RPUSH l short; EXPIRE l 1");
+        mesh.run(seconds(2));
+        say(mesh, A, "RPUSH l long; EXPIRE l 900");
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(2));
+        assert_eq!(say(mesh, B, "LRANGE l 0 -1"), "long");
+        heal(mesh);
+        heal(mesh);
+        assert_eq!(say(mesh, A, "LRANGE l 0 -1"), "old short long", "stable: {is_stable}");
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}
+
+/// The time that `C` gives cancels the expiry of the list, but has passed when the late write expires.
+#[test]
+fn the_expiry_of_a_late_write_leaves_no_part_of_a_key_that_comes_back() {
+    for (first_to_merge, second) in [(A, B), (B, A)] {
+        let mesh = &mut persist_apart(false);
+        say(mesh, C, "EXPIRE l 6");
+        mesh.isolate(B);
+        say(mesh, B, "RPUSH l late");
+        say(mesh, A, "RPUSH l concurrent");
+        mesh.run(seconds(4));
+        say(mesh, A, "RPUSH l new; EXPIRE l 900");
+        mesh.run(seconds(4));
+        // The second site gets the expiry of the late write in the turn of its own merge, and so writes none.
+        say(mesh, second, "CLIENT PAUSE 10000 WRITE");
+        mesh.servers[B].isolated = false;
+        mesh.run(seconds(2));
+        assert_eq!(say(mesh, first_to_merge, "LRANGE l 0 -1"), "new");
+        say(mesh, second, "CLIENT UNPAUSE");
+        heal(mesh);
+        heal(mesh);
+        assert_eq!(say(mesh, A, "LRANGE l 0 -1"), "new", "{first_to_merge}");
+        assert_at_rest(mesh, &[A, B, C]);
+    }
+}

@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use super::Versions;
 use super::element::Element;
 use super::generations::{Generation, Generations, Life, latest_time_within};
+use super::history::Logged;
 use super::key::KeyVersions;
 use super::name::Name;
 use super::row::Form;
@@ -98,6 +99,8 @@ impl Resolution {
 /// Generations that have values, and that share some of them. Clients have treated them as one key.
 struct Family {
     reach: VersionVector,
+    /// The batches that the expiries which its late writes have missed have taken.
+    expired: VersionVector,
     /// The batch of one of its values.
     member: (Writer, u64),
     /// The latest deadline that its ended generations had. `None` unless all have ended, and all had one.
@@ -245,15 +248,32 @@ impl KeyVersions {
         }
         let mut resolutions = Vec::new();
         if let Some(deadline_ms) = passed.iter().map(|(_, deadline_ms)| *deadline_ms).max() {
-            let mut context = VersionVector::default();
-            for (family, _) in &passed {
-                context.unite(&family.reach);
-            }
+            let context = self.context_of_expiry(passed.iter().map(|(family, _)| *family));
             resolutions.push(Resolution::Expire { deadline_ms, context: context.to_bytes() });
         }
         resolutions.extend(self.union_of(&living));
         resolutions.extend(self.removal_of_hidden_strings(&living));
         resolutions
+    }
+
+    /// The batches that an expiry of these families takes. They include the part of the key that an earlier expiry
+    /// hides, because that one may yet be cancelled:
+    ///
+    /// 1. sgp is cut off, and makes a list persistent. The list expires at fra and nyc, and each begins a new one.
+    /// 2. nyc's list passes, and nyc expires it beside fra's.
+    /// 3. sgp's time arrives. The old list is back, and the new elements belong to it.
+    /// 4. If nyc's expiry named only its own batches, that time would not cancel it. It would also take the old
+    ///    elements at the sites that have dropped their versions, and leave them at the others.
+    fn context_of_expiry<'f>(&self, families: impl Iterator<Item = &'f Family>) -> VersionVector {
+        let mut context = VersionVector::default();
+        for family in families {
+            context.unite(&family.reach);
+            context.unite(&family.expired);
+        }
+        if let Some(history) = &self.history {
+            history.add_causes(&mut context);
+        }
+        context
     }
 
     /// The removal of the living values of a string that a newer living one hides. A union alone would not keep
@@ -322,12 +342,18 @@ impl KeyVersions {
         for generation in &generations.list {
             let values = values_within(&generation.reach);
             let Some(&member) = values.first() else { continue };
-            let former_deadline_ms = self.former_deadline_ms(generation, circumstances);
-            let mut family = Family { reach: generation.reach.clone(), member, former_deadline_ms };
+            let missed = self.expiry_missed_by(generation);
+            let mut family = Family {
+                reach: generation.reach.clone(),
+                expired: missed.map(|it| it.context().before(it.version)).unwrap_or_default(),
+                member,
+                former_deadline_ms: missed.map(|_| 0).or(generation.former_deadline_ms(circumstances)),
+            };
             let shares_a_value =
                 |other: &mut Family| values.iter().any(|(writer, number)| other.reach.of(*writer) >= *number);
             for other in families.extract_if(.., shares_a_value) {
                 family.reach.unite(&other.reach);
+                family.expired.unite(&other.expired);
                 family.former_deadline_ms = family
                     .former_deadline_ms
                     .zip(other.former_deadline_ms)
@@ -339,34 +365,10 @@ impl KeyVersions {
         reached.covers(&newest_values).then_some(families)
     }
 
-    /// The deadline of a generation whose times have gone with its end. It still counts for the writes that outlast that:
-    ///
-    /// 1. fra and nyc have a session. During a partition, nyc adds a field to it.
-    /// 2. The session expires. fra deletes it, and with it the time.
-    /// 3. The sites merge. Without the former deadline, nyc's field would be back, and would never expire.
-    fn former_deadline_ms(&self, generation: &Generation, circumstances: Circumstances<'_>) -> Option<u64> {
-        match generation.life {
-            Life::Current => None,
-            Life::Ended { deadline_ms, .. } => deadline_ms,
-            Life::Late { .. } if circumstances.has_expired_at_home => Some(0),
-            // A cache ends a key without knowing its deadline, so the author's word has to do:
-            //
-            // 1. During a partition, nyc adds a field to a session, and fra evicts that session.
-            // 2. The session expires. fra creates a new one, and first deletes what other sites may still have.
-            // 3. nyc's field outlasts that delete, and would show in the new session.
-            //
-            // Without caches it is not safe. fra may have made a list persistent before it popped the last
-            // element, and then nyc's element has to stay. nyc sees both writes, and decides.
-            Life::Late { seen_deadline_ms: Some(deadline_ms) }
-                if circumstances.has_any_evicted && deadline_ms <= circumstances.now_ms =>
-            {
-                Some(0)
-            }
-            Life::Late { .. } => {
-                let first_write = generation.origins.iter().next()?;
-                self.history.as_ref()?.was_too_late(first_write).then_some(0)
-            }
-        }
+    /// The expiry that has ended a generation before its late writes arrived. They expire with it.
+    fn expiry_missed_by(&self, generation: &Generation) -> Option<&Logged> {
+        let Life::Late { .. } = generation.life else { return None };
+        self.history.as_ref()?.expiry_missed_by(generation.origins.iter().next()?)
     }
 
     /// The families that have expired, each with its deadline. Those that were united with others in time stay for as
@@ -475,6 +477,35 @@ impl KeyVersions {
         }
         let context = context_of(&values, |value| !value.is_shown)?;
         Some(Resolution::RemoveValues { kind: Kind::Hash, element: field.clone(), context })
+    }
+}
+
+impl Generation {
+    /// The deadline of a generation whose times have gone with its end. It still counts for the writes that outlast that:
+    ///
+    /// 1. fra and nyc have a session. During a partition, nyc adds a field to it.
+    /// 2. The session expires. fra deletes it, and with it the time.
+    /// 3. The sites merge. Without the former deadline, nyc's field would be back, and would never expire.
+    fn former_deadline_ms(&self, circumstances: Circumstances<'_>) -> Option<u64> {
+        match self.life {
+            Life::Current => None,
+            Life::Ended { deadline_ms, .. } => deadline_ms,
+            Life::Late { .. } if circumstances.has_expired_at_home => Some(0),
+            // A cache ends a key without knowing its deadline, so the author's word has to do:
+            //
+            // 1. During a partition, nyc adds a field to a session, and fra evicts that session.
+            // 2. The session expires. fra creates a new one, and first deletes what other sites may still have.
+            // 3. nyc's field outlasts that delete, and would show in the new session.
+            //
+            // Without caches it is not safe. fra may have made a list persistent before it popped the last
+            // element, and then nyc's element has to stay. nyc sees both writes, and decides.
+            Life::Late { seen_deadline_ms: Some(deadline_ms) }
+                if circumstances.has_any_evicted && deadline_ms <= circumstances.now_ms =>
+            {
+                Some(0)
+            }
+            Life::Late { .. } => None,
+        }
     }
 }
 

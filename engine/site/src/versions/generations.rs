@@ -363,6 +363,11 @@ impl KeyVersions {
         // The authors of the remaining writes had seen the key begin. An expiry of only those writes has to say so, or a
         // concurrent PERSIST of the same key would not cancel it.
         reach.unite(&origins);
+        // The origins may be forgotten here, while another site still names them. But they are among the batches that the
+        // author of the end had seen, as is the rest of the generation. The batch of the end may begin a successor.
+        if event != Event::Writes && !has_namesake {
+            reach.unite(&author.knew.before(author.version));
+        }
         Some(Generation::new(origins, reach, Life::Current))
     }
 

@@ -106,7 +106,7 @@ impl Logged {
     }
 
     /// The batches whose values the effect replaces or removes.
-    fn context(&self) -> VersionVector {
+    pub fn context(&self) -> VersionVector {
         self.change().narrowed().map_or_else(|| self.knew(), |(_, context)| context)
     }
 
@@ -190,14 +190,12 @@ impl History {
         self.expiries.unknown(knew).any(|rows| !rows.is_empty())
     }
 
-    /// Whether this batch has written into a generation that a concurrent expiry has ended. Such a write
-    /// expires with its generation. The result is false if a delete has ended the generation, because what
+    /// The concurrent expiry that has ended the generation into which this batch has written. Such a write
+    /// expires with its generation. The result is `None` if a delete has ended the generation, because what
     /// outlasts a delete stays.
-    pub fn was_too_late(&self, (writer, number): (Writer, u64)) -> bool {
+    pub fn expiry_missed_by(&self, (writer, number): (Writer, u64)) -> Option<&Logged> {
         let is_write = |it: &&Logged| it.version.writer == writer && it.version.number == number;
-        let Some(write) = self.log.iter().find(is_write).filter(|_| self.cancelled == 0) else {
-            return false;
-        };
+        let write = self.log.iter().find(is_write).filter(|_| self.cancelled == 0)?;
         let event_of = |it: &Logged| Event::of(it.change());
         let beginning = self.log.iter().rfind(|it| write.follows(it) && event_of(it) == Some(Event::Begins));
         // Without a beginning in the log, the write concerns the generation of the checkpoint, or an even
@@ -208,14 +206,24 @@ impl History {
             && !times.is_empty()
             && !times.iter().any(|time| time.is_of_key_known_to(&knew))
         {
-            return false;
+            return None;
         }
         let ends_generation = |it: &&Logged| {
             matches!(event_of(it), Some(Event::Begins | Event::Deletes | Event::Expires))
                 && !write.follows(it)
                 && beginning.is_none_or(|beginning| it.context().has(beginning.version))
         };
-        self.log.iter().find(ends_generation).is_some_and(Logged::is_expiry)
+        self.log.iter().find(ends_generation).filter(|it| it.is_expiry())
+    }
+
+    /// Extends `batches` by all that the authors of the logged effects among them had seen.
+    pub fn add_causes(&self, batches: &mut VersionVector) {
+        // A causal context includes those of its batches, so one pass is enough.
+        for logged in &self.log {
+            if batches.has(logged.version) {
+                batches.unite(&logged.knew);
+            }
+        }
     }
 
     /// The batches whose effects a removal may have to take: those of the values of the checkpoint, and of
