@@ -62,7 +62,8 @@ struct LastValue {
 impl LastValues {
     /// Checks the observed-remove semantics: a write replaces all that its author had seen, and nothing else.
     /// `news` has the writers with new batches.
-    pub fn check(&mut self, State { ledger, versions, .. }: &State, news: &VersionVector) -> Checked {
+    pub fn check(&mut self, state: &State, news: &VersionVector) -> Checked {
+        let State { ledger, versions, .. } = state;
         for (writer, number) in news.iter() {
             self.0.retain(|value| value.version.writer != writer);
             let is_short =
@@ -99,6 +100,11 @@ impl LastValues {
                 return Ok(());
             }
             let check = |Element { values, .. }: &Element| {
+                // The batch of a suspended script stays open between turns, so it is in the versions before
+                // it is in the ledger. Its author has seen every value here, and has to replace them all.
+                if values.iter().any(|it| Some(it.version) == state.open_version()) {
+                    return ensure(values.len() == 1, "a write replaces the values that its author had seen");
+                }
                 ensure(
                     values.iter().any(|it| it.version == *version),
                     "a write leaves the values that its author had not seen",

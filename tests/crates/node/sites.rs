@@ -1,7 +1,8 @@
 //! Sites as an application and an operator see them.
 
+use bytes::BytesMut;
 use squall_clock::Nanos;
-use squall_resp::Value;
+use squall_resp::{Value, encode_command};
 
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 
@@ -479,4 +480,21 @@ fn a_collection_outlasts_sets_and_deletes_in_many_batches() {
         assert_eq!(["TYPE k", read].map(|read| say(mesh, A, read)), expected);
         assert_at_rest(mesh, &[A, B]);
     }
+}
+
+/// The invariants are checked between the slices of the script, while its value is in no sealed batch.
+#[test]
+fn a_suspended_script_replaces_a_value_of_the_same_turn() {
+    let mesh = &mut sites(2);
+    let script = "redis.call('HSET', 'h', 'f', 'second') for n = 1, 3000000 do end";
+    let mut pipeline = BytesMut::new();
+    for words in [&["HSET", "h", "f", "first"][..], &["EVAL", script, "0"]] {
+        encode_command(&mut pipeline, words.iter().map(|word| word.as_bytes()));
+    }
+    mesh.send_raw(A, &pipeline);
+    mesh.run(Nanos::ZERO);
+    assert_eq!(say(mesh, B, "HGET h f"), "first");
+    heal(mesh);
+    assert_eq!(say(mesh, B, "HGET h f"), "second");
+    assert_at_rest(mesh, &[A, B]);
 }
