@@ -272,6 +272,18 @@ fn a_transaction_has_one_budget_and_still_writes() {
 }
 
 #[test]
+fn sort_without_an_order_reads_only_the_wanted_elements() {
+    let mut server = Measured::start();
+    server.run((0..20_000).flat_map(|n| [format!("RPUSH l {n:050}"), format!("ZADD z {n} {n:050}")]));
+    for key in [b"l", b"z"] {
+        let (reply, peak) =
+            server.reply_and_peak(&[b"SORT", key, b"BY", b"nosort", b"DESC", b"LIMIT", b"1", b"2"]);
+        assert_eq!(reply, format!("*2\r\n$50\r\n{:050}\r\n$50\r\n{:050}\r\n", 19_998, 19_997));
+        assert!(peak < 200_000, "{peak} bytes");
+    }
+}
+
+#[test]
 fn a_transaction_may_read_all_of_a_compressed_list_in_parts() {
     let mut server = server_with(&["CONFIG;SET;list-compress-depth;1", "RPUSH;l;<x:1000>*4000"]);
     let bytes: usize = server.ask("MEMORY USAGE l").trim()[1..].parse().expect("a number");

@@ -9,7 +9,7 @@ use squall_dataset::element_expiry::sets::LiveSet;
 use squall_dataset::string_of;
 use squall_resp::Args;
 use squall_store::work;
-use squall_store::{End, List, Set, Slot, ZSet, slot_of};
+use squall_store::{DataType, End, Entry, List, Set, Slot, ZSet, slot_of};
 
 use crate::config::EventClass;
 use crate::table::{FoundKey, KeyFlag, KeyFlags};
@@ -154,20 +154,11 @@ fn sort_elements(context: &mut Context<'_>, may_store: bool) -> CommandResult {
         slot,
         may_read_all_keys,
     )?;
-    let Elements { mut texts, from_set } = elements(context, context.arg(1))?;
-    let is_order_seen = options.destination.is_some() || context.engine.data.caller.in_script;
-    if options.keeps_order() && from_set && is_order_seen {
-        // A set has no defined order. Sorting makes replicas store the same list, and scripts do the same.
-        (options.by, options.as_text) = (None, true);
-    }
-    let range = options.range(texts.len());
-    match options.keeps_order() {
-        // Lists and sorted sets keep their order with `BY nosort`, reversed with DESC.
-        true if options.descending && !from_set => texts.reverse(),
-        true => {}
-        false => texts = sort_texts(context, texts, &options)?,
-    }
-    let results = apply_get_patterns(context, &texts[range], &options.get)?;
+    let texts = match stored_range(context, &options) {
+        Some(texts) => texts,
+        None => sorted_range(context, &mut options)?,
+    };
+    let results = apply_get_patterns(context, &texts, &options.get)?;
     match options.destination {
         Some(destination) => {
             store(context, destination, &results)?;
@@ -187,6 +178,44 @@ fn sort_elements(context: &mut Context<'_>, may_store: bool) -> CommandResult {
         }
     }
     Ok(())
+}
+
+/// The wanted part of a list or a sorted set with `BY nosort`, in its own order or with DESC in the opposite one. Only that
+/// part is read. `None` for all other requests.
+fn stored_range(context: &mut Context<'_>, options: &Options<'_>) -> Option<Vec<Vec<u8>>> {
+    let (db, key) = (context.session.db, context.arg(1));
+    let data = &mut context.engine.data;
+    let has_order = |entry: &Entry| matches!(entry.data_type(), DataType::List | DataType::ZSet);
+    if !options.keeps_order() || !data.keyspace.db(db).lookup(key).is_some_and(has_order) {
+        return None;
+    }
+    let Some(entry) = data.lookup_read(db, key) else { return Some(Vec::new()) };
+    if let Some(list) = entry.collection::<List>() {
+        let (from, range) =
+            (if options.descending { End::Tail } else { End::Head }, options.range(list.len()));
+        return Some(list.copies(from, range.start, range.len()));
+    }
+    let zset = entry.collection::<ZSet>()?;
+    let (len, range) = (zset.len(), options.range(zset.len()));
+    let ranks = if options.descending { len - range.end..len - range.start } else { range };
+    Some(zset.range(ranks, options.descending).map(|(item, _)| item.to_vec()).collect())
+}
+
+/// The wanted part of all elements, which are sorted unless they are those of a set whose order nobody relies on.
+fn sorted_range(context: &mut Context<'_>, options: &mut Options<'_>) -> Result<Vec<Vec<u8>>, CommandError> {
+    let Elements { mut texts, from_set } = elements(context, context.arg(1))?;
+    let is_order_seen = options.destination.is_some() || context.engine.data.caller.in_script;
+    if options.keeps_order() && from_set && is_order_seen {
+        // A set has no defined order. Sorting makes replicas store the same list, and scripts do the same.
+        (options.by, options.as_text) = (None, true);
+    }
+    if !options.keeps_order() {
+        texts = sort_texts(context, texts, options)?;
+    }
+    let range = options.range(texts.len());
+    texts.truncate(range.end);
+    texts.drain(..range.start);
+    Ok(texts)
 }
 
 fn elements(context: &mut Context<'_>, key: &[u8]) -> Result<Elements, CommandError> {

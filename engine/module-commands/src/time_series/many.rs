@@ -33,11 +33,10 @@ enum Wanted<'a> {
         query: Query,
         excludes_empty: bool,
     },
-    /// The query has no COUNT, because the samples of a time may come from any of the series.
+    /// COUNT limits each series and then the group, whose first times are among the first ones of each series that has them.
     Groups {
         query: Query,
         groups: Groups<'a>,
-        count: usize,
     },
 }
 
@@ -203,7 +202,7 @@ impl<'a> Lookup<'a> {
         if at < 3 {
             return Err(ARITY.error(args));
         }
-        let mut query = Query::parse(args.first(at).skip(1), is_reverse, 1)?;
+        let query = Query::parse(args.first(at).skip(1), is_reverse, 1)?;
         let shown = ShownLabels::parse(args.first(at).skip(3))?;
         let excludes_empty = args.first(at).position("EXCLUDEEMPTY").is_some();
         if groups_at == at + 1 {
@@ -222,8 +221,7 @@ impl<'a> Lookup<'a> {
                 "ERR TSDB: GROUPBY is not allowed when multiple aggregators are specified",
             ));
         }
-        let count = std::mem::replace(&mut query.count, usize::MAX);
-        Ok(Lookup { filters, shown, wanted: Wanted::Groups { query, groups, count } })
+        Ok(Lookup { filters, shown, wanted: Wanted::Groups { query, groups } })
     }
 
     /// TS.QUERYLABELS LABELS | VALUES label [FILTER filter …]: the names of labels, or the values of one.
@@ -381,18 +379,11 @@ impl<'a> Lookup<'a> {
                     reply_rows(reply, rows);
                 }
             }
-            Wanted::Groups { query, groups, count } => self.reply_groups(reply, found, query, groups, *count),
+            Wanted::Groups { query, groups } => self.reply_groups(reply, found, query, groups),
         }
     }
 
-    fn reply_groups(
-        &self,
-        reply: &mut Reply<'_>,
-        found: Vec<Found>,
-        query: &Query,
-        groups: &Groups<'_>,
-        count: usize,
-    ) {
+    fn reply_groups(&self, reply: &mut Reply<'_>, found: Vec<Found>, query: &Query, groups: &Groups<'_>) {
         let mut members: BTreeMap<Vec<u8>, Vec<Found>> = BTreeMap::new();
         for series in found {
             if let Some((_, value)) = series.labels.first() {
@@ -407,7 +398,7 @@ impl<'a> Lookup<'a> {
             if query.is_reverse {
                 rows.reverse();
             }
-            rows.truncate(count);
+            rows.truncate(query.count);
             begin_one(reply, &[groups.label, b"=", &value].concat(), if reply.is_resp3() { 4 } else { 2 });
             let (mut labels, reducer) =
                 (vec![(groups.label.to_vec(), value)], groups.reducer.name().as_bytes());

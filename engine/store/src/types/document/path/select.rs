@@ -66,10 +66,8 @@ impl<'a> Selection<'_, 'a> {
                 let View::Array(elements) = value.view() else { return true };
                 let len = elements.len();
                 let (start, end) = (from_start(*start, len), from_start(*end, len));
-                elements
-                    .enumerate()
-                    .take(end)
-                    .skip(start)
+                (start..end)
+                    .zip(elements.behind(start))
                     .step_by(*step)
                     .all(|(number, (_, child))| self.enter(number, child, rest))
             }
