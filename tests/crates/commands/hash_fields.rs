@@ -73,7 +73,7 @@ fn conditions_of_hexpire() {
 fn past_expiry_times_delete_fields() {
     let (mut world, client) = start();
     assert_eq!(world.ask(client, "HPEXPIREAT h 1 FIELDS 2 a x"), "*2\r\n:2\r\n:-2\r\n");
-    assert_eq!(world.ask(client, "HGETEX h PXAT 1 FIELDS 1 b"), "*1\r\n$1\r\n2\r\n");
+    assert_eq!(world.ask(client, "HGETEX h PXAT 1 FIELDS 2 b b"), "*2\r\n$1\r\n2\r\n$-1\r\n");
     assert_eq!(world.ask(client, "HSETEX h PXAT 1 FIELDS 1 c 4"), ":1\r\n");
     assert_eq!(world.ask(client, "EXISTS h"), ":0\r\n");
     assert_eq!(world.propagated(), "HDEL h a\nHDEL h b\nHDEL h c");

@@ -114,8 +114,12 @@ pub(super) fn hgetex(context: &mut DataContext<'_>) -> CommandResult {
     context.data.read_hash(context.db, context.args.at(1))?;
     let options = Options::parse(context, "hgetex", 1)?;
     let (db, key, fields) = (context.db, context.arg(1), options.fields);
-    context.read_within_budget(|context| reply_values(context, key, fields))?;
     let is_past = matches!(options.expiry, Expiry::At(at) if context.is_already_expired(at.0 as i64));
+    if is_past {
+        reply_deleted_values(context, key, fields)?;
+    } else {
+        context.read_within_budget(|context| reply_values(context, key, fields))?;
+    }
     let mut changed: Vec<&[u8]> = Vec::new();
     context.data.edit_live(db, key, |hash: &mut Hash, limits| {
         for field in fields.iter().filter(|field| hash.contains(field)).collect::<Vec<_>>() {
@@ -161,12 +165,10 @@ pub(super) fn hgetex(context: &mut DataContext<'_>) -> CommandResult {
     Ok(())
 }
 
-pub(super) fn hgetdel(context: &mut DataContext<'_>) -> CommandResult {
-    context.data.read_hash(context.db, context.args.at(1))?;
-    let fields = Hash::NAMES.parse_only_list(context.args)?;
-    let (db, key) = (context.db, context.arg(1));
+/// Replies with the values of fields that the command is about to delete.
+fn reply_deleted_values(context: &mut DataContext<'_>, key: &[u8], fields: Args<'_>) -> CommandResult {
     let mut seen = std::collections::BTreeSet::new();
-    let hash = context.data.read_hash(db, context.args.at(1))?;
+    let hash = context.data.read_hash(context.db, key)?;
     context.reply.array(fields.len());
     for field in fields {
         // A field named twice is already deleted the second time.
@@ -175,6 +177,14 @@ pub(super) fn hgetdel(context: &mut DataContext<'_>) -> CommandResult {
             None => context.reply.null(),
         }
     }
+    Ok(())
+}
+
+pub(super) fn hgetdel(context: &mut DataContext<'_>) -> CommandResult {
+    context.data.read_hash(context.db, context.args.at(1))?;
+    let fields = Hash::NAMES.parse_only_list(context.args)?;
+    let (db, key) = (context.db, context.arg(1));
+    reply_deleted_values(context, key, fields)?;
     let mut removed: Vec<&[u8]> = Vec::new();
     context.data.edit_live(db, key, |hash: &mut Hash, _| {
         removed.extend(fields.iter().filter(|field| hash.remove(field)));
