@@ -12,7 +12,7 @@ use crate::peers::PeerLink;
 /// Otherwise the target could close the link just as keys leave, and that MIGRATE would fail for no good reason.
 const KEPT_TIME: Nanos = Nanos::from_millis(500);
 
-const LINKS_MAX: usize = 16;
+const LINKS_MAX: usize = 64;
 
 /// The links in the order in which they became spare.
 #[derive(Default)]
