@@ -106,8 +106,8 @@ pub fn diverges_by_version(reference: &ServerInfo, words: &[Vec<u8>]) -> bool {
     if has(|word| word == b"~") && words.iter().any(|word| deletes_references(word)) {
         return true;
     }
-    // docs/differences.md: indexes beyond 32 bits; a field that is read twice while it expires.
-    if is("LSET") && has(is_beyond_32_bits) || is("HGETEX") && has_repeats(words) {
+    // docs/differences.md: indexes beyond 32 bits.
+    if is("LSET") && has(is_beyond_32_bits) {
         return true;
     }
     // docs/differences.md: Redis sends two replies.
@@ -198,10 +198,6 @@ fn is_negative_number(word: &[u8]) -> bool {
 fn is_beyond_32_bits(word: &[u8]) -> bool {
     let number = std::str::from_utf8(word).ok().and_then(|text| text.parse::<i64>().ok());
     number.is_some_and(|number| i32::try_from(number).is_err())
-}
-
-fn has_repeats(words: &[Vec<u8>]) -> bool {
-    words.iter().enumerate().any(|(at, word)| words[..at].contains(word))
 }
 
 fn has_repeated_stream(words: &[Vec<u8>]) -> bool {

@@ -164,7 +164,7 @@ pub(super) fn arrindex(context: &mut DataContext<'_>) -> CommandResult {
             Err(_) => len.saturating_sub(bound.unsigned_abs() as usize),
         };
         let end = if end == 0 { len } else { from_start(end) };
-        let mut candidates = elements.enumerate().take(end).skip(from_start(start));
+        let mut candidates = (from_start(start)..end).zip(elements.behind(from_start(start)));
         let found = candidates.find(|(_, (_, element))| *element == wanted.value());
         Some(found.map_or(-1, |(number, _)| number as i64))
     };
