@@ -175,7 +175,7 @@ fn parse_condition_and_elements<'a>(
 
 /// A key of another type is refused before the arguments are. Also removes what has expired.
 fn check_type<T: Elements>(context: &mut DataContext<'_>) -> CommandResult {
-    T::look_up(context.data, context.db, context.args.at(1), context.args.first(0)).map(drop)
+    T::check_and_expire(context.data, context.db, context.args.at(1), context.args)
 }
 
 /// Propagates `args`, followed by the list of the elements, instead of the current command.

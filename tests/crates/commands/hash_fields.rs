@@ -80,6 +80,34 @@ fn past_expiry_times_delete_fields() {
 }
 
 #[test]
+fn a_command_removes_few_of_many_expired_fields_but_all_that_it_changes() {
+    let (mut world, client) = start();
+    let mut told = "HSET h a 1 b 2 c 3".to_owned();
+    for n in 0..3_000 {
+        world.ask(client, &format!("HSETEX h PX {} FIELDS 1 f{n} 7", 1_000 + n));
+    }
+    told += &format!("\n{}", world.propagated());
+    world.advance_ms(10_000);
+    assert_eq!(world.ask(client, "HLEN h"), ":3\r\n");
+    assert_eq!(world.engine.data.stats.expired_fields, 256);
+    assert_eq!(world.ask(client, "HGET h f2999"), "$-1\r\n");
+    assert_eq!(world.ask(client, "HINCRBY h f2999 1"), ":1\r\n");
+    assert_eq!(world.ask(client, "HSETNX h f2998 new"), ":1\r\n");
+    assert_eq!(world.ask(client, "HDEL h f2997"), ":0\r\n");
+    assert_eq!(world.ask(client, "HPERSIST h FIELDS 1 f2995"), "*1\r\n:-2\r\n");
+    assert_eq!(world.ask(client, "HEXPIRE h 9 FIELDS 1 f2994"), "*1\r\n:-2\r\n");
+    world.ask(client, "RPUSH names h");
+    assert_eq!(world.ask(client, "SORT names ALPHA GET *->f2996 STORE found"), ":1\r\n");
+    assert!(world.engine.data.stats.expired_fields < 2_900);
+
+    told += &format!("\n{}", world.propagated());
+    let mut replica = replica_of(&told);
+    let reader = replica.connect();
+    assert_eq!(replica.ask(reader, "HMGET h f2999 f2998"), "*2\r\n$1\r\n1\r\n$3\r\nnew\r\n");
+    assert_eq!(replica.ask(reader, "LRANGE found 0 -1"), "*1\r\n$0\r\n\r\n");
+}
+
+#[test]
 fn values_and_times_in_one() {
     let (mut world, client) = start();
     assert_eq!(world.ask(client, "HGETEX h EX 5 FIELDS 2 a x"), "*2\r\n$1\r\n1\r\n$-1\r\n");

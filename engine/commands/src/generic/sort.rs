@@ -328,7 +328,8 @@ fn lookup_by_pattern(context: &mut Context<'_>, pattern: &[u8], element: &[u8]) 
     match field {
         Some(field) => {
             let is_hash = context.engine.data.lookup_read(db, &key)?.hash().is_some();
-            let hash = is_hash.then(|| context.engine.data.read_hash(db, &key))?;
+            let hash =
+                is_hash.then(|| context.engine.data.read_hash_naming(db, &key, [field].into_iter()))?;
             hash.ok().flatten()?.get(field).map(|value| value.to_vec())
         }
         None => {

@@ -24,7 +24,7 @@ fn set_pairs(context: &mut DataContext<'_>, command: &str) -> Result<usize, Comm
     if !pairs.len().is_multiple_of(2) {
         return Err(CommandError::Arity { command: command.into() });
     }
-    let added = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits| {
+    let added = context.data.edit_or_create_fields(db, key, context.args, |hash: &mut Hash, limits| {
         (0..pairs.len()).step_by(2).filter(|&at| hash.set(pairs.at(at), pairs.at(at + 1), limits)).count()
     })?;
     context.data.name_subkeys(pairs.iter().step_by(2));
@@ -34,7 +34,7 @@ fn set_pairs(context: &mut DataContext<'_>, command: &str) -> Result<usize, Comm
 
 pub(super) fn hsetnx(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, field, value) = (context.db, context.arg(1), context.arg(2), context.arg(3));
-    let added = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits| {
+    let added = context.data.edit_or_create_fields(db, key, context.args, |hash: &mut Hash, limits| {
         !hash.contains(field) && hash.set(field, value, limits)
     })?;
     context.data.name_subkeys([field]);
@@ -89,7 +89,7 @@ pub(super) fn hstrlen(context: &mut DataContext<'_>) -> CommandResult {
 pub(super) fn hdel(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key, fields) = (context.db, context.arg(1), context.args.skip(2));
     let (has_names, mut names) = (context.data.config.notify_keyspace_events.name_subkeys(), Vec::new());
-    let removed = context.data.edit_live(db, key, |hash: &mut Hash, _| {
+    let removed = context.data.edit_fields(db, key, context.args, |hash: &mut Hash, _| {
         let removed = fields.iter().filter(|field| hash.remove(field));
         removed.inspect(|field| names.extend(has_names.then_some(*field))).count()
     })?;

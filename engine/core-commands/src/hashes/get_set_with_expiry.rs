@@ -121,7 +121,7 @@ pub(super) fn hgetex(context: &mut DataContext<'_>) -> CommandResult {
         context.read_within_budget(|context| reply_values(context, key, fields))?;
     }
     let mut changed: Vec<&[u8]> = Vec::new();
-    context.data.edit_live(db, key, |hash: &mut Hash, limits| {
+    context.data.edit_fields(db, key, context.args, |hash: &mut Hash, limits| {
         for field in fields.iter().filter(|field| hash.contains(field)).collect::<Vec<_>>() {
             let has_changed = match options.expiry {
                 Expiry::At(_) if is_past => hash.remove(field),
@@ -186,7 +186,7 @@ pub(super) fn hgetdel(context: &mut DataContext<'_>) -> CommandResult {
     let (db, key) = (context.db, context.arg(1));
     reply_deleted_values(context, key, fields)?;
     let mut removed: Vec<&[u8]> = Vec::new();
-    context.data.edit_live(db, key, |hash: &mut Hash, _| {
+    context.data.edit_fields(db, key, context.args, |hash: &mut Hash, _| {
         removed.extend(fields.iter().filter(|field| hash.remove(field)));
     })?;
     if !removed.is_empty() {
@@ -206,7 +206,7 @@ pub(super) fn hsetex(context: &mut DataContext<'_>) -> CommandResult {
         return Ok(());
     }
     let is_past = matches!(options.expiry, Expiry::At(at) if context.is_already_expired(at.0 as i64));
-    let done = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits| {
+    let done = context.data.edit_or_create_fields(db, key, context.args, |hash: &mut Hash, limits| {
         let is_met = match options.condition {
             FieldCondition::Any => true,
             FieldCondition::Fxx => fields().all(|(field, _)| hash.contains(field)),

@@ -12,16 +12,21 @@ pub(super) fn hincrby(context: &mut DataContext<'_>) -> CommandResult {
     const NO_INTEGER: &str = "ERR hash value is not an integer";
     const OVERFLOW: &str = "ERR increment or decrement would overflow";
     let (db, key, field, increment) = (context.db, context.arg(1), context.arg(2), context.integer(3)?);
-    let sum = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits: &EncodingLimits| {
-        let old = match hash.get(field) {
-            None => 0,
-            Some(Item::Int(number)) => number,
-            Some(Item::Bytes(text)) => parse_i64(text).ok_or(CommandError::line(NO_INTEGER))?,
-        };
-        let sum = old.checked_add(increment).ok_or(CommandError::line(OVERFLOW))?;
-        hash.set_keeping_expiry(field, itoa::Buffer::new().format(sum).as_bytes(), limits);
-        Ok::<_, CommandError>(sum)
-    })??;
+    let sum = context.data.edit_or_create_fields(
+        db,
+        key,
+        context.args,
+        |hash: &mut Hash, limits: &EncodingLimits| {
+            let old = match hash.get(field) {
+                None => 0,
+                Some(Item::Int(number)) => number,
+                Some(Item::Bytes(text)) => parse_i64(text).ok_or(CommandError::line(NO_INTEGER))?,
+            };
+            let sum = old.checked_add(increment).ok_or(CommandError::line(OVERFLOW))?;
+            hash.set_keeping_expiry(field, itoa::Buffer::new().format(sum).as_bytes(), limits);
+            Ok::<_, CommandError>(sum)
+        },
+    )??;
     context.data.name_subkeys([field]);
     context.data.record_write(db, key, 1, EventClass::Hash, "hincrby");
     context.reply.integer(sum);
@@ -35,7 +40,7 @@ pub(super) fn hincrbyfloat(context: &mut DataContext<'_>) -> CommandResult {
     if !increment.is_finite() {
         return Err(CommandError::line("ERR value is NaN or Infinity"));
     }
-    let text = context.data.edit_or_create_live(db, key, |hash: &mut Hash, limits| {
+    let text = context.data.edit_or_create_fields(db, key, context.args, |hash: &mut Hash, limits| {
         let old = match hash.get(field) {
             None => Float80::ZERO,
             Some(value) => {

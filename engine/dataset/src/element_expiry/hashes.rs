@@ -1,13 +1,20 @@
 //! Hashes, without their expired fields.
+//!
+//! A million fields may expire at one instant, and removing them all would keep every client waiting. So a command removes
+//! only some, and leaves the rest to active expiry. A read hides that rest. A write first removes those that it names,
+//! because replicas repeat it on a hash in which nothing is hidden.
 
 use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_resp::Args;
 use squall_store::listpack::Item;
-use squall_store::{Hash, HashView};
+use squall_store::{EncodingLimits, Hash, HashView};
 
 use super::{Elements, Names};
 use crate::{CommandError, Dataset};
+
+/// How many expired fields a command removes beside those that it names.
+const REMOVED_FIELDS_MAX: usize = 256;
 
 /// A hash without its expired fields.
 #[derive(Clone, Copy)]
@@ -34,9 +41,64 @@ impl<'a> LiveHash<'a> {
 impl Dataset {
     /// Looks up a hash for reading.
     pub fn read_hash(&mut self, db: usize, key: &[u8]) -> Result<Option<LiveHash<'_>>, CommandError> {
-        let now = self.expire_elements_for_read(db, key);
+        self.read_hash_naming(db, key, std::iter::empty())
+    }
+
+    /// The same for a write, whose result depends on the fields that are `named`.
+    #[inline]
+    pub fn read_hash_naming<'n>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        named: impl Iterator<Item = &'n [u8]>,
+    ) -> Result<Option<LiveHash<'_>>, CommandError> {
+        self.expire_fields(db, key, named);
+        let now = self.hides_elements_until();
         let Some(entry) = self.lookup_read(db, key) else { return Ok(None) };
         entry.hash().map(|hash| Some(LiveHash { hash, now })).ok_or(CommandError::WrongType)
+    }
+
+    /// As [`Dataset::edit`], for a change that concerns only fields which are among `args`.
+    #[inline]
+    pub fn edit_fields<R>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        args: Args<'_>,
+        change: impl FnOnce(&mut Hash, &EncodingLimits) -> R,
+    ) -> Result<Option<R>, CommandError> {
+        self.expire_fields(db, key, args.iter());
+        self.edit(db, key, change)
+    }
+
+    /// The same for [`Dataset::edit_or_create`].
+    #[inline]
+    pub fn edit_or_create_fields<R>(
+        &mut self,
+        db: usize,
+        key: &[u8],
+        args: Args<'_>,
+        change: impl FnOnce(&mut Hash, &EncodingLimits) -> R,
+    ) -> Result<R, CommandError> {
+        self.expire_fields(db, key, args.iter());
+        self.edit_or_create(db, key, change)
+    }
+
+    /// Removes some of the expired fields of a hash, which include all that are `named`.
+    #[inline]
+    fn expire_fields<'n>(&mut self, db: usize, key: &[u8], named: impl Iterator<Item = &'n [u8]>) {
+        let now = self.now.unix_ms();
+        if !self.removes_expired_elements(db)
+            || self.remove_expired_elements(db, key, now, REMOVED_FIELDS_MAX).len() < REMOVED_FIELDS_MAX
+        {
+            return;
+        }
+        let Some(hash) = self.keyspace.db(db).lookup(key).and_then(|entry| entry.hash()) else { return };
+        let expired = named.filter(|field| hash.expiry(field).is_some_and(|at| at <= now));
+        let expired: Vec<_> = expired.map(<[u8]>::to_vec).collect();
+        if !expired.is_empty() {
+            self.remove_named_expired_fields(db, key, expired);
+        }
     }
 }
 
@@ -53,6 +115,15 @@ impl Elements for Hash {
         expired_event: "hexpired",
         persist_event: "hpersist",
     };
+
+    fn check_and_expire(
+        data: &mut Dataset,
+        db: usize,
+        key: &[u8],
+        args: Args<'_>,
+    ) -> Result<(), CommandError> {
+        data.read_hash_naming(db, key, args.iter()).map(drop)
+    }
 
     fn look_up(
         data: &mut Dataset,

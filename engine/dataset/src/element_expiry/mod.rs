@@ -1,7 +1,8 @@
 //! Fields of hashes and members of sets that expire.
 //!
 //! A primary removes expired elements before a command accesses their collection, and propagates HDEL or SREM. This
-//! way a command changes the same collection on every replica. A replica hides expired elements until then.
+//! way a command changes the same collection on every replica. A replica hides expired elements until then. The commands
+//! of hashes depend only on the fields that they name, so they need not wait for all others (`hashes.rs`).
 
 pub mod arguments;
 pub mod hashes;
@@ -21,6 +22,14 @@ const PROPAGATED_ELEMENTS_MAX: usize = 1024;
 /// What the commands of hashes and those of sets differ in.
 pub trait Elements: ExpiringCollection {
     const NAMES: Names;
+
+    /// Refuses a key of another type, and removes at least those expired elements that are among `args`.
+    fn check_and_expire(
+        data: &mut Dataset,
+        db: usize,
+        key: &[u8],
+        args: Args<'_>,
+    ) -> Result<(), CommandError>;
 
     /// The expiry time of each element; `None` for one that is missing or has expired.
     fn look_up(
@@ -91,11 +100,15 @@ impl Dataset {
     }
 
     #[inline]
-    pub(crate) fn expire_elements_if_needed(&mut self, db: usize, key: &[u8]) {
-        if self.keyspace.db(db).expiring_collections_len() > 0
+    fn removes_expired_elements(&self, db: usize) -> bool {
+        self.keyspace.db(db).expiring_collections_len() > 0
             && self.may_delete_expired()
             && !self.caller.is_primary_link
-        {
+    }
+
+    #[inline]
+    fn expire_elements_if_needed(&mut self, db: usize, key: &[u8]) {
+        if self.removes_expired_elements(db) {
             self.remove_expired_elements(db, key, self.now.unix_ms(), usize::MAX);
         }
     }
@@ -104,6 +117,11 @@ impl Dataset {
     #[inline]
     pub fn expire_elements_for_read(&mut self, db: usize, key: &[u8]) -> UnixMs {
         self.expire_elements_if_needed(db, key);
+        self.hides_elements_until()
+    }
+
+    #[inline]
+    fn hides_elements_until(&self) -> UnixMs {
         // Commands of the primary and of the append-only file see expired elements.
         if self.caller.sees_expired || self.loading { UnixMs(0) } else { self.now.unix_ms() }
     }

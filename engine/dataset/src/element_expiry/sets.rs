@@ -65,6 +65,10 @@ impl Elements for Set {
         persist_event: "spersist",
     };
 
+    fn check_and_expire(data: &mut Dataset, db: usize, key: &[u8], _: Args<'_>) -> Result<(), CommandError> {
+        data.read_set(db, key).map(drop)
+    }
+
     fn look_up(
         data: &mut Dataset,
         db: usize,
