@@ -376,11 +376,7 @@ impl Checker<'_> {
             for name in &random.nodes {
                 self.check_name(place.clone(), name, &machines, "machine")?;
             }
-            // A partition needs a machine on each side.
-            if random.nodes.len() < 2 {
-                let message = "random faults need at least two machines".to_owned();
-                return Err(self.error_at(place, message, None));
-            }
+            random.check(self.scenario).map_err(|message| self.error_at(place, message, None))?;
         }
         for step in &self.scenario.faults {
             let (left, right) = step.get_ref().fault.sides();

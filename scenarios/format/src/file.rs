@@ -6,18 +6,19 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use squall_clock::Nanos;
-use squall_sim::{Fault, FaultStep, LinkChange, LinkSettings, Size, Span, Workload};
+use squall_sim::{Fault, FaultStep, LinkChange, LinkSettings, Span, Workload};
 use toml::Spanned;
 
-use crate::amount::Unit;
 use crate::backups::BackupStep;
 use crate::programs::{EndpointSpec, PROGRAM, ProgramSpec};
 use crate::sentinel_group::SentinelGroup;
 use crate::system::SystemSpec;
 
 pub use crate::compatible::Compatible;
+pub use crate::expectation::{Bound, Expectation};
 pub use crate::order::{Condition, FailoverMode, LogShortening, Order, ServerFiles};
 pub use crate::procedures::ConfigFile;
+pub use crate::random_faults::RandomFaults;
 pub use crate::setting::Setting;
 pub use crate::site_spec::SiteSpec;
 
@@ -263,16 +264,6 @@ pub struct ClientGroup {
     pub work: Workload,
 }
 
-/// The number of random faults, and the machines that they may affect.
-#[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RandomFaults {
-    /// The number of faults.
-    pub steps: usize,
-    /// The machines that they may affect; at least two.
-    pub nodes: Vec<String>,
-}
-
 /// A fault, its time and its duration.
 #[derive(Deserialize, JsonSchema)]
 struct FaultEntry {
@@ -393,28 +384,6 @@ impl Default for RecoveryPhase {
             unconditional: false,
         }
     }
-}
-
-/// Limits for a measure; the run fails if it is outside.
-#[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Expectation {
-    /// The name of the measure.
-    pub measure: String,
-    /// Bounds the measure for this program alone: the name of a `[[program]]` or of one copy, or `*` for all programs.
-    pub program: Option<String>,
-    /// The lowest value, in the measure's unit.
-    pub at_least: Option<Bound>,
-    /// The highest value, in the measure's unit.
-    pub at_most: Option<Bound>,
-}
-
-/// A count, or a duration or size as text.
-#[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
-#[serde(untagged, expecting = "a count such as 3, or a duration or size in quotes such as \"3s\"")]
-pub enum Bound {
-    Count(u64),
-    Text(String),
 }
 
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
@@ -615,23 +584,5 @@ impl NodeSpec {
 impl ClientGroup {
     pub fn machine_names(&self) -> impl Iterator<Item = String> + '_ {
         (1..=self.count).map(|number| format!("{}{number}", self.name))
-    }
-}
-
-impl Bound {
-    /// Returns the bound as a number of this unit: a count, nanoseconds or bytes. Zero needs no unit.
-    pub fn number_in(&self, unit: Unit) -> Result<u64, String> {
-        match (self, unit) {
-            (Bound::Count(0), _) => Ok(0),
-            (Bound::Count(count), Unit::Count | Unit::Bytes) => Ok(*count),
-            (Bound::Count(count), Unit::Time) => Err(format!("{count} has no unit")),
-            (Bound::Text(text), Unit::Count) => text.parse().map_err(|_| format!("\"{text}\" is no count")),
-            (Bound::Text(text), Unit::Bytes) => {
-                text.parse::<Size>().map(|size| size.0).map_err(|_| format!("\"{text}\" is no size"))
-            }
-            (Bound::Text(text), Unit::Time) => {
-                text.parse::<Span>().map(|span| span.0.0).map_err(|_| format!("\"{text}\" is no duration"))
-            }
-        }
     }
 }
