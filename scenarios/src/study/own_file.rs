@@ -187,7 +187,7 @@ fn outcomes(measures: &[String], scenarios: &[Scenario]) -> Result<Vec<StudyOutc
             measure.check_subject(&scenarios[0], None)?;
         }
         let unit = match measure.unit {
-            Unit::Count => "",
+            Unit::Count | Unit::Share => "",
             Unit::Bytes => " (bytes)",
             Unit::Time => " (s)",
         };

@@ -14,7 +14,7 @@ use squall_sim::{Action, Answer, Outcome};
 use super::calls::{Calls, add_operation, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
 use crate::observed_run::ObservedProgram;
-use crate::outage::{Outage, longest_outage};
+use crate::outage::{Outage, Outages};
 use crate::traffic::activity::REPETITIONS_MIN;
 use crate::traffic::routines::routine_name;
 use crate::traffic::{Access, Command, HTTP, shown};
@@ -170,7 +170,7 @@ fn unended(calls: &Calls<'_>, lane: &[Attempt<'_>]) -> Option<Outage> {
     let failed = lane.rsplit(|attempt| attempt.is_served).next()?;
     let from = failed.first()?.from;
     let to = failed.iter().map(|attempt| attempt.to).max()?;
-    (to.since(from.max(calls.calm())) >= UNENDED_FROM).then(|| Outage { client: String::new(), from, to })
+    (to.since(from.max(calls.calm())) >= UNENDED_FROM).then(|| Outage { from, to, ..Outage::default() })
 }
 
 /// For each machine other than sentinels, a name that it shares with those that can serve in its place.
@@ -351,7 +351,7 @@ fn outage<'a>(lane: &[Attempt<'a>], only_writes: bool) -> Option<(Outage, Vec<At
         }
     }
     let last = counted.iter().map(|attempt| attempt.to).max()?;
-    Some((longest_outage(history.iter(), |_| last)?, counted))
+    Some((Outages::of(history.iter(), |_| (), |_| last).longest?, counted))
 }
 
 fn step(calls: &Calls<'_>, program: usize, attempt: &Attempt<'_>, remark: &str) -> Step {

@@ -11,7 +11,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 use squall_analysis::anomalies::{Question, Tally};
-use squall_analysis::outage::Outage;
+use squall_analysis::outage::{Outage, Outages};
 use squall_scenario_format::amount::{Amount, Unit};
 use squall_scenario_format::file::Scenario;
 use squall_sim::{Action, Operation, Workload};
@@ -216,17 +216,9 @@ fn sampled(run: &CheckedRun<'_>, cases: &'static str, count: usize, reason: &str
     if run.scenario.nodes.is_empty() { basis } else { basis.in_doubt_if_empty(reason) }
 }
 
-/// An outage that lasts until the run stops may have gone on for any time. A request that was merely still on its way
-/// then is no such outage.
-pub(super) fn outage(run: &CheckedRun<'_>, longest: Option<&Outage>) -> Basis {
-    let record = run.record;
-    let has_failed = |operation: &Operation| operation.completed.is_some() && !operation.is_served();
-    let is_unended = |outage: &&Outage| {
-        let mut operations =
-            outage.operations(&record.history).into_iter().filter_map(|id| record.operation(id));
-        outage.to == record.stopped && operations.any(has_failed)
-    };
-    match longest.filter(is_unended) {
+/// An outage that lasts until the run stops may have gone on for any time.
+pub(super) fn outage(outages: &Outages) -> Basis {
+    match outages.longest.as_ref().filter(|longest| longest.is_unended) {
         Some(Outage { client, .. }) => {
             Basis::new("outages", 0, 1).in_doubt(&format!("{client} was still not served at the end"))
         }

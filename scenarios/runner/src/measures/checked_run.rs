@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use squall_analysis::outage::{Outage, longest_outage};
+use squall_analysis::outage::Outages;
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
@@ -19,8 +19,10 @@ use squall_sim::checkers::{
 };
 use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
+use crate::measures::availability::outages_among;
 use crate::measures::basis::Basis;
 use crate::measures::cluster_checks::ClusterChecks;
+use crate::measures::failover::failovers;
 use crate::measures::lag::Lag;
 use crate::measures::latency::PhaseLatencies;
 use crate::measures::liveness::Liveness;
@@ -84,8 +86,9 @@ results! {
         &run.record.received_messages,
         &run.record.subscriptions,
     );
-    outage(run): Option<Outage> = outage_among(run, |_| true);
-    write_outage(run): Option<Outage> = outage_among(run, |operation| operation.action != Action::Read);
+    outages(run): Outages = outages_among(run, |_| true);
+    write_outages(run): Outages = outages_among(run, |operation| operation.action != Action::Read);
+    failovers(run): Vec<Nanos> = failovers(run.scenario, run.record);
     lag(run): Lag = Lag::of(run.record);
     latencies(run): PhaseLatencies = PhaseLatencies::of(run.record, run.unsent());
     unsent(run): Unsent = Unsent::of(run.scenario, run.record);
@@ -255,19 +258,4 @@ fn positions(samples: &[StateSample]) -> Vec<OffsetSample> {
         .collect();
     positions.sort_by_key(|position| position.at);
     positions
-}
-
-/// The longest outage among the chosen operations.
-///
-/// A client whose last operation was not served counts as waiting until the run stops. One with `until` has stopped
-/// asking long before, so its outage ends with its last operation.
-fn outage_among(run: &CheckedRun<'_>, is_chosen: fn(&&Operation) -> bool) -> Option<Outage> {
-    let RunRecord { history, stopped, .. } = run.record;
-    let groups = run.scenario.clients.iter().map(toml::Spanned::get_ref);
-    let early_leavers: Vec<String> =
-        groups.filter(|group| group.work.until.is_some()).flat_map(|group| group.machine_names()).collect();
-    let gave_up_at = |last: &Operation| {
-        last.completed.filter(|_| early_leavers.contains(&last.client)).unwrap_or(*stopped)
-    };
-    longest_outage(history.iter().filter(is_chosen), gave_up_at)
 }

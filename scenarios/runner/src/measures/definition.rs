@@ -140,6 +140,10 @@ impl Measure {
         Measure { unit: Unit::Bytes, ..self }
     }
 
+    pub(super) const fn in_percent(self) -> Measure {
+        Measure { unit: Unit::Share, ..self }
+    }
+
     pub(super) const fn counted(self, rule: &'static str) -> Measure {
         Measure { rule: Some(rule), ..self }
     }

@@ -1,9 +1,11 @@
-//! The failover time: from the fault or the stall that a failover answers to the first write that the promoted node acknowledges.
-//! A planned hand-over answers no fault.
+//! The times of failovers: from the fault, the stall or the order that a failover answers to the first write that the
+//! promoted node acknowledges. A planned hand-over is no failover.
 
 use std::collections::BTreeMap;
 
+use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::{Order, Scenario};
 use squall_sim::{Fault, InjectedFault};
 
 use crate::run::run_record::RunRecord;
@@ -13,6 +15,8 @@ struct Promotion<'a> {
     node: &'a str,
     /// When an operator ordered it, or else the time of the node's last sample as a replica.
     since: Mono,
+    /// When the node was known to be a primary.
+    seen: Mono,
     /// The primary that it followed before.
     predecessor: Option<&'a str>,
 }
@@ -23,32 +27,70 @@ const NO_PRIMARY: &str = "?";
 /// be the time of a sample and so lie before both the promotion and its cause.
 const HAND_OVER_MAX: Nanos = Nanos::from_secs(5);
 
-/// The failover time of the first unplanned promotion that has led to an acknowledged write.
-pub(crate) fn failover(record: &RunRecord) -> Option<Nanos> {
-    // If the operator promotes any node, the first such order is the only candidate.
-    let ordered = record.completed_orders.iter().find_map(|order| Some((order.at, order.promoted()?)));
-    let promotions = match ordered {
-        Some((since, node)) => {
-            vec![Promotion { node, since, predecessor: predecessor(record, node, since) }]
+/// The time of each unplanned promotion that has led to an acknowledged write, in the order of those writes.
+pub(crate) fn failovers(scenario: &Scenario, record: &RunRecord) -> Vec<Nanos> {
+    let ordered = record.completed_orders.iter().filter_map(|order| {
+        let node = order.promoted()?;
+        Some(Promotion {
+            node,
+            since: order.at,
+            seen: order.at,
+            predecessor: predecessor(record, node, order.at),
+        })
+    });
+    let mut acknowledged: BTreeMap<&str, Vec<Mono>> = BTreeMap::new();
+    for write in record.history.iter().filter(|write| write.is_write() && write.is_acknowledged()) {
+        acknowledged.entry(&write.node).or_default().extend(write.completed);
+    }
+    acknowledged.values_mut().for_each(|times| times.sort_unstable());
+    let deciders = deciders(scenario);
+    // A node may have been promoted twice before its first write, or both orders and samples may show one promotion.
+    // The write then answers the latest of them.
+    let mut by_first_write: BTreeMap<(Mono, &str), Promotion<'_>> = BTreeMap::new();
+    for promotion in ordered.chain(elections(record)) {
+        let own = acknowledged.get(promotion.node).map(Vec::as_slice).unwrap_or_default();
+        let Some(first) = own.get(own.partition_point(|at| *at < promotion.since)) else { continue };
+        let key = (*first, promotion.node);
+        if by_first_write.get(&key).is_none_or(|other| other.since < promotion.since) {
+            by_first_write.insert(key, promotion);
         }
-        None => elections(record),
-    };
-    let times =
-        promotions.iter().filter(|promotion| !is_planned(record, promotion)).filter_map(|promotion| {
-            let writes = record.history.iter().filter(|write| write.is_write() && write.is_acknowledged());
-            let own = writes.filter(|write| write.node == promotion.node).filter_map(|write| write.completed);
-            let first = own.filter(|at| *at >= promotion.since).min()?;
-            Some((first, first.since(onset_of_cause(record, promotion)?)))
-        });
-    times.min().map(|(_, time)| time)
+    }
+    let unplanned = by_first_write.iter().filter(|(_, promotion)| !is_planned(record, promotion));
+    unplanned
+        .filter_map(|((first, _), promotion)| {
+            let onset = onset_of_cause(record, promotion, &deciders).filter(|onset| onset <= first);
+            Some(first.since(onset.or_else(|| forced_at(record, promotion))?))
+        })
+        .collect()
 }
 
-/// The replicas that a cluster, a group or sentinels have made primaries after the first fault, or after a stall of their
-/// predecessor.
+/// The machines that replace a primary when they cannot reach it: the sentinels, or else the other nodes.
+fn deciders(scenario: &Scenario) -> Vec<String> {
+    match scenario.sentinels.is_empty() {
+        true => scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect(),
+        false => scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names()).collect(),
+    }
+}
+
+/// Whether an order can bring about a promotion, as SENTINEL FAILOVER or the shutdown of a primary does.
+fn can_promote(order: &CompletedOrder) -> bool {
+    order.may_lose_writes() && !matches!(order.order, Order::Replicate { .. })
+}
+
+/// When the operator began the last order before this promotion that can have caused it.
+fn forced_at(record: &RunRecord, promotion: &Promotion<'_>) -> Option<Mono> {
+    let orders = record.completed_orders.iter().filter(|order| can_promote(order));
+    orders.map(|order| order.began).filter(|began| *began <= promotion.seen).max()
+}
+
+/// The replicas that a cluster, a group or sentinels have made primaries after the first fault or forcing order, or after
+/// a stall of their predecessor.
 fn elections(record: &RunRecord) -> Vec<Promotion<'_>> {
+    let first_order =
+        record.completed_orders.iter().find(|order| can_promote(order)).map(|order| order.began);
     let first_trouble = |predecessor: &str| {
         let stall = record.busy.stalls(predecessor, record.begin).next();
-        stall.map(|stall| stall.start).into_iter().chain(record.first_fault()).min()
+        stall.map(|stall| stall.start).into_iter().chain(record.first_fault()).chain(first_order).min()
     };
     // For each replica: the time of its last sample, and the primary that it followed.
     let mut replicas: BTreeMap<&str, (Mono, &str)> = BTreeMap::new();
@@ -64,7 +106,12 @@ fn elections(record: &RunRecord) -> Vec<Promotion<'_>> {
             && let Some(trouble) = first_trouble(predecessor)
             && sample.at > trouble
         {
-            elected.push(Promotion { node, since: since.max(trouble), predecessor: Some(predecessor) });
+            elected.push(Promotion {
+                node,
+                since: since.max(trouble),
+                seen: sample.at,
+                predecessor: Some(predecessor),
+            });
         }
     }
     elected
@@ -87,8 +134,12 @@ fn is_planned(record: &RunRecord, promotion: &Promotion<'_>) -> bool {
 }
 
 /// When the fault or the stall began because of which the predecessor was replaced.
-fn onset_of_cause(record: &RunRecord, promotion: &Promotion<'_>) -> Option<Mono> {
-    let fault = answered_fault(record, promotion);
+fn onset_of_cause(record: &RunRecord, promotion: &Promotion<'_>, deciders: &[String]) -> Option<Mono> {
+    // A fault that was over before the operator forced a promotion is not its cause.
+    let forced = forced_at(record, promotion).filter(|at| promotion.since <= *at + HAND_OVER_MAX);
+    let fault = answered_fault(record, promotion, deciders).filter(|fault| {
+        forced.zip(fault.until).is_none_or(|(forced, until)| forced <= until + HAND_OVER_MAX)
+    });
     let stalls = promotion.predecessor.into_iter().flat_map(|node| record.busy.stalls(node, record.begin));
     let recent =
         stalls.filter(|stall| stall.start <= promotion.since && promotion.since <= stall.end + HAND_OVER_MAX);
@@ -103,10 +154,15 @@ fn onset_of_cause(record: &RunRecord, promotion: &Promotion<'_>) -> Option<Mono>
 
 /// The fault because of which the predecessor was replaced. In the order of preference, that is:
 ///
-/// 1. a fault that stops service, and names the predecessor;
-/// 2. a fault that stops service, and covers the predecessor through `*`;
-/// 3. any other fault that names the predecessor, such as a slow link.
-fn answered_fault<'a>(record: &'a RunRecord, promotion: &Promotion<'_>) -> Option<&'a InjectedFault> {
+/// 1. a fault that stops service, names the predecessor, and hides it from some of the `deciders`;
+/// 2. any other fault that stops service and names the predecessor, such as a cut of the link to its replica;
+/// 3. a fault that stops service, and covers the predecessor through `*`;
+/// 4. any other fault that names the predecessor, such as a slow link.
+fn answered_fault<'a>(
+    record: &'a RunRecord,
+    promotion: &Promotion<'_>,
+    deciders: &[String],
+) -> Option<&'a InjectedFault> {
     let before: Vec<&InjectedFault> =
         record.injected_faults.iter().filter(|fault| fault.from <= promotion.since + HAND_OVER_MAX).collect();
     let names = |fault: &InjectedFault, name: &str| {
@@ -115,8 +171,19 @@ fn answered_fault<'a>(record: &'a RunRecord, promotion: &Promotion<'_>) -> Optio
     };
     // If the predecessor is not known, any fault may have hit it.
     let hits = |fault: &InjectedFault| promotion.predecessor.is_none_or(|name| names(fault, name));
+    let is_noticed = |fault: &InjectedFault| {
+        let (left, right) = fault.fault.sides();
+        let far_side =
+            if promotion.predecessor.is_some_and(|name| right.contains(&name)) { left } else { right };
+        let decides =
+            |name: &&str| *name == "*" || *name != promotion.node && deciders.iter().any(|it| it == name);
+        let has_begun = fault.from <= promotion.since;
+        let is_recent = fault.until.is_none_or(|until| promotion.since <= until + HAND_OVER_MAX);
+        has_begun && is_recent && (far_side.is_empty() || far_side.iter().any(decides))
+    };
     let stops = before.iter().filter(|fault| stops_service(&fault.fault));
-    earliest_active(stops.clone().filter(|fault| hits(fault)), promotion.since)
+    earliest_active(stops.clone().filter(|fault| hits(fault) && is_noticed(fault)), promotion.since)
+        .or_else(|| earliest_active(stops.clone().filter(|fault| hits(fault)), promotion.since))
         .or_else(|| earliest_active(stops.filter(|fault| names(fault, "*")), promotion.since))
         .or_else(|| earliest_active(before.iter().filter(|fault| hits(fault)), promotion.since))
 }

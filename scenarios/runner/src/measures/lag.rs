@@ -24,7 +24,7 @@ pub struct LagPoint {
     pub time: Nanos,
 }
 
-/// The lag of all replicas since the beginning.
+/// The lag since the beginning, of one replica or of all together.
 #[derive(Clone, Debug, Default)]
 pub struct Lag {
     /// Of each write at each replica, sorted. Empty where only samples exist.
@@ -35,6 +35,8 @@ pub struct Lag {
     pub peak_bytes: u64,
     /// For each replica, at each of its samples for which a primary's offset is known.
     pub over_time: BTreeMap<String, Vec<LagPoint>>,
+    /// The same figures for each replica alone, apart from `over_time`.
+    pub replicas: BTreeMap<String, Lag>,
 }
 
 /// What the primaries of one replication ID have written.
@@ -55,7 +57,9 @@ impl Lag {
         let sampled = record.offsets.is_none().then(|| tracks_of_samples(&record.samples));
         let tracks = record.offsets.as_deref().or(sampled.as_deref()).unwrap_or_default();
         let streams = Streams::of(tracks);
-        let mut lag = Lag { peak_at_most: sampled.is_some().then_some(Nanos::ZERO), ..Lag::default() };
+        let none = Lag { peak_at_most: sampled.is_some().then_some(Nanos::ZERO), ..Lag::default() };
+        let mut replicas: BTreeMap<&str, Lag> = BTreeMap::new();
+        let mut over_time: BTreeMap<String, Vec<LagPoint>> = BTreeMap::new();
         // For each node, its previous step. Only a node that was a replica then has been waiting for writes.
         let mut last: BTreeMap<&str, (&Track, u64)> = BTreeMap::new();
         // A real replica that starts empty makes up a replication ID of its own. It still lacks what it lacked before.
@@ -65,6 +69,7 @@ impl Lag {
                 if let Some(before) =
                     before.filter(|(before, _)| !before.is_primary && step.latest > record.begin)
                 {
+                    let lag = replicas.entry(&track.node).or_insert_with(|| none.clone());
                     lag.add_step(&streams, before, track, *step, record.begin);
                 }
             }
@@ -73,6 +78,7 @@ impl Lag {
             record.samples.iter().filter(|sample| sample.at > record.begin && !sample.state.is_primary)
         {
             let Some((stream, offset)) = streams.position_of(sample, tracks) else { continue };
+            let lag = replicas.entry(&sample.node).or_insert_with(|| none.clone());
             let oldest_missing = stream.writes_beyond(offset).first();
             // A replica that is killed or cut off may never apply the write. Its wait counts up to this sample.
             if let Some(write) = oldest_missing {
@@ -84,10 +90,23 @@ impl Lag {
                 time: oldest_missing.map_or(Nanos::ZERO, |write| sample.at.since(write.latest)),
             };
             lag.peak_bytes = lag.peak_bytes.max(point.bytes);
-            lag.over_time.entry(sample.node.clone()).or_default().push(point);
+            over_time.entry(sample.node.clone()).or_default().push(point);
         }
+        let mut all = Lag { over_time, ..none };
+        for (node, lag) in replicas {
+            all.add_replica(node, lag);
+        }
+        all.of_writes.sort();
+        all
+    }
+
+    fn add_replica(&mut self, node: &str, mut lag: Lag) {
         lag.of_writes.sort_unstable();
-        lag
+        self.of_writes.extend(&lag.of_writes);
+        self.peak = self.peak.max(lag.peak);
+        self.peak_at_most = self.peak_at_most.max(lag.peak_at_most);
+        self.peak_bytes = self.peak_bytes.max(lag.peak_bytes);
+        self.replicas.insert(node.to_owned(), lag);
     }
 
     /// Whether only samples exist, so that the figures are bounds.

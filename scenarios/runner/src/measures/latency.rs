@@ -82,6 +82,11 @@ impl Latencies {
         }
     }
 
+    /// The latency of each served operation, and the wait of each that has timed out.
+    pub(crate) fn waits(&self) -> impl Iterator<Item = Nanos> {
+        self.served.iter().chain(&self.timed_out).copied()
+    }
+
     fn unanswered(&self) -> u64 {
         self.timed_out.len() as u64 + self.unsent.due_within(self.phase.clone())
     }

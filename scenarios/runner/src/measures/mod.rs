@@ -2,6 +2,7 @@
 //! table.
 
 mod allowances;
+mod availability;
 pub mod basis;
 pub(crate) mod checked_run;
 pub mod cluster_checks;
@@ -17,13 +18,14 @@ pub(crate) mod longest_loss;
 pub(crate) mod losses;
 mod managed_checks;
 pub(crate) mod run_cost;
+pub mod samples;
 pub mod statistics;
 pub mod subject;
 mod unsent;
 mod values;
 
 use squall_analysis::anomalies::Question;
-use squall_analysis::outage::Outage;
+use squall_analysis::outage::{Outage, Outages};
 use squall_clock::Nanos;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
@@ -31,8 +33,8 @@ use squall_scenario_format::measure_table::MeasureRules;
 use squall_sim::checkers::{Linearizability, TransactionAnomaly};
 use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, WRONG_RESULT};
 
+use self::availability::availability;
 use self::definition::{measure, of_programs};
-use self::failover::failover;
 use self::latency::Latencies;
 use self::subject::Subject;
 use crate::excuses::Excuse;
@@ -143,6 +145,13 @@ pub const MEASURES: &[Measure] = &[
     .out_of("reads")
     .taken_from(basis::reads)
     .asking(Question::Reads),
+    measure("stale-read-share", "the share of the reads of registers that were stale", |run| {
+        Amount::share(run.reads().stale.len() as u64, run.reads().reads)
+    })
+    .in_percent()
+    .with_proof(|run| run.reads().stale.iter().map(|(id, _)| *id).collect())
+    .of(Subject::REGISTER_READS)
+    .taken_from(basis::reads),
     measure("stalest-read", "the age of the stalest read: the time since its value was overwritten", |run| {
         Amount::Time(run.reads().oldest())
     })
@@ -366,26 +375,31 @@ pub const MEASURES: &[Measure] = &[
         run.keys(is_undecided)
     })
     .of(Subject::VALUES),
+    measure("availability", "the share of the operations that were served", availability)
+        .in_percent()
+        .counted("those that a waiting client has skipped count as not served")
+        .with_proof(|run| run.ids(|operation| !operation.is_served()))
+        .of(Subject::CLIENTS),
     measure(
         "longest-outage",
-        "the longest time that a client waited to be served, from its first request in vain",
-        |run| time_or_never(run.outage().as_ref().map(Outage::length)),
+        "the longest time that a client waited to be served by a shard, from its first request in vain",
+        |run| longest(run.outages()),
     )
     .in_time()
     .counted("from the first request that was not served")
-    .with_proof(|run| run.outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
-    .taken_from(|run, _| basis::outage(run, run.outage().as_ref()))
+    .with_proof(|run| operations_of_longest(run.outages()))
+    .taken_from(|run, _| basis::outage(run.outages()))
     .of(Subject::CLIENTS)
     .and_of_programs(),
     measure(
         "longest-write-outage",
         "the same for writes alone: a read that is served does not end it",
-        |run| time_or_never(run.write_outage().as_ref().map(Outage::length)),
+        |run| longest(run.write_outages()),
     )
     .in_time()
     .counted("from the first write that was not served")
-    .with_proof(|run| run.write_outage().iter().flat_map(|one| one.operations(&run.record.history)).collect())
-    .taken_from(|run, _| basis::outage(run, run.write_outage().as_ref()))
+    .with_proof(|run| operations_of_longest(run.write_outages()))
+    .taken_from(|run, _| basis::outage(run.write_outages()))
     .of(Subject::CLIENTS)
     .and_of_programs(),
     measure(
@@ -513,11 +527,17 @@ pub const MEASURES: &[Measure] = &[
     ),
     measure(
         "failover",
-        "the time from the fault or stall that hit a primary to the first write that its successor acknowledged",
-        |run| time_or_never(failover(run.record)),
+        "the time from the fault, stall or order that ended a primary's service to its successor's first acknowledged write",
+        |run| time_or_never(run.failovers().first().copied()),
     )
     .in_time()
-    .counted("from the fault or stall that hit the primary; a planned hand-over does not count")
+    .counted("in the first failover; a planned hand-over does not count")
+    .of(Subject::CLIENTS),
+    measure("longest-failover", "the longest such time among all failovers of the run", |run| {
+        time_or_never(run.failovers().iter().max().copied())
+    })
+    .in_time()
+    .counted("a planned hand-over does not count")
     .of(Subject::CLIENTS),
     measure(
         "recovery",
@@ -786,6 +806,14 @@ fn is_refused(operation: &Operation) -> bool {
 /// `Never` if that phase had no operation, or only refused ones.
 fn latency(phase: &Latencies, q: f64) -> Amount {
     time_or_never(phase.quantile(q))
+}
+
+fn longest(outages: &Outages) -> Amount {
+    time_or_never(outages.longest.as_ref().map(Outage::length))
+}
+
+fn operations_of_longest(outages: &Outages) -> Vec<OpId> {
+    outages.longest.as_ref().map(|longest| longest.operations.clone()).unwrap_or_default()
 }
 
 fn is_undecided(verdict: &Linearizability) -> bool {

@@ -12,6 +12,7 @@ use squall_sim::{Action, Answer, OpId, Outcome};
 
 use super::basis::{Basis, Reading};
 use super::definition::machines_called;
+use super::samples::{Series, series_of};
 use super::{MEASURES, Measure, SILENT_CONSUMERS, allowances, measure_by_name};
 use crate::excuses::{Excuse, Excuses};
 use crate::measures::checked_run::CheckedRun;
@@ -33,6 +34,8 @@ pub struct Measures {
     pub lost_between: Option<(Nanos, Nanos)>,
     pub outage: Option<Outage>,
     pub lag: Lag,
+    /// The samples behind the measures that were computed.
+    pub samples: Vec<Series>,
     /// The clients whose replies were not judged, each with the reason.
     pub unjudged_clients: Vec<String>,
     /// Where the servers' health contradicted what their clients got.
@@ -116,7 +119,8 @@ impl Measures {
                 .reads
                 .get()
                 .map_or(Vec::new(), |reads| reads_after_writes(record, reads)),
-            outage: run.results.outage.into_inner().flatten(),
+            samples: series_of(&run.results),
+            outage: run.results.outages.into_inner().and_then(|outages| outages.longest),
             transactions: run.results.transactions.into_inner(),
             lag: run.results.lag.into_inner().unwrap_or_default(),
         }
