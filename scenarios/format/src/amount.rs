@@ -44,6 +44,8 @@ pub(crate) const WHOLE: u64 = 1_000_000_000;
 
 /// Below this duration, milliseconds are easier to read than seconds.
 const MILLISECONDS_BELOW: Nanos = Nanos::from_millis(10);
+/// Below this size, bytes are easier to read than kilobytes.
+const BYTES_BELOW: u64 = 10_000;
 
 impl Amount {
     /// Returns `part` as a share of `whole`, or `Never` if there is no whole.
@@ -59,8 +61,8 @@ impl Amount {
         let (symbol, size) = match known.iter().max_by_key(|amount| amount.number()) {
             Some(Amount::Time(time)) if (1..1_000_000_000).contains(&time.0) => ("ms", 1e6),
             Some(Amount::Time(_)) => ("s", 1e9),
-            Some(Amount::Bytes(0..10_000)) => ("bytes", 1.0),
-            Some(Amount::Bytes(10_000..10_000_000)) => ("kb", 1024.0),
+            Some(Amount::Bytes(..BYTES_BELOW)) => ("bytes", 1.0),
+            Some(Amount::Bytes(BYTES_BELOW..10_000_000)) => ("kb", 1024.0),
             Some(Amount::Bytes(_)) => ("mb", 1024.0 * 1024.0),
             Some(Amount::Share(_)) => ("%", WHOLE as f64 / 100.0),
             _ => ("", 1.0),
@@ -76,6 +78,16 @@ impl Amount {
             _ => DECIMALS_MAX,
         };
         Column { symbol, size, decimals }
+    }
+
+    /// Writes two amounts that a sentence compares. Both get the unit of the smaller one.
+    pub fn in_one_unit(pair: [Amount; 2]) -> [String; 2] {
+        let smaller = pair.iter().filter_map(|amount| amount.number()).filter(|number| *number > 0).min();
+        pair.map(|amount| match (amount, smaller) {
+            (Amount::Time(time), Some(smaller)) if smaller < MILLISECONDS_BELOW.0 => milliseconds(time),
+            (Amount::Bytes(bytes), Some(..BYTES_BELOW)) => format!("{bytes} bytes"),
+            _ => amount.to_string(),
+        })
     }
 
     /// Returns the value for two groups of clients: counts add up, and of times the longer one counts.
@@ -196,11 +208,11 @@ impl fmt::Display for Amount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Amount::Count(count) => write!(f, "{count}"),
-            Amount::Bytes(bytes) if *bytes < 10_000 => write!(f, "{bytes} bytes"),
+            Amount::Bytes(bytes) if *bytes < BYTES_BELOW => write!(f, "{bytes} bytes"),
             Amount::Bytes(bytes) if bytes.is_multiple_of(1 << 10) => write!(f, "{}", Size(*bytes)),
             Amount::Bytes(bytes) => write!(f, "{} kb", bytes >> 10),
             Amount::Time(time) if (1..MILLISECONDS_BELOW.0).contains(&time.0) => {
-                write!(f, "{:.3} ms", time.0 as f64 / 1e6)
+                f.write_str(&milliseconds(*time))
             }
             Amount::Time(time) => write!(f, "{}", Seconds(*time)),
             Amount::Share(_) => f.write_str(&Amount::column([*self]).text(*self)),
@@ -209,6 +221,10 @@ impl fmt::Display for Amount {
             Amount::NotJudged => f.write_str("not judged"),
         }
     }
+}
+
+fn milliseconds(time: Nanos) -> String {
+    format!("{:.3} ms", time.0 as f64 / 1e6)
 }
 
 /// A duration in seconds, with three decimals.

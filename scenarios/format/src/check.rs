@@ -510,6 +510,15 @@ impl Checker<'_> {
                     format!("{field} of {} is {}; {problem}", expected.measure, measure.unit().example());
                 return Err(self.field_error(expectation.span(), message));
             }
+            if let Some(replica) = &expected.replica {
+                let place = self.locate_key(expectation.span(), "replica");
+                if !measure.is_of_each_replica() {
+                    let message = format!("`{}` is not measured for each replica", expected.measure);
+                    return Err(self.error_at(place, message, None));
+                }
+                let nodes: Vec<String> = self.scenario.nodes.iter().map(node_name).collect();
+                self.check_name(place, replica, &nodes, "node")?;
+            }
             let place = self.locate_key(expectation.span(), "measure");
             measure
                 .check_subject(self.scenario, expected.program.as_deref())

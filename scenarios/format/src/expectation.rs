@@ -14,6 +14,8 @@ pub struct Expectation {
     pub measure: String,
     /// Bounds the measure for this program alone: the name of a `[[program]]` or of one copy, or `*` for all programs.
     pub program: Option<String>,
+    /// Bounds a measure of the lag for this replica alone.
+    pub replica: Option<String>,
     /// The lowest value, in the measure's unit.
     pub at_least: Option<Bound>,
     /// The highest value, in the measure's unit.

@@ -21,6 +21,9 @@ pub trait MeasureRules {
     /// Tells whether anything in the scenario can change the measure.
     fn is_in(&self, scenario: &Scenario) -> bool;
 
+    /// Tells whether each replica has a value of its own.
+    fn is_of_each_replica(&self) -> bool;
+
     /// Fails with a message for the user if the scenario may not bound the measure. `program` is the program to which
     /// the expectation is limited, if any.
     fn check_subject(&self, scenario: &Scenario, program: Option<&str>) -> Result<(), String>;

@@ -63,7 +63,13 @@ pub(super) fn lost_window_limit(span: &str) -> Expectation {
 }
 
 fn at_most(measure: &str, bound: Bound) -> Expectation {
-    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(bound) }
+    Expectation {
+        measure: measure.to_owned(),
+        program: None,
+        replica: None,
+        at_least: None,
+        at_most: Some(bound),
+    }
 }
 
 /// Replaces the faults of a cluster without a manager by a power cut in which some primaries lose their disks.

@@ -297,6 +297,7 @@ fn expect_at_least(scenario: &mut Scenario, measure: &str, count: u64) {
     scenario.expectations.push(unspanned(Expectation {
         measure: measure.to_owned(),
         program: None,
+        replica: None,
         at_least,
         at_most: None,
     }));

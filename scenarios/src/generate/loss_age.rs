@@ -17,7 +17,13 @@ pub(super) const REPLICATED_MS: u64 = 1_000;
 
 pub(super) fn oldest_lost_write(at_most_ms: u64) -> Expectation {
     let at_most = Some(Bound::Text(format!("{at_most_ms}ms")));
-    Expectation { measure: "oldest-lost-write".to_owned(), program: None, at_least: None, at_most }
+    Expectation {
+        measure: "oldest-lost-write".to_owned(),
+        program: None,
+        replica: None,
+        at_least: None,
+        at_most,
+    }
 }
 
 /// Adds the bound, if the set-up promises one.

@@ -102,7 +102,12 @@ fn send_in_turns(scenario: &mut Scenario, script: &str, from_ms: u64, turns: u64
 
 fn expect_memory_at_most(scenario: &mut Scenario, size: String) {
     let at_most = Some(Bound::Text(size));
-    let expectation =
-        Expectation { measure: "site-memory".to_owned(), program: None, at_least: None, at_most };
+    let expectation = Expectation {
+        measure: "site-memory".to_owned(),
+        program: None,
+        replica: None,
+        at_least: None,
+        at_most,
+    };
     scenario.expectations.push(unspanned(expectation));
 }

@@ -592,7 +592,13 @@ fn expectations(
 }
 
 pub(super) fn expect_zero(measure: &str) -> Expectation {
-    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(Bound::Count(0)) }
+    Expectation {
+        measure: measure.to_owned(),
+        program: None,
+        replica: None,
+        at_least: None,
+        at_most: Some(Bound::Count(0)),
+    }
 }
 
 /// Whether the node recovers every acknowledged write after a restart: all writes were synced, or the machine never

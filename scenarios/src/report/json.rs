@@ -6,7 +6,7 @@ use squall_guest::HaltKind;
 use squall_runner::comparison::Remedy;
 use squall_runner::measures::basis::Basis;
 use squall_runner::measures::judged_share::JudgedShare;
-use squall_runner::measures::{MEASURES, Measure};
+use squall_runner::measures::{LAG_MEASURES, MEASURES, Measure};
 use squall_runner::run::replay::Replayed;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Compatible;
@@ -33,6 +33,11 @@ impl Report {
                 (node.clone(), rows.collect())
             })
             .collect();
+        let replicas = self.measures.lag.replicas.keys().map(|replica| {
+            let figures =
+                LAG_MEASURES.map(|name| (name, self.measures.of_replica(replica, name).amount.to_json()));
+            (replica.clone(), Value::from_iter(figures))
+        });
         let bases = MEASURES.iter().filter_map(|measure| {
             let basis = self.measures.reading(measure.name).basis?;
             (basis != Basis::default()).then(|| (measure.name, basis.to_json()))
@@ -55,6 +60,7 @@ impl Report {
             "unfinished_orders": self.unfinished_orders,
             "cluster": self.measures.cluster.to_json(),
             "lag": { "columns": ["seconds", "bytes", "seconds_behind"], "nodes": lag },
+            "replicas": replicas.collect::<Value>(),
             "replay": self.replay_command(),
         });
         if let Some(bound) = self.measures.lag.peak_at_most {

@@ -113,6 +113,16 @@ impl<'a> CheckedRun<'a> {
         }
     }
 
+    /// The same run with the lag of only one replica. It serves for the measures of the lag, and for no others.
+    pub(super) fn with_lag(&self, lag: Lag) -> CheckedRun<'a> {
+        CheckedRun {
+            final_data: FinalData::default(),
+            split_history: OnceCell::new(),
+            results: Results { lag: lag.into(), ..Results::default() },
+            ..*self
+        }
+    }
+
     /// [`RunRecord::history_by_session`], computed once for all checkers.
     pub(super) fn history_by_session(&self) -> &[Operation] {
         let split = self.split_history.get_or_init(|| match self.record.history_by_session() {

@@ -9,8 +9,8 @@ use squall_sim::OpId;
 
 use super::basis::Basis;
 use super::checked_run::CheckedRun;
-use super::harms_in;
 use super::subject::Subject;
+use super::{LAG_MEASURES, harms_in};
 
 /// A measure: its name in `[[expect]]`, its description, and the function that computes it.
 #[derive(Clone, Copy)]
@@ -164,6 +164,10 @@ impl MeasureRules for Measure {
 
     fn is_in(&self, scenario: &Scenario) -> bool {
         self.subject.is_in(scenario) || self.covers_programs && !scenario.programs.is_empty()
+    }
+
+    fn is_of_each_replica(&self) -> bool {
+        LAG_MEASURES.contains(&self.name)
     }
 
     /// Fails if nothing in the scenario can change the measure, and names the measures that fit it.

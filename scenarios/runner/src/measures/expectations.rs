@@ -14,7 +14,8 @@ pub fn unmet_expectations(scenario: &Scenario, measures: &Measures) -> Vec<(Stri
     for expectation in scenario.expectations.iter().map(Spanned::get_ref) {
         let measure = measure_by_name(&expectation.measure).expect("the scenario has been checked");
         let (reading, proof) = measures.bounded_by(scenario, expectation);
-        let whose = expectation.program.as_ref().map(|name| format!(" of {name}")).unwrap_or_default();
+        let whose = expectation.program.as_ref().or(expectation.replica.as_ref());
+        let whose = whose.map(|name| format!(" of {name}")).unwrap_or_default();
         let rule = measure.rule.map(|rule| format!(" ({rule})")).unwrap_or_default();
         for refutation in refutations(measure, &reading, expectation) {
             unmet.push((format!("{}{whose} is {refutation} expected{rule}", measure.name), proof.clone()));
@@ -33,6 +34,10 @@ pub(super) fn limits(measure: &Measure, expectation: &Expectation) -> (Option<u6
 fn refutations(measure: &Measure, reading: &Reading, expectation: &Expectation) -> Vec<String> {
     let (minimum, maximum) = limits(measure, expectation);
     let amount = |number| measure.unit.amount(number);
+    let compare = |value, words: &str, limit| {
+        let [value, limit] = Amount::in_one_unit([value, amount(limit)]);
+        format!("{value}{words} {limit}")
+    };
     let doubtful =
         reading.basis.as_ref().filter(|it| it.doubt.is_some() && reading.amount != Amount::Unknown);
     let mut refutations = Vec::new();
@@ -40,20 +45,20 @@ fn refutations(measure: &Measure, reading: &Reading, expectation: &Expectation) 
         // A value in doubt refutes only a limit that lies beyond its bounds. The rest is inconclusive.
         let (least, most) = basis.bounds(reading.amount, measure.unit);
         if let Some((most, minimum)) = most.zip(minimum).filter(|(most, minimum)| most < minimum) {
-            refutations.push(format!("{} or less; at least {}", amount(most), amount(minimum)));
+            refutations.push(compare(amount(most), " or less; at least", minimum));
         }
         if let Some(maximum) = maximum.filter(|maximum| least > *maximum) {
-            refutations.push(format!("{} or more; at most {}", amount(least), amount(maximum)));
+            refutations.push(compare(amount(least), " or more; at most", maximum));
         }
         return refutations;
     }
     // Otherwise an amount that is no number breaks every limit.
     let found = reading.amount.number();
     if let Some(minimum) = minimum.filter(|minimum| found.is_none_or(|found| found < *minimum)) {
-        refutations.push(format!("{}; at least {}", reading.amount, amount(minimum)));
+        refutations.push(compare(reading.amount, "; at least", minimum));
     }
     if let Some(maximum) = maximum.filter(|maximum| found.is_none_or(|found| found > *maximum)) {
-        refutations.push(format!("{}; at most {}", reading.amount, amount(maximum)));
+        refutations.push(compare(reading.amount, "; at most", maximum));
     }
     refutations
 }

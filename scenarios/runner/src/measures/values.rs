@@ -13,7 +13,7 @@ use squall_sim::{Action, Answer, OpId, Outcome};
 use super::basis::{Basis, Reading};
 use super::definition::machines_called;
 use super::samples::{Series, series_of};
-use super::{MEASURES, Measure, SILENT_CONSUMERS, allowances, measure_by_name};
+use super::{LAG_MEASURES, MEASURES, Measure, SILENT_CONSUMERS, allowances, measure_by_name};
 use crate::excuses::{Excuse, Excuses};
 use crate::measures::checked_run::CheckedRun;
 use crate::measures::cluster_checks::ClusterChecks;
@@ -25,6 +25,8 @@ use crate::run::run_record::RunRecord;
 pub struct Measures {
     /// Of the nodes and the simulated clients.
     readings: BTreeMap<&'static str, Reading>,
+    /// The measures of the lag for each replica alone.
+    readings_of_replicas: BTreeMap<String, BTreeMap<&'static str, Reading>>,
     /// What the programs' part of each measure is taken from.
     bases_of_programs: BTreeMap<&'static str, Vec<Basis>>,
     proofs: BTreeMap<&'static str, Vec<OpId>>,
@@ -68,16 +70,24 @@ impl Measures {
         // Nor has anybody been harmed in such a run. Its verdict must not say that an unknown number of writes was lost.
         let applicable = MEASURES.iter().filter(|it| it.subject.is_in(scenario) && !record.never_began());
         let wanted = || MEASURES.iter().filter(is_wanted);
-        let read = |measure: &Measure| {
+        let read = |run: &CheckedRun<'_>, measure: &Measure| {
             let has_subject = measure.subject.is_in(scenario)
                 || measure.is_only_for_programs() && !record.programs.is_empty();
             let basis = match measure.needs_simulator && record.is_in_real_time {
                 true => has_subject.then(Basis::outside_simulator),
-                false => measure.basis.filter(|_| has_subject).map(|basis| basis(&run, measure.subject)),
+                false => measure.basis.filter(|_| has_subject).map(|basis| basis(run, measure.subject)),
             };
-            Reading::new(scenario.in_real_units(measure.name, (measure.compute)(&run)), basis)
+            Reading::new(scenario.in_real_units(measure.name, (measure.compute)(run)), basis)
         };
-        let readings = wanted().map(|measure| (measure.name, read(measure))).collect();
+        let readings = wanted().map(|measure| (measure.name, read(&run, measure))).collect();
+        let replicas = run.results.lag.get().into_iter().flat_map(|lag| &lag.replicas);
+        let readings_of_replicas = replicas
+            .map(|(replica, lag)| {
+                let alone = run.with_lag(lag.clone());
+                let of_lag = wanted().filter(|measure| LAG_MEASURES.contains(&measure.name));
+                (replica.clone(), of_lag.map(|measure| (measure.name, read(&alone, measure))).collect())
+            })
+            .collect();
         let proofs = wanted().map(|measure| (measure.name, (measure.proof)(&run))).collect();
         let since = |at: Mono| at.since(record.begin);
         let findings = anomalies::find(scenario, &record.observed());
@@ -98,6 +108,7 @@ impl Measures {
             unjudged_clients: liveness.unjudged_clients,
             health_findings: liveness.signals.map(|signals| signals.findings).unwrap_or_default(),
             readings,
+            readings_of_replicas,
             bases_of_programs,
             proofs,
             findings,
@@ -143,6 +154,12 @@ impl Measures {
         self.readings.get(name).cloned().unwrap_or(Reading { amount: Amount::Unknown, basis: None })
     }
 
+    /// A measure of the lag for one replica. It is `Never` for a node that has followed no primary.
+    pub fn of_replica(&self, replica: &str, name: &str) -> Reading {
+        let reading = self.readings_of_replicas.get(replica).and_then(|readings| readings.get(name));
+        reading.cloned().unwrap_or(Reading { amount: Amount::Never, basis: None })
+    }
+
     /// All that a measure was taken from, beginning with the nodes and the simulated clients.
     pub(super) fn bases(&self, name: &str) -> impl Iterator<Item = &Basis> + use<'_> {
         let of_clients = self.readings.get(name).and_then(|reading| reading.basis.as_ref());
@@ -168,6 +185,9 @@ impl Measures {
     /// says nothing about a program beside them.
     pub(super) fn bounded_by(&self, scenario: &Scenario, expectation: &Expectation) -> (Reading, Vec<OpId>) {
         let name = &expectation.measure;
+        if let Some(replica) = &expectation.replica {
+            return (self.of_replica(replica, name), Vec::new());
+        }
         if let Some(program) = &expectation.program {
             let machines = machines_called(scenario, program);
             let is_chosen = |machine: &str| machines.iter().any(|it| it == machine);

@@ -106,7 +106,13 @@ fn large_values(names: &[String], rate: f64, keys: u64, value: u64) -> Workload 
 }
 
 fn at_most(measure: &str, bound: Bound) -> Expectation {
-    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(bound) }
+    Expectation {
+        measure: measure.to_owned(),
+        program: None,
+        replica: None,
+        at_least: None,
+        at_most: Some(bound),
+    }
 }
 
 fn step(at_ms: u64, lasting_ms: u64, fault: Fault) -> FaultStep {

@@ -4,7 +4,7 @@ use squall_clock::Mono;
 use squall_runner::run::run_record::RunRecord;
 use squall_sim::{Action, Answer, History, ListAccess, Outcome};
 
-use super::{Calibration, lasting, millis};
+use super::{Calibration, lasting, millis, percent};
 
 pub(super) fn of_transactions() -> Vec<Calibration> {
     vec![
@@ -46,7 +46,14 @@ pub(super) fn of_requests() -> Vec<Calibration> {
             .exactly("refused-operations", 10)
             .exactly("acknowledged-writes", 20 + 1)
             .within("longest-outage", millis(1_002..=1_004))
+            .within("availability", percent(67.7..=67.8))
             .exactly("unfinished-orders", 2),
+        // The node is cut off for two of ten seconds. Two timeouts stand for the twenty writes that were due meanwhile.
+        lasting(10)
+            .alone()
+            .client("w", "kind = 'appends', rate = 10, timeout = '1s'")
+            .fault(2_000, 1_950, "partition", "left = ['a'], right = ['w1']")
+            .within("availability", percent(79.0..=82.0)),
         // The same client also reads, and is served meanwhile. Its first write may come a few operations late.
         lasting(3)
             .alone()
@@ -101,6 +108,7 @@ pub(super) fn of_reads() -> Vec<Calibration> {
             .client("r", "kind = 'registers', rate = 100, reads = 1.0, read_from = ['b']")
             .writer()
             .exactly("stale-reads", 3 * 20)
+            .within("stale-read-share", percent(18.9..=20.0))
             .within("stalest-read", millis(190..=200))
             .within("reads", 300..=316),
         // The replica is further behind than the client's last write, so it never shows that one.

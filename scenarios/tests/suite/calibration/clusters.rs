@@ -7,7 +7,7 @@ use squall_runner::run::run_record::RunRecord;
 use squall_sim::checkers::ClusterView;
 use squall_sim::{Vote, slot_of};
 
-use super::{Calibration, lasting};
+use super::{Calibration, lasting, millis};
 
 /// Three shards of two nodes, with the epochs 1 to 3.
 pub(super) fn cluster() -> Calibration {
@@ -17,6 +17,12 @@ pub(super) fn cluster() -> Calibration {
 pub(super) fn of_members() -> Vec<Calibration> {
     let foreign = (0..100).filter(|number| slot_of(format!("key:{number}").as_bytes()) >= 16_384 / 3).count();
     vec![
+        // One shard refuses writes for two seconds, while the others keep serving the same client.
+        cluster()
+            .client("w", "kind = 'counters', keys = 30, rate = 200")
+            .send(500, "a1", "CONFIG SET min-replicas-to-write 2")
+            .send(2_500, "a1", "CONFIG SET min-replicas-to-write 0")
+            .within("longest-write-outage", millis(1_900..=2_100)),
         // In a manual failover all three primaries vote.
         cluster().order(1_000, "failover", "node = 'b1'").exactly("votes", 3).exactly("epoch", 4),
         cluster()

@@ -17,6 +17,7 @@ mod unjudged;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 
+use squall_runner::measures::unmet_expectations;
 use squall_runner::run::run_record::RunRecord;
 use squall_runner::run::simulation::record;
 use squall_scenarios::{Amount, MEASURES, Measures, RunOptions, Scenario, SquallRules};
@@ -33,7 +34,7 @@ struct Calibration {
     truths: Vec<(&'static str, Truth)>,
 }
 
-/// Counts, bytes or nanoseconds.
+/// Counts, bytes, nanoseconds or billionths.
 type Truth = Box<dyn Fn(&RunRecord) -> RangeInclusive<u64> + Send>;
 
 /// Faults and orders happen for this long. Clients go on until a write after that has been acknowledged.
@@ -51,6 +52,11 @@ fn read(text: &str) -> Scenario {
 
 fn millis(range: RangeInclusive<u64>) -> RangeInclusive<u64> {
     range.start() * 1_000_000..=range.end() * 1_000_000
+}
+
+/// A range of shares, from percentages.
+fn percent(range: RangeInclusive<f64>) -> RangeInclusive<u64> {
+    (range.start() * 1e7) as u64..=(range.end() * 1e7) as u64
 }
 
 impl Calibration {
@@ -226,6 +232,18 @@ fn every_measure_has_a_calibration() {
 fn every_measure_reports_the_truth() {
     let errors = in_parallel(all(), |calibration| calibration.errors()).concat();
     assert!(errors.is_empty(), "{}", errors.join("\n"));
+}
+
+#[test]
+fn an_expectation_bounds_the_lag_of_one_replica() {
+    let bound = |replica| format!("measure = 'lag-p50', replica = '{replica}', at_most = '5ms'");
+    let calibration = lasting(2).with_replica().apart("20ms").entry("node", "name = 'c', replica_of = 'a'");
+    let (scenario, run) =
+        calibration.writer().entry("expect", &bound("b")).entry("expect", &bound("c")).play();
+    let measures = Measures::compute(&scenario, &run.outcome, |_| true);
+    assert_eq!(measures.of_replica("c", "lag-p50").amount.number(), Some(1_000_000));
+    let unmet = Vec::from_iter(unmet_expectations(&scenario, &measures).into_iter().map(|(text, _)| text));
+    assert_eq!(unmet, ["lag-p50 of b is 20.000 ms; at most 5.000 ms expected"]);
 }
 
 #[test]

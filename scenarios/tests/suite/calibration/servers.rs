@@ -41,6 +41,26 @@ pub(super) fn of_replication() -> Vec<Calibration> {
             .exactly("promotions", 1)
             .within("failover", millis(1_020..=1_135))
             .within("peak-lag", millis(900..=1_004)),
+        // The cut of the link to the replica is no reason to promote it. The second primary is replaced more slowly.
+        lasting(12)
+            .with_replica()
+            .writer()
+            .fault(1_000, 3_000, "cut", "from = ['a'], to = ['b']")
+            .fault(3_000, 2_000, "crash", "node = 'a'")
+            .order(4_000, "promote", "node = 'b'")
+            .order(5_500, "replicate", "node = 'a', of = 'b'")
+            .fault(8_000, 3_000, "crash", "node = 'b'")
+            .order(10_000, "promote", "node = 'a'")
+            .order(11_500, "replicate", "node = 'b', of = 'a'")
+            .within("failover", millis(1_000..=1_400))
+            .within("longest-failover", millis(2_000..=2_400)),
+        // Without a fault, the failover counts from the order.
+        lasting(3)
+            .with_replica()
+            .writer()
+            .order(1_000, "promote", "node = 'b'")
+            .order(1_500, "replicate", "node = 'a', of = 'b'")
+            .within("failover", millis(500..=700)),
         // A node without files loses all writes. The first one is acknowledged within the first 100 ms.
         lasting(4)
             .alone()

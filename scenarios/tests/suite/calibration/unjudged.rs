@@ -66,9 +66,10 @@ fn cut_off(work: &str) -> Calibration {
 fn of_clients_that_are_never_served() -> Vec<BlindRun> {
     vec![
         cut_off("kind = 'appends'")
-            .cannot_judge("lost-writes lost-window oldest-lost-write longest-outage longest-write-outage failover"),
+            .cannot_judge("lost-writes lost-window oldest-lost-write longest-outage longest-write-outage failover \
+                 longest-failover"),
         cut_off("kind = 'registers', reads = 0.5").cannot_judge(
-            "stale-reads stalest-read non-monotonic-reads read-your-writes-violations non-linearizable-keys",
+            "stale-reads stale-read-share stalest-read non-monotonic-reads read-your-writes-violations non-linearizable-keys",
         ),
         cut_off("kind = 'counters', reads = 0.5, in_flight = 2").cannot_judge("withdrawn-reads reordered-requests"),
         cut_off("kind = 'transactions'").cannot_judge("atomicity-violations"),
@@ -189,7 +190,7 @@ fn of_runs_that_never_begin() -> Vec<BlindRun> {
             .cannot_judge(
                 "acknowledged-writes refused-operations unknown-operations unsent-operations denied-operations reads \
                  acknowledged-jobs deliveries received-messages acquired-locks fenced-writes admitted-requests \
-                 undecided-keys unjudged-replies restarts unfinished-orders",
+                 availability undecided-keys unjudged-replies restarts unfinished-orders",
             ),
         lasting(1).with_sites().tampered(abort).cannot_judge("reconciled-keys"),
     ]

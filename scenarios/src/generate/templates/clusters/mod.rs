@@ -133,6 +133,7 @@ impl ClusterDraft {
         self.expectations.push(Expectation {
             measure: measure.to_owned(),
             program: None,
+            replica: None,
             at_least: count(),
             at_most: count(),
         });
