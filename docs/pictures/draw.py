@@ -28,7 +28,7 @@ RESULTS = FOLDER.parent.parent / "bench" / "results.md"
 SIZING_RESULTS = RESULTS.with_name("sizing.csv")
 SUITES_GUIDE = FOLDER.parent / "testing" / "suites.md"
 WIDTH = 860
-# Two space-time diagrams stand side by side in the README.
+# A diagram stays legible in a narrow column.
 DIAGRAM_WIDTH = 480
 MARGIN = 16
 
