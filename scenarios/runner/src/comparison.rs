@@ -117,7 +117,7 @@ impl fmt::Display for Comparison {
 }
 
 /// The command with which a run has ended a reported refusal.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Remedy {
     /// The kind of the conflict, as the servers name it.
     pub kind: String,

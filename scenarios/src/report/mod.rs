@@ -16,6 +16,7 @@
 //! reason is then its only failure, so that no caller takes it for a pass.
 
 pub mod artefacts;
+mod cause;
 pub mod coverage;
 pub mod differences;
 pub(crate) mod html_report;
@@ -145,6 +146,8 @@ pub struct Failure {
     pub proof: Vec<OpId>,
     /// The kinds of the faults during which it happened, or next to which.
     pub(crate) faults: Vec<FaultKind>,
+    /// The kind of fault or order that it goes back to, in words.
+    pub(crate) cause: Option<String>,
 }
 
 /// How long the run took in reality.
@@ -248,6 +251,7 @@ impl Report {
         };
         for failure in &mut failures {
             failure.faults = record.faults_around(&failure.proof);
+            failure.cause = cause::cause_of(record, &failure.proof);
         }
         let lag = LagTable::new(&measures, &scenario.observe);
         Report {
@@ -375,7 +379,7 @@ impl Report {
 
 impl Failure {
     fn new(text: String, proof: Vec<OpId>) -> Failure {
-        Failure { text, proof, faults: Vec::new() }
+        Failure { text, proof, faults: Vec::new(), cause: None }
     }
 
     fn without_proof(text: String) -> Failure {

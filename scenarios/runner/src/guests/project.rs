@@ -51,13 +51,14 @@ pub fn results_in(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Whether `squall` has written this. A file is recognized by a mark near its beginning, and a folder if it is a saved
-/// run, or if its first entry is one or is the summary of a hunt.
+/// run, or if its first entry is one or is the summary of a hunt or a shard.
 fn is_result(path: &Path) -> bool {
     if let Ok(mut entries) = std::fs::read_dir(path) {
         let is_saved_run =
             |path: &Path| path.join("plan.toml").is_file() && path.join("scenario.toml").is_file();
         return entries.next().and_then(Result::ok).is_some_and(|first| {
-            first.file_name() == "hunt.json" || is_saved_run(&first.path()) || is_saved_run(path)
+            let is_summary = first.file_name() == "hunt.json" || first.file_name() == "shard.json";
+            is_summary || is_saved_run(&first.path()) || is_saved_run(path)
         });
     }
     let mark = match path.extension().and_then(|extension| extension.to_str()) {

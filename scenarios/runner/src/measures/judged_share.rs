@@ -70,6 +70,21 @@ impl JudgedShare {
         }
     }
 
+    /// Each tally with the name of its cases, for the file that a shard of a hunt leaves.
+    pub fn to_rows(&self) -> Vec<(String, Tally)> {
+        self.0.iter().map(|(cases, tally)| (cases.words(), *tally)).collect()
+    }
+
+    /// The reverse of [`JudgedShare::to_rows`]; `None` if a name is unknown.
+    pub fn from_rows(rows: impl Iterator<Item = (String, Tally)>) -> Option<JudgedShare> {
+        let cases_called = |words: String| {
+            let questions = MEASURES.iter().filter_map(|it| it.question).chain([Question::Connections]);
+            let seeds = MEASURES.iter().map(|measure| Cases::Seeds(measure.name));
+            questions.map(Cases::OfPrograms).chain(seeds).find(|cases| cases.words() == words)
+        };
+        rows.map(|(words, tally)| Some((cases_called(words)?, tally))).collect::<Option<_>>().map(JudgedShare)
+    }
+
     /// Why too little was judged, if that is so. Once the harm of a measure `is_found`, the cases that stay in doubt
     /// cannot make it seem absent.
     pub fn shortfall(&self, min_percent: u8, is_found: impl Fn(&str) -> bool) -> Option<String> {
