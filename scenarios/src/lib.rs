@@ -5,6 +5,7 @@
 //! - [`play()`]: plays a scenario in a simulated world; [`real`]: with real server processes;
 //! - [`report`]: how a run is reported;
 //! - [`hunt`], [`shrink`], [`study`]: search for failures, reduce them, and run parameter studies;
+//! - [`shards`]: the files through which several machines share a hunt or a study;
 //! - [`sizing`]: sizes the backlog and the buffers of a measured system;
 //! - [`planted`]: the bugs with which the scenarios themselves are tested.
 //!
@@ -23,6 +24,7 @@ pub mod planted;
 mod play;
 pub mod real;
 pub mod report;
+pub mod shards;
 pub mod shrink;
 pub mod sizing;
 pub mod study;

@@ -3,20 +3,19 @@
 use squall_sim::junit::{Case, Status};
 
 use super::{HuntSummary, Occurrences};
-use crate::catalog::Source;
 
 impl HuntSummary {
     /// A skipped case for each anomaly that fails no seed and for each gap, and an error if the hunt is inconclusive. A
     /// file with only passed cases would hide these.
-    pub fn junit_cases(&self, source: &Source) -> Vec<Case> {
+    pub fn junit_cases(&self) -> Vec<Case> {
         let case = |name: &str, status: Status, message: &str| {
-            let mut case = Case::new(source.name(), name, status);
+            let mut case = Case::new(&self.subject.name, name, status);
             message.clone_into(&mut case.message);
             case
         };
         let in_seeds = |name: &str, Occurrences { count, seed, text }: &Occurrences| {
             let mut case = case(name, Status::Skipped, text);
-            case.details = format!("{count} seeds; {}", source.replay_command(*seed));
+            case.details = format!("{count} seeds; {}", self.subject.replay_command(*seed));
             case
         };
         let mut cases: Vec<Case> =
@@ -24,10 +23,10 @@ impl HuntSummary {
         for (number, seeds) in (1..).zip(self.not_judged.values()) {
             cases.push(in_seeds(&format!("not judged {number}"), seeds));
         }
-        for (number, part) in (1..).zip(self.not_tested(source)) {
+        for (number, part) in (1..).zip(self.not_tested()) {
             cases.push(case(&format!("not tested {number}"), Status::Skipped, &part));
         }
-        cases.extend(self.comparisons.failed_case(source.name()));
+        cases.extend(self.comparisons.failed_case(&self.subject.name));
         // A shard whose part of the range is empty has nothing to be inconclusive about.
         let reason = self.why_inconclusive().filter(|_| self.seeds > 0);
         cases.extend(reason.map(|reason| case("inconclusive", Status::Error, &reason)));

@@ -6,6 +6,8 @@
 
 mod junit;
 mod scheduler;
+pub mod shard;
+mod subject;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -26,6 +28,7 @@ use squall_runner::run::simulation::RunOptions;
 use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 
 pub use self::scheduler::{SeedRange, SeedScheduler};
+pub use self::subject::HuntSubject;
 pub use self::summary::{Finding, HuntSummary, Occurrences};
 use crate::catalog::Source;
 use crate::play::play;
@@ -38,12 +41,16 @@ pub struct SeedResult {
     pub seed: u64,
     /// One line per failure.
     pub failures: Vec<String>,
+    /// The kind of fault or order that the first failure goes back to, in words.
+    pub cause: Option<String>,
     /// The harm that the run did. In a strict scenario it is among the failures, too.
     pub harm: Vec<Harm>,
     /// The anomalies of programs and simulated clients, by their measure.
     pub anomalies: BTreeMap<&'static str, String>,
     /// Why the run has tested nothing or too little. It then has no failures, but has not passed either.
-    pub inconclusive: Option<(NothingTested, String)>,
+    pub inconclusive: Option<String>,
+    /// Whether that is only because too few of its cases could be judged.
+    pub lacks_only_cases: bool,
     /// What the checkers could not judge, in words.
     pub not_judged: Vec<String>,
     /// How much they could judge of what a hunt looks for.
@@ -95,11 +102,7 @@ pub fn hunt(
         }
         scheduler.lock().unwrap_or_else(PoisonError::into_inner).next()
     };
-    let mut summary = HuntSummary {
-        is_clustered: source.is_clustered(),
-        min_judged: source.min_judged_percent(),
-        ..HuntSummary::default()
-    };
+    let mut summary = HuntSummary { subject: HuntSubject::of(source), ..HuntSummary::default() };
     run_parallel(
         jobs,
         std::iter::from_fn(next_seed),
@@ -154,13 +157,19 @@ fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Op
     };
     let mut failures: Vec<String> = report.failures.iter().map(|failure| failure.text.clone()).collect();
     // A run that has tested nothing gives the reason as its last failure. A hunt counts that apart from findings.
-    let inconclusive = report.nothing_tested.and_then(|reason| Some((reason, failures.pop()?)));
+    let inconclusive = report.nothing_tested.and_then(|_| failures.pop());
+    // Harm to a program is a bug of that program, whichever fault has provoked it.
+    let harms_a_program = |text: &str| report.harm.iter().any(|it| it.program.is_some() && it.text == text);
+    let first_failure = report.failures.first().filter(|failure| !harms_a_program(&failure.text));
+    let cause = first_failure.and_then(|failure| failure.cause.clone());
     let mut anomalies = BTreeMap::new();
     // A halted run has not read its final data, so its measures are unknown and would all look like anomalies.
     if report.halt.is_none() {
         anomalies = report.anomalies_of_clients();
     }
     anomalies.extend(report.anomalies_of_programs());
+    // A measure that has broken its bound is a finding, and needs no second mention.
+    anomalies.retain(|measure, _| !failures.iter().any(|text| text.starts_with(&format!("{measure} is "))));
     let not_judged = report.not_judged();
     let judged = JudgedShare::of_seed(&found.scenario, &report.measures);
     let mut harm = report.harm;
@@ -171,9 +180,11 @@ fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Op
     Some(SeedResult {
         seed,
         failures,
+        cause,
         harm,
         anomalies,
         inconclusive,
+        lacks_only_cases: report.nothing_tested == Some(NothingTested::TooLittleJudged),
         not_judged,
         judged,
         untested: report.untested,
@@ -194,7 +205,7 @@ fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Op
 }
 
 impl SeedResult {
-    /// The first failure without its numbers and names. Failures with equal text count as one.
+    /// The first failure without its numbers and names. Failures with equal text and an equal cause are one finding.
     fn kind(&self) -> String {
         let first = self.failures.first().map_or("", String::as_str);
         if let Some(harm) = self.harm.iter().find(|harm| harm.text == first) {

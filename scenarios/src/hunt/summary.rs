@@ -6,25 +6,22 @@ use serde_json::{Value, json};
 use squall_analysis::anomalies::Tally;
 use squall_clock::Nanos;
 use squall_driver::Probe;
+use squall_guest::HaltKind;
 use squall_runner::comparison::ComparisonTotals;
 use squall_runner::excuses::ExcuseTotals;
 use squall_runner::measures::judged_share::{JudgedShare, too_little_judged};
 
-use super::SeedResult;
-use crate::catalog::Source;
-use crate::generate::own_setup::has_replica;
-use crate::report::NothingTested;
+use super::{HuntSubject, SeedResult};
 
 /// Further kinds of failures get no finding of their own. Their seeds still count as failed.
-const FINDINGS_MAX: usize = 50;
+const FAILURE_KINDS_MAX: usize = 50;
 /// The rows `not judged` can name keys, of which a program may have any number.
 const UNJUDGED_KINDS_MAX: usize = 50;
 
 /// The combined results of all seeds so far.
 #[derive(Clone, Debug, Default)]
 pub struct HuntSummary {
-    /// Whether the probes of clusters can be reached.
-    pub is_clustered: bool,
+    pub subject: HuntSubject,
     pub seeds: u64,
     /// Seeds of a swarm whose configuration a real server has refused. They are not among the others.
     pub skipped: u64,
@@ -34,8 +31,8 @@ pub struct HuntSummary {
     pub not_judged: BTreeMap<String, Occurrences>,
     /// How much they could judge of what the hunt looks for, in all seeds together.
     pub judged: JudgedShare,
-    /// The share of all that, and of the seeds, without which the hunt is inconclusive. It is in percent.
-    pub min_judged: u8,
+    /// Why a guest has ended a seed, if one has.
+    pub halt: Option<HaltKind>,
     /// The seeds in which a replica became a primary.
     pub failovers: u64,
     /// Those of them in which clients or programs were at work at the time.
@@ -47,7 +44,7 @@ pub struct HuntSummary {
     pub operations: u64,
     /// For each probe, the number of seeds that reached it, and the first of them.
     pub probes: BTreeMap<Probe, (u64, u64)>,
-    /// One entry for each kind of failure.
+    /// One entry for each kind of failure and each of its causes, in the order of their lowest seeds.
     pub findings: Vec<Finding>,
     /// The failed seeds for whose kind `findings` had no room.
     pub unlisted_failures: u64,
@@ -61,7 +58,7 @@ pub struct HuntSummary {
     pub comparisons: ComparisonTotals,
 }
 
-/// One kind of failure: its lowest seed, and the number of its seeds.
+/// One kind of failure with one cause: its lowest seed, and the number of its seeds.
 #[derive(Clone, Debug)]
 pub struct Finding {
     pub first: SeedResult,
@@ -99,6 +96,7 @@ impl HuntSummary {
     pub fn add(&mut self, result: &SeedResult) {
         let seed = result.seed;
         self.seeds += 1;
+        self.halt = self.halt.or(result.halt);
         self.simulated = Nanos(self.simulated.0 + result.simulated.0);
         self.events += result.events;
         self.operations += result.operations;
@@ -126,8 +124,8 @@ impl HuntSummary {
             self.untested.entry(subject.to_owned()).or_default().add(seed, text);
         }
         // A seed with little to judge is weighed by its cases, together with those of the other seeds.
-        if let Some((reason, text)) = &result.inconclusive
-            && *reason != NothingTested::TooLittleJudged
+        if let Some(text) = &result.inconclusive
+            && !result.lacks_only_cases
         {
             self.inconclusive.add(seed, text);
         }
@@ -147,8 +145,10 @@ impl HuntSummary {
 
     fn add_failure(&mut self, result: &SeedResult) {
         let kind = result.kind();
-        let has_room = self.findings.len() < FINDINGS_MAX;
-        match self.findings.iter_mut().find(|finding| finding.first.kind() == kind) {
+        let kinds = BTreeSet::from_iter(self.findings.iter().map(|finding| finding.first.kind()));
+        let has_room = kinds.len() < FAILURE_KINDS_MAX || kinds.contains(&kind);
+        let is_same = |first: &SeedResult| first.cause == result.cause && first.kind() == kind;
+        match self.findings.iter_mut().find(|finding| is_same(&finding.first)) {
             Some(finding) => {
                 finding.count += 1;
                 if result.seed < finding.first.seed {
@@ -158,6 +158,7 @@ impl HuntSummary {
             None if has_room => self.findings.push(Finding { first: result.clone(), count: 1 }),
             None => self.unlisted_failures += 1,
         }
+        self.findings.sort_by_key(|finding| finding.first.seed);
     }
 
     pub fn failed(&self) -> u64 {
@@ -182,10 +183,10 @@ impl HuntSummary {
             return None;
         }
         let seeds = Tally { judged: self.seeds - self.inconclusive.count, unjudged: self.inconclusive.count };
-        if seeds.is_below(self.min_judged) {
-            return Some(too_little_judged(seeds, "seeds", self.min_judged));
+        if seeds.is_below(self.subject.min_judged) {
+            return Some(too_little_judged(seeds, "seeds", self.subject.min_judged));
         }
-        self.judged.shortfall(self.min_judged, |measure| self.harm.contains_key(measure))
+        self.judged.shortfall(self.subject.min_judged, |measure| self.harm.contains_key(measure))
     }
 
     /// The anomalies that are neither harm nor rows `not judged`.
@@ -195,7 +196,7 @@ impl HuntSummary {
     }
 
     /// What no seed has tested, in plain words.
-    pub fn not_tested(&self, source: &Source) -> Vec<String> {
+    pub fn not_tested(&self) -> Vec<String> {
         if self.seeds == 0 {
             return vec!["anything: no seed came to its end".to_owned()];
         }
@@ -207,15 +208,12 @@ impl HuntSummary {
         // The hunt has more to say about failovers than a single run.
         let others = in_every_seed.filter(|(subject, _)| *subject != "a failover");
         parts.extend(others.map(|(_, seeds)| seeds.text.clone()));
-        let scenario = source.file().map(|found| &found.scenario);
         if self.failovers > 0 {
             if self.failovers_under_traffic == 0 {
                 parts.push("a failover under traffic: nothing used the nodes when one happened".to_owned());
             }
-        } else if scenario.is_none_or(has_replica) {
-            parts.push("a failover: no replica was promoted in any seed".to_owned());
-        } else if scenario.is_some_and(|scenario| !scenario.nodes.is_empty()) {
-            parts.push("a failover: the set-up has no replica".to_owned());
+        } else if let Some(reason) = &self.subject.lack_of_failover {
+            parts.push(format!("a failover: {reason}"));
         }
         parts
     }
@@ -223,21 +221,20 @@ impl HuntSummary {
     /// Probes that no seed has reached, although one could.
     pub fn unreached(&self) -> impl Iterator<Item = Probe> + '_ {
         // Cluster nodes do not support FAILOVER.
-        let can_be = |probe: &Probe| match self.is_clustered {
+        let can_be = |probe: &Probe| match self.subject.is_clustered {
             true => !matches!(probe, Probe::FailedOver | Probe::FailoverEnded),
             false => !probe.is_of_cluster(),
         };
         Probe::ALL.iter().copied().filter(can_be).filter(|probe| !self.probes.contains_key(probe))
     }
 
-    pub fn to_json(&self, source: &Source) -> Value {
-        let mut findings: Vec<&Finding> = self.findings.iter().collect();
-        findings.sort_by_key(|finding| finding.first.seed);
-        let findings = findings.into_iter().map(|finding| {
+    pub fn to_json(&self) -> Value {
+        let subject = &self.subject;
+        let findings = self.findings.iter().map(|finding| {
             json!({
                 "seed": finding.first.seed, "failures": finding.first.failures, "count": finding.count,
-                "panicked": finding.first.panicked,
-                "replay": source.replay_command(finding.first.seed),
+                "cause": finding.first.cause, "panicked": finding.first.panicked,
+                "replay": subject.replay_command(finding.first.seed),
             })
         });
         let probes: serde_json::Map<_, _> = Probe::ALL
@@ -249,7 +246,7 @@ impl HuntSummary {
             .collect();
         let by_measure = |kinds: &BTreeMap<&str, Occurrences>| -> Value {
             let entries = kinds.iter().map(|(measure, Occurrences { count, seed, text })| {
-                let replay = source.replay_command(*seed);
+                let replay = subject.replay_command(*seed);
                 json!({ "measure": measure, "title": text, "count": count, "seed": seed, "replay": replay })
             });
             entries.collect()
@@ -257,15 +254,15 @@ impl HuntSummary {
         let mut summary = json!({
             "anomalies": by_measure(&self.anomalies),
             "harm": by_measure(&self.harm),
-            "scenario": source.name(), "seeds": self.seeds, "skipped": self.skipped, "failed": self.failed(),
-            "harmed": self.harmed, "inconclusive": self.inconclusive.count, "not_tested": self.not_tested(source),
+            "scenario": subject.name, "seeds": self.seeds, "skipped": self.skipped, "failed": self.failed(),
+            "harmed": self.harmed, "inconclusive": self.inconclusive.count, "not_tested": self.not_tested(),
             "failovers": self.failovers, "failovers_under_traffic": self.failovers_under_traffic,
             "simulated_seconds": self.simulated.0 as f64 / 1e9,
             "events": self.events, "operations": self.operations,
             "findings": findings.collect::<Vec<_>>(), "probes": probes,
         });
         let not_judged = self.not_judged.values().map(|Occurrences { count, seed, text }| {
-            json!({ "title": text, "count": count, "seed": seed, "replay": source.replay_command(*seed) })
+            json!({ "title": text, "count": count, "seed": seed, "replay": subject.replay_command(*seed) })
         });
         summary["not_judged"] = not_judged.collect();
         summary["judged"] = self.judged.to_json();

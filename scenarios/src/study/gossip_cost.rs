@@ -18,6 +18,7 @@ pub(super) const GOSSIP_COST: Study = Study {
              power; each time it is waited until every node knows the new owner of its slots. Large clusters are tried \
              with fewer seeds.",
     sweeps,
+    samples: &[],
     outcomes: &[
         StudyOutcome::new("bytes", "bytes a second and node", |outcome| Some(cost(outcome)?.bytes)),
         StudyOutcome::new("messages", "messages a second and node", |outcome| Some(cost(outcome)?.messages)),

@@ -1,6 +1,7 @@
 //! The studies of servers under too much load. Each varies a built-in scenario, so that a reader can play any of its
 //! points, or copy the file and put in other figures.
 
+use squall_runner::measures::samples::SampleKind;
 use squall_scenario_format::file::Scenario;
 
 use crate::catalog::load;
@@ -17,6 +18,7 @@ pub(super) const LAG_UNDER_LOAD: Study = Study {
              front of the slowest node: at the replica it shows as lag, and at the primary as latency, which counts \
              from the time at which a write was due.",
     sweeps: load_sweeps,
+    samples: &[SampleKind::Lag],
     outcomes: &[
         StudyOutcome::new("peak-lag", "peak lag (s)", |run| value_of(run, "peak-lag")),
         StudyOutcome::new("latency-p99", "99th percentile of latency (s)", |run| {
@@ -34,6 +36,7 @@ pub(super) const SYNC_BUFFERS: Study = Study {
              Without repl-throttle-writes, which is Redis's behaviour, a replica that exceeds it starts over. With \
              it, the writers wait.",
     sweeps: buffer_sweeps,
+    samples: &[],
     outcomes: &[
         StudyOutcome::new("full-syncs", "full syncs", |run| value_of(run, "full-resyncs")),
         StudyOutcome::new("recovery", "time until the replica is in sync (s)", |run| {
@@ -54,6 +57,7 @@ pub(super) const RETRIES: Study = Study {
              a backoff of 1 to 8 seconds. The server counts as overloaded while it is saturated and serves at most \
              half of the operations in time. An overload of 20 seconds has ended only with the load.",
     sweeps: retry_sweeps,
+    samples: &[],
     outcomes: &[
         StudyOutcome::new("overload", "overload after the pause (s)", |run| {
             value_of(run, "overload-after-trigger")

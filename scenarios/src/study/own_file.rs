@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+use squall_runner::measures::samples::SampleKind;
 use squall_runner::measures::{MEASURES, key_measures, measure_by_name};
 use squall_runner::rules::SquallRules;
-use squall_scenario_format::amount::Unit;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::measure_table::MeasureRules;
 use squall_scenario_format::programs::{Additions, shell_word};
@@ -15,7 +15,8 @@ use squall_scenario_format::variants::chosen_entry;
 use squall_sim::{Rate, Size, Span};
 use toml::{Table, Value};
 
-use super::{Experiment, Extraction, Point, StudyOutcome, StudyPlan, Sweep};
+use super::distribution::keyword;
+use super::{Experiment, Point, StudyOutcome, StudyPlan, Sweep};
 use crate::catalog::{LoadedScenario, Source};
 use crate::report::ignored_settings::ignored_settings;
 
@@ -80,31 +81,34 @@ fn split_values(text: &str) -> Vec<String> {
 }
 
 /// The study of a scenario: the first variation is the horizontal axis, the values of all others are series.
+/// Without any, the study has one point, which is the file as it is.
 pub fn plan_of_file(
     found: &LoadedScenario,
     variations: &[Variation],
     measures: &[String],
     additions: &Additions,
 ) -> Result<StudyPlan, String> {
-    let Some((first, others)) = variations.split_first() else {
-        return Err("a study of a file needs --vary, such as --vary links.latency=1ms,10ms".to_owned());
-    };
+    let first = variations.first();
+    let others = variations.get(1..).unwrap_or_default();
     let mut file: Table = toml::from_str(&found.text).map_err(|error| error.to_string())?;
     // A study moves the parameters beyond the values for which the file's demands were written. `reaches` is the old
     // name of `covers`.
     for demand in ["expect", "covers", "reaches"] {
         file.remove(demand);
     }
-    let axis = Axis::of(&first.values);
+    let values = first.map_or(std::slice::from_ref(&found.name), |first| &first.values);
+    let axis = Axis::of(values);
     let (mut points, mut other_values, mut scenarios) = (Vec::new(), Vec::new(), Vec::new());
     for series in combinations(others) {
-        for (number, value) in first.values.iter().enumerate() {
+        for (number, value) in values.iter().enumerate() {
+            let own = first.map(|first| (first.place.as_str(), value.as_str()));
             let mut text = file.clone();
-            for (place, value) in series.iter().copied().chain([(first.place.as_str(), value.as_str())]) {
+            for (place, value) in series.iter().copied().chain(own) {
                 set(&mut text, place, value)?;
             }
-            let label: Vec<String> = series.iter().map(|(place, value)| format!("{place} {value}")).collect();
-            let varied = read(&found.name, &text, &label, first, value)?;
+            let in_words = |(place, value): &(&str, &str)| format!("{place} {value}");
+            let label: Vec<String> = series.iter().map(in_words).collect();
+            let varied = read(&found.name, &text, &Vec::from_iter(own.iter().chain(&series).map(in_words)))?;
             other_values.push(series.iter().map(|(_, value)| (*value).to_owned()).collect());
             let mut scenario = varied.scenario.clone();
             scenario.add(additions);
@@ -118,17 +122,19 @@ pub fn plan_of_file(
             });
         }
     }
+    let place = first.map_or("scenario", |first| &first.place);
     let sweep = Sweep {
-        name: Cow::Owned(first.place.replace('.', "-")),
-        axis: Cow::Owned(format!("{}{}", first.place, axis.unit)),
+        name: Cow::Owned(place.replace('.', "-")),
+        axis: Cow::Owned(format!("{place}{}", axis.unit)),
         is_logarithmic: axis.is_logarithmic(),
-        categories: if axis.numbers.is_none() { first.values.clone() } else { Vec::new() },
-
+        categories: if axis.numbers.is_none() { values.to_vec() } else { Vec::new() },
         points,
     };
     let vary: String = variations.iter().map(Variation::option).collect();
     let measure =
         if measures.is_empty() { String::new() } else { format!(" --measure {}", measures.join(",")) };
+    let is_wanted =
+        |kind: &SampleKind| measures.is_empty() || measures.iter().any(|name| name.contains(keyword(*kind)));
     let title = &found.scenario.title;
     Ok(StudyPlan {
         name: found.name.clone(),
@@ -136,27 +142,25 @@ pub fn plan_of_file(
         method: format!("{}\nThe expectations of the file are not judged.", found.scenario.about.trim()),
         command: format!("squall study {}{vary}{measure}{}", shell_word(&found.name), additions.options()),
         sweeps: vec![sweep],
-        first_place: Some(first.place.clone()),
+        file_text: found.text.clone(),
+        first_place: first.map(|first| first.place.clone()),
         others: (others.iter().map(|other| other.place.clone()).collect(), other_values),
         outcomes: outcomes(measures, &scenarios)?,
+        samples: SampleKind::ALL.into_iter().filter(is_wanted).collect(),
         ignored_settings: scenarios.iter().flat_map(ignored_settings).collect(),
         min_judged: scenarios[0].min_judged_percent(),
     })
 }
 
-fn read(
-    name: &str,
-    text: &Table,
-    series: &[String],
-    first: &Variation,
-    value: &str,
-) -> Result<LoadedScenario, String> {
+/// `changes` are the values that the study has set, each after its place.
+fn read(name: &str, text: &Table, changes: &[String]) -> Result<LoadedScenario, String> {
     let text = toml::to_string(text).map_err(|error| error.to_string())?;
     let scenario = Scenario::read(name, &text, &SquallRules).map_err(|error| {
-        let others: String = series.iter().map(|label| format!(" and {label}")).collect();
+        let with =
+            if changes.is_empty() { String::new() } else { format!("with {}: ", changes.join(" and ")) };
         // The line is one of a text that the user has never seen.
         let suggestion = error.suggestion.map(|word| format!("; did you mean `{word}`?")).unwrap_or_default();
-        format!("with {} {value}{others}: {}{suggestion}", first.place, error.message)
+        format!("{with}{}{suggestion}", error.message)
     })?;
     Ok(LoadedScenario { name: name.to_owned(), text, scenario, recording: None })
 }
@@ -186,13 +190,7 @@ fn outcomes(measures: &[String], scenarios: &[Scenario]) -> Result<Vec<StudyOutc
         if !scenarios.iter().any(|scenario| measure.is_in(scenario)) {
             measure.check_subject(&scenarios[0], None)?;
         }
-        let unit = match measure.unit {
-            Unit::Count | Unit::Share => "",
-            Unit::Bytes => " (bytes)",
-            Unit::Time => " (s)",
-        };
-        let axis = Cow::Owned(format!("{}{unit}", measure.name));
-        Ok(StudyOutcome { name: measure.name, axis, of: Extraction::Measure(measure.name) })
+        Ok(StudyOutcome::of_measure(measure, measures.is_empty()))
     };
     names.iter().map(outcome).collect()
 }

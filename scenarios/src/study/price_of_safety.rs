@@ -1,5 +1,6 @@
 //! What it costs not to lose a write: the same clients and the same fault under five ways to keep data safe.
 
+use squall_runner::measures::samples::SampleKind;
 use squall_scenario_format::file::Scenario;
 
 use crate::study::questions::{PrimaryFault, points, read, value_of};
@@ -16,6 +17,7 @@ pub(super) const PRICE_OF_SAFETY: Study = Study {
              down-after-milliseconds 1000; the group has its defaults. Nothing is synced to disks. Latency and throughput \
              are those before the fault.",
     sweeps,
+    samples: &[SampleKind::Latency],
     outcomes: &[
         StudyOutcome::new("lost-writes", "acknowledged writes lost", |run| value_of(run, "lost-writes")),
         StudyOutcome::new("latency-p50", "median latency of a write (ms)", |run| {

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use squall_runner::measures::samples::SampleKind;
 use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 
@@ -20,6 +21,7 @@ pub const STUDIES: &[Study] = &[
                  latency one way, no limit of bandwidth, one replica, ten clients that write 100 bytes 20 times a \
                  second each.",
         sweeps: lag_sweeps,
+        samples: &[SampleKind::Lag],
         outcomes: &[
             StudyOutcome::new("lag-mean", "mean lag (ms)", lag_mean),
             StudyOutcome::new("lag-p99", "99th percentile of lag (ms)", |report| {
@@ -39,6 +41,7 @@ pub const STUDIES: &[Study] = &[
                  With WAIT, a client counts a write as acknowledged only when so many replicas have it. For the node \
                  timeout, it is the first primary of a cluster of three, which elects its replica by itself.",
         sweeps: loss_sweeps,
+        samples: &[],
         outcomes: &[
             StudyOutcome::new("lost-writes", "acknowledged writes lost", |report| {
                 value_of(report, "lost-writes")
@@ -57,6 +60,7 @@ pub const STUDIES: &[Study] = &[
                  swept, or after one second where something else is. The time runs from the fault to the first write \
                  that the promoted node acknowledges, and from one served operation of the worst client to its next.",
         sweeps: failover_sweeps,
+        samples: &[SampleKind::Outage],
         outcomes: &[FAILOVER, OUTAGE],
     },
     price_of_safety::PRICE_OF_SAFETY,
@@ -70,6 +74,7 @@ pub const STUDIES: &[Study] = &[
                  Quick healing is what Squall's nodes do among themselves; the compatible timing (half a second, half \
                  a second more at random, a second for each better replica) is what they keep in mixed clusters.",
         sweeps: elections::sweeps,
+        samples: &[],
         outcomes: &[
             FAILOVER,
             OUTAGE,

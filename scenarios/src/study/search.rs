@@ -18,9 +18,11 @@ use squall_scenario_format::programs::Additions;
 use squall_sim::{Rate, Size, Span};
 use toml::Table;
 
+use super::Fingerprint;
+use super::gaps::same_runs_for;
 use super::own_file::set;
 use super::page::layout;
-use super::{Fingerprint, to_csv};
+use super::tables::to_csv;
 use crate::catalog::{LoadedScenario, Source};
 use crate::play::play;
 use crate::report::Report;
@@ -366,7 +368,7 @@ impl SearchResult {
         let first_runs =
             Vec::from_iter(self.trials.iter().filter_map(|trial| trial.reports.first()).map(Fingerprint::of));
         if first_runs.len() > 1 && first_runs.iter().all(|run| *run == first_runs[0]) {
-            rows.insert(super::same_runs_for(&self.range.place));
+            rows.insert(same_runs_for(&self.range.place));
         }
         rows
     }

@@ -1,12 +1,12 @@
 //! How stale a replica's answers are, beside the model of probabilistically bounded staleness (PBS: Bailis et al.,
 //! 2012).
 
-use squall_clock::Nanos;
+use serde::{Deserialize, Serialize};
+use squall_runner::measures::samples::SampleKind;
 use squall_scenario_format::file::Scenario;
 
-use crate::report::Report;
 use crate::study::questions::{points, read, value_of};
-use crate::study::{Experiment, Outcome, Point, Study, StudyOutcome, Sweep};
+use crate::study::{Experiment, Point, Study, StudyOutcome, Sweep};
 
 pub(super) const STALENESS: Study = Study {
     name: "staleness",
@@ -15,57 +15,92 @@ pub(super) const STALENESS: Study = Study {
              each, without faults. Each client is 0.1 ms from its server. The link between the servers has a log-normal \
              latency with a median of 20 ms and a sigma of 0.5, unless a curve varies it. A read is stale if the value \
              that it returned had been overwritten, and that had been acknowledged, before the read began; its age is \
-             how long before. The first figure counts the reads that begin t ms after an acknowledgement, give or take \
-             1 ms. Beside them is the t-visibility of probabilistically bounded staleness (PBS; Bailis et al., 2012) \
-             for one acknowledging and one answering server: the chance that the write's way to the replica takes \
-             longer than its acknowledgement, t, and the read's way together.",
+             how long before. The dashed curves are the t-visibility of probabilistically bounded staleness (PBS; \
+             Bailis et al., 2012) for one acknowledging and one answering server: the chance that the write's way to \
+             the replica takes no longer than its acknowledgement, the time t since then, and the read's way together.",
     sweeps,
+    samples: &[SampleKind::Staleness],
     outcomes: &[
-        StudyOutcome::new("stale-share", "stale reads (%)", stale_share),
+        StudyOutcome::new("stale-share", "stale reads (%)", |run| {
+            Some(value_of(run, "stale-read-share")? * 100.0)
+        }),
         StudyOutcome::new("stalest", "the stalest read (ms)", |run| {
             Some(value_of(run, "stalest-read")? * 1e3)
         }),
     ],
 };
 
-const MEDIAN_US: u64 = 20_000;
 const SIGMA: f64 = 0.5;
 const CLIENT_LATENCY_US: u64 = 100;
 const WRITE_RATE: f64 = 7.0;
-/// Reads count for a time after a write if they begin within this of it.
-const TOLERANCE: Nanos = Nanos::from_millis(1);
+const LOG_NORMAL: LinkDelay = LinkDelay::LogNormal { median_us: 20_000 };
+const UNIFORM: LinkDelay = LinkDelay::Uniform { min_us: 10_000, max_us: 30_000 };
+
+/// The distribution of the time that a write takes from the primary to the replica.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum LinkDelay {
+    Uniform { min_us: u64, max_us: u64 },
+    LogNormal { median_us: u64 },
+}
+
+impl LinkDelay {
+    /// The probability that a read is fresh if it begins so many seconds after a write was acknowledged.
+    pub(super) fn chance_of_fresh_read(self, seconds: f64) -> f64 {
+        // The write has this long to reach the replica: the acknowledgement's way, the wait, and the read's way.
+        let slack_us = seconds * 1e6 + 2.0 * CLIENT_LATENCY_US as f64;
+        match self {
+            LinkDelay::Uniform { min_us, max_us } => {
+                ((slack_us - min_us as f64) / (max_us - min_us) as f64).clamp(0.0, 1.0)
+            }
+            LinkDelay::LogNormal { median_us } => {
+                let deviations = libm::log(slack_us / median_us as f64) / SIGMA;
+                libm::erfc(-deviations / std::f64::consts::SQRT_2) / 2.0
+            }
+        }
+    }
+
+    fn to_toml(self) -> String {
+        match self {
+            LinkDelay::Uniform { min_us, max_us } => {
+                format!(r#"{{ min = "{min_us}us", max = "{max_us}us" }}"#)
+            }
+            LinkDelay::LogNormal { median_us } => {
+                format!(r#"{{ median = "{median_us}us", sigma = {SIGMA} }}"#)
+            }
+        }
+    }
+}
 
 /// The rates share no period, so reads fall at all times after a write.
-fn scenario(median_us: u64, write_rate: f64, seconds: u64) -> Scenario {
+fn scenario(delay: LinkDelay, write_rate: f64, seconds: u64) -> Scenario {
+    let latency = delay.to_toml();
     read(&format!(
         r#"server.repl-diskless-sync-delay = 0
         links.latency = "{CLIENT_LATENCY_US}us"
         faults.duration = "{seconds}s"
         node = [{{ name = "p" }}, {{ name = "q", replica_of = "p" }}]
         zone = [{{ name = "near", machines = ["p", "w"] }}, {{ name = "far", machines = ["q", "r"] }}]
-        route = [{{ between = ["near", "far"], link.latency = {{ median = "{median_us}us", sigma = {SIGMA} }} }}]
+        route = [{{ between = ["near", "far"], link.latency = {latency} }}]
         clients = [
-            {{ name = "w", work = {{ kind = "registers", rate = {write_rate:?}, write_to = ["p"] }} }},
-            {{ name = "r", count = 4, work = {{ kind = "registers", rate = 97.3, reads = 1.0, read_from = ["q"] }} }},
+            {{ name = "w", work = {{ kind = "registers", keys = 1, rate = {write_rate:?}, write_to = ["p"] }} }},
+            {{ name = "r", count = 4, work = {{ kind = "registers", keys = 1, rate = 97.3, reads = 1.0, read_from = ["q"] }} }},
         ]"#
     ))
 }
 
 fn sweeps() -> Vec<Sweep> {
-    let times = || [2, 5, 10, 15, 20, 25, 30, 40, 50, 70].into_iter();
-    let point =
-        |series: &'static str, ms: u64, experiment| Point { series: series.into(), x: ms as f64, experiment };
-    let measured = times().map(|ms| {
-        let scenario = Box::new(scenario(MEDIAN_US, WRITE_RATE, 40));
-        point("measured", ms, Experiment::ReadsAfterWrites(scenario, Nanos::from_millis(ms)))
-    });
-    let modelled = times().map(|ms| point("PBS model", ms, Experiment::Model(stale_by_model(ms))));
-    let latency = |median_us| scenario(median_us, WRITE_RATE, 8);
+    let solvable = |(number, delay)| Point {
+        series: "".into(),
+        x: f64::from(number),
+        experiment: Experiment::Solvable(Box::new(scenario(delay, WRITE_RATE, 40)), delay),
+    };
+    let latency = |median_us| scenario(LinkDelay::LogNormal { median_us }, WRITE_RATE, 8);
     vec![
         Sweep {
-            name: "time-after-write".into(),
-            axis: "time after a write was acknowledged (ms)".into(),
-            points: measured.chain(modelled).collect(),
+            name: "link-delay".into(),
+            axis: "the delay of the link".into(),
+            categories: vec!["uniform from 10 to 30 ms".to_owned(), "log-normal around 20 ms".to_owned()],
+            points: (0..).zip([UNIFORM, LOG_NORMAL]).map(solvable).collect(),
             ..Sweep::default()
         },
         Sweep {
@@ -83,33 +118,9 @@ fn sweeps() -> Vec<Sweep> {
                 "",
                 &[1.0, 3.0, 10.0, 30.0, 100.0],
                 |rate| rate,
-                |rate| scenario(MEDIAN_US, rate, 8),
+                |rate| scenario(LOG_NORMAL, rate, 8),
             ),
             ..Sweep::default()
         },
     ]
-}
-
-/// The percentage of stale reads this long after a write: the tail of the link's log-normal distribution.
-fn stale_by_model(after_ms: u64) -> f64 {
-    // The write has this long to reach the replica: the acknowledgement's way, the wait, and the read's way.
-    let slack_us = after_ms * 1_000 + 2 * CLIENT_LATENCY_US;
-    let deviations = libm::log(slack_us as f64 / MEDIAN_US as f64) / SIGMA;
-    50.0 * libm::erfc(deviations / std::f64::consts::SQRT_2)
-}
-
-/// The percentage of stale reads among those that began this long after a write.
-pub(super) fn stale_after(report: &Report, after: Nanos) -> Option<f64> {
-    let all = report.measures.reads_after_writes.iter();
-    let reads = all.filter(|(delay, _)| delay.0.abs_diff(after.0) <= TOLERANCE.0);
-    let (count, stale) = (reads.clone().count(), reads.filter(|(_, is_stale)| *is_stale).count());
-    (count > 0).then(|| stale as f64 * 100.0 / count as f64)
-}
-
-fn stale_share(outcome: &Outcome) -> Option<f64> {
-    if let Outcome::Value(share) = outcome {
-        return *share;
-    }
-    let reads = value_of(outcome, "reads").filter(|reads| *reads > 0.0)?;
-    Some(value_of(outcome, "stale-reads")? * 100.0 / reads)
 }

@@ -78,12 +78,21 @@ fn a_summary_groups_failures_and_lists_unreached_probes() {
     assert_eq!((summary.failed(), summary.probes[&Probe::Promoted]), (3, (2, 2)));
     assert_eq!(summary.findings[0].first.seed, 2, "the order in which runs end decides nothing");
     assert!(summary.unreached().all(|probe| probe != Probe::Promoted && !probe.is_of_cluster()));
-    let of_cluster = HuntSummary { is_clustered: true, ..summary.clone() };
+    let mut of_cluster = summary.clone();
+    of_cluster.subject.is_clustered = true;
     assert_eq!(of_cluster.unreached().count(), Probe::ALL.len() - 3, "one was reached, two cannot be");
-    assert_eq!(
-        summary.to_json(&squall_scenarios::catalog::find_source("swarm").unwrap())["probes"]["promoted"]["seeds"],
-        2
-    );
+    assert_eq!(summary.to_json()["probes"]["promoted"]["seeds"], 2);
+}
+
+#[test]
+fn a_summary_has_a_finding_for_each_cause_of_a_failure() {
+    let mut summary = HuntSummary::default();
+    for (seed, cause) in [(9, "a crash"), (4, "an order"), (5, "a crash"), (6, "a crash")] {
+        let failed = result(seed, &[], &["lost-writes is 3; at most 0 expected"]);
+        summary.add(&SeedResult { cause: Some(cause.to_owned()), ..failed });
+    }
+    let findings = summary.findings.iter().map(|it| (it.first.seed, it.first.cause.as_deref(), it.count));
+    assert_eq!(Vec::from_iter(findings), [(4, Some("an order"), 1), (5, Some("a crash"), 3)]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod additions;
 mod catalogue;
 mod hunt;
 mod inspect;
+mod merge;
 mod progress;
 mod questions;
 mod real;
@@ -20,13 +21,16 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use squall_driver::Probe;
 use squall_scenario_format::format_reference;
+use squall_scenario_format::programs::Additions;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, find_source};
 use squall_scenarios::report::recording::VERSION;
 use squall_scenarios::{MEASURES, Report, ScenarioError};
 use squall_sim::WorkloadKind;
 
+use additions::GuestArguments;
 use hunt::HuntArguments;
 use inspect::InspectArguments;
+use merge::MergeArguments;
 use questions::StarterArguments;
 use real::{RealArguments, ServeArguments};
 use run::RunArguments;
@@ -66,6 +70,7 @@ const EXAMPLES: &str = "Examples:
   squall hunt swarm --for 10m --jobs 2 --out findings
   squall shrink swarm --seed 4711 --out smallest.toml
   squall study replication-lag --out lag --jobs 2
+  squall merge shards --out result              # joins the folders of a hunt or study with --shard
   squall real primary-partition --server redis-server
   squall real primary-partition --compare
   squall real primary-partition --exec 'npm test'
@@ -97,12 +102,14 @@ enum Command {
         #[arg(long, conflicts_with = "names")]
         markdown: bool,
     },
-    /// Print the file of a scenario.
+    /// Print the file of a scenario, as `squall run` plays it with the same options.
     Show {
         scenario: String,
         /// Include the random faults of this seed.
         #[arg(long)]
         seed: Option<u64>,
+        #[command(flatten)]
+        guests: GuestArguments,
     },
     /// List the measures that [[expect]] can check.
     Measures,
@@ -126,6 +133,8 @@ enum Command {
     Inspect(InspectArguments),
     /// Run a parameter study of replication; writes tables, figures and a page.
     Study(StudyArguments),
+    /// Merge the folders of a hunt or a study that several machines have shared with --shard.
+    Merge(MergeArguments),
     /// Size the backlog and the replica buffer of your own server, and see what a failover and more load do to it.
     Size(SizeArguments),
     /// Run scenarios and report the results.
@@ -189,19 +198,8 @@ fn main() -> ExitCode {
             }
             ExitCode::SUCCESS
         }
-        Command::Show { scenario, seed } => match find_source(&scenario) {
-            Ok(source) => {
-                let found = source.scenario_for(seed.unwrap_or(1));
-                print_text(&found.text);
-                if let (Some(seed), Source::File(_)) = (seed, &source) {
-                    let plan = found.scenario.random_plan(seed);
-                    let plan = toml::to_string(&plan).expect("a plan can be written down");
-                    print_text(&format!(
-                        "\n# The random faults of seed {seed}. To change them, put these in place of [random_faults].\n{plan}"
-                    ));
-                }
-                ExitCode::SUCCESS
-            }
+        Command::Show { scenario, seed, guests } => match show(&scenario, seed, guests.additions()) {
+            Ok(()) => ExitCode::SUCCESS,
             Err(error) => exit_with_error(EXIT_INVALID, &error),
         },
         Command::Format { schema: true, .. } => {
@@ -215,11 +213,30 @@ fn main() -> ExitCode {
         Command::Shrink(arguments) => shrink::run(arguments),
         Command::Inspect(arguments) => inspect::run(arguments),
         Command::Study(arguments) => study::run(arguments),
+        Command::Merge(arguments) => merge::run(&arguments),
         Command::Size(arguments) => size::run(&arguments),
         Command::Run(arguments) => run::run(arguments),
         Command::Real(arguments) => real::run(arguments),
         Command::Serve(arguments) => real::serve(arguments),
     }
+}
+
+fn show(name: &str, seed: Option<u64>, additions: Additions) -> Result<(), ScenarioError> {
+    let mut source = find_source(name)?;
+    // A file that waits for --exec cannot run without it, but it can be shown.
+    if additions != Additions::default() {
+        source = source.with(additions)?;
+    }
+    let found = source.scenario_for(source.seed_or_own(seed));
+    print_text(&found.text);
+    if let Some(seed) = seed.filter(|_| source.file().is_some() && found.scenario.random_faults.is_some()) {
+        let plan = found.scenario.random_plan(seed);
+        let plan = toml::to_string(&plan).expect("a plan can be written down");
+        print_text(&format!(
+            "\n# The random faults of seed {seed}. To change them, put these in place of [random_faults].\n{plan}"
+        ));
+    }
+    Ok(())
 }
 
 fn explain_format(word: Option<&str>) -> ExitCode {

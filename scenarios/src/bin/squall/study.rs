@@ -4,12 +4,14 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
+use squall_runner::run::seeds::Shard;
 use squall_runner::run::worker_pool::StopSignal;
 use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenarios::catalog::{Source, load};
 use squall_scenarios::report::artefacts::prepare_output;
+use squall_scenarios::shards::SHARD_FILE;
 use squall_scenarios::study::search::{Extreme, SearchRange, Trials};
-use squall_scenarios::study::{STUDIES, StudyPlan, Variation, conduct, find, plan_of_file};
+use squall_scenarios::study::{STUDIES, StudyPlan, StudyResults, StudyShard, Variation, find, plan_of_file};
 
 use crate::additions::GuestArguments;
 use crate::progress::{announce_trial, status_line};
@@ -18,20 +20,21 @@ use crate::{EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_INVALID, exit_with_error, print
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct StudyArguments {
-    /// Name of a study, or a scenario with --vary, --smallest or --largest; without it, all studies are listed.
+    /// Name of a study, or a scenario; without it, all studies are listed.
     name: Option<String>,
     /// A parameter by its place in the scenario file, and its values. The first one is the horizontal axis; each value of
     /// another one is a line of its own.
     #[arg(long, value_name = "PLACE=A,B,C", requires = "name")]
     vary: Vec<Variation>,
     /// The measures to show (see `squall measures`). Default: what the workloads can suffer, and the times of a failover.
-    #[arg(long, value_name = "A,B", value_delimiter = ',', requires = "vary")]
+    /// Measures of latency, staleness, lag, outages and failovers also get the distributions of their samples.
+    #[arg(long, value_name = "A,B", value_delimiter = ',', requires = "name")]
     measure: Vec<String>,
     /// Search the range for the smallest value with which every seed passes, including the file's [[expect]].
-    #[arg(long, value_name = "PLACE=LOW..HIGH", requires = "name", conflicts_with_all = ["vary", "largest"])]
+    #[arg(long, value_name = "PLACE=LOW..HIGH", requires = "name", conflicts_with_all = ["vary", "measure", "largest"])]
     smallest: Option<SearchRange>,
     /// The same for the largest value.
-    #[arg(long, value_name = "PLACE=LOW..HIGH", requires = "name", conflicts_with = "vary")]
+    #[arg(long, value_name = "PLACE=LOW..HIGH", requires = "name", conflicts_with_all = ["vary", "measure"])]
     largest: Option<SearchRange>,
     /// Directory for tables, figures and the page.
     #[arg(long, value_name = "DIR", requires = "name")]
@@ -39,6 +42,10 @@ pub struct StudyArguments {
     /// Seeds for each point.
     #[arg(long, default_value_t = 10)]
     seeds: u64,
+    /// Play every N-th run, starting with the I-th, counted from 0: N computers can share a study, and `squall merge`
+    /// makes the tables and figures from their folders of --out.
+    #[arg(long, value_name = "I/N", requires = "out", conflicts_with_all = ["smallest", "largest"])]
+    shard: Option<Shard>,
     /// Number of runs at the same time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
@@ -48,6 +55,7 @@ pub struct StudyArguments {
 
 const EXAMPLES: &str = "Examples:
   squall study replication-lag --seeds 20 --jobs 2
+  squall study ./mine.toml --measure failover --seeds 200
   squall study ./mine.toml --vary links.latency=1ms,10ms,40ms --measure lost-writes,failover
   squall study ./mine.toml --vary server.cluster-node-timeout=1000,5000 --vary clients.work.rate=10,100
   squall study ./setup.toml --vary sentinel.config.down-after-milliseconds=1000,5000 --random-faults
@@ -80,20 +88,49 @@ pub fn run(arguments: StudyArguments) -> ExitCode {
     if let Err(error) = signal_hook::flag::register(signal_hook::consts::SIGINT, stop.flag()) {
         return exit_with_error(EXIT_INVALID, &error);
     }
-    if let Err(error) = prepare_output(&directory.join("index.html")) {
+    let result_file = if arguments.shard.is_some() { SHARD_FILE } else { "index.html" };
+    if let Err(error) = prepare_output(&directory.join(result_file)) {
         return exit_with_error(EXIT_INVALID, &error);
     }
     let line = status_line(String::new());
-    let results = conduct(plan, arguments.seeds.max(1), arguments.jobs, &stop, |done, total| {
-        line.set_message(format!("{name}: {done} of {total} runs"));
-    });
+    let shard = arguments.shard.unwrap_or_default();
+    let played =
+        StudyShard::play(plan, arguments.seeds.max(1), shard, arguments.jobs, &stop, |done, total| {
+            line.set_message(format!("{name}: {done} of {total} runs"));
+        });
     line.finish_and_clear();
     if stop.is_requested() {
         return exit_with_error(EXIT_INVALID, &"the study was interrupted; nothing was written");
     }
-    if let Err(error) = results.write(&directory) {
+    match arguments.shard {
+        Some(shard) => save_shard(name, &played, shard, &directory),
+        None => present(&played.into_results(), &directory),
+    }
+}
+
+/// Only the whole study can be inconclusive, so a shard has no verdict besides that of its failed runs.
+fn save_shard(name: &str, played: &StudyShard, shard: Shard, directory: &Path) -> ExitCode {
+    if let Err(error) = played.save(directory, shard) {
         return exit_with_error(EXIT_INVALID, &format!("{}: {error}", directory.display()));
     }
+    print_text(&format!(
+        "{name}: shard {}/{} has played {} runs; `squall merge` joins {} with the other shards\n",
+        shard.index,
+        shard.count,
+        played.run_count(),
+        directory.display()
+    ));
+    let failed_runs = played.failed_runs();
+    failed_runs.iter().for_each(|failed| eprintln!("squall: {failed}"));
+    if failed_runs.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(EXIT_FAILED) }
+}
+
+/// Writes the files of a study, prints its tables, and returns its exit status.
+pub fn present(results: &StudyResults, directory: &Path) -> ExitCode {
+    if let Err(error) = results.write(directory) {
+        return exit_with_error(EXIT_INVALID, &format!("{}: {error}", directory.display()));
+    }
+    let name = &results.plan.name;
     // A failure stands whatever else could not be judged.
     let why_inconclusive = results.why_inconclusive().filter(|_| results.failed_runs.is_empty());
     if let Some(reason) = &why_inconclusive {
@@ -162,10 +199,12 @@ fn search(
 fn plan(name: &str, arguments: &StudyArguments) -> Result<StudyPlan, String> {
     let additions = arguments.guests.additions();
     match find(name) {
-        Some(_) if arguments.vary.is_empty() && additions != Additions::default() => Err(format!(
-            "a built-in study takes no{}; that is for a scenario with --vary",
-            additions.options()
-        )),
+        Some(_) if arguments.vary.is_empty() && additions != Additions::default() => {
+            Err(format!("a built-in study takes no{}; that is for a scenario", additions.options()))
+        }
+        Some(_) if arguments.vary.is_empty() && !arguments.measure.is_empty() => {
+            Err("a built-in study takes no --measure; that is for a scenario".to_owned())
+        }
         Some(study) if arguments.vary.is_empty() => Ok(study.plan()),
         None if arguments.vary.is_empty() && !name.contains(['/', '.']) && load(name).is_err() => {
             let known: Vec<&str> = STUDIES.iter().map(|study| study.name).collect();

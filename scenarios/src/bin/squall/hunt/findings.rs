@@ -1,12 +1,12 @@
 //! Reports and saves each new kind of failure or harm as soon as it is found, so that an interrupted hunt keeps it.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::Replayed;
 use squall_scenarios::catalog::{LoadedScenario, Source};
-use squall_scenarios::hunt::{HuntSummary, SeedResult};
+use squall_scenarios::hunt::{HuntSubject, HuntSummary, SeedResult};
 use squall_scenarios::report::artefacts::{FinishedRun, save_run};
 use squall_scenarios::shrink::{ShrinkGoal, shrink_towards};
 
@@ -14,50 +14,66 @@ use squall_scenarios::shrink::{ShrinkGoal, shrink_towards};
 const SHRINK_TRIES_MAX: u64 = 40;
 
 /// The seed as a JUnit case or a saved run. Its harm counts as a failure there, whether or not the scenario is strict.
-pub fn finished_run(source: &Source, result: &SeedResult) -> FinishedRun {
+pub fn finished_run(subject: &HuntSubject, result: &SeedResult) -> FinishedRun {
     let mut failures = result.failures.clone();
     let harm = result.harm.iter().map(|harm| &harm.text);
     failures.extend(harm.filter(|text| !result.failures.contains(text)).cloned());
-    failures.extend(result.inconclusive.iter().map(|(_, reason)| reason.clone()));
+    failures.extend(result.inconclusive.clone());
     FinishedRun {
-        scenario: source.name().to_owned(),
+        scenario: subject.name.clone(),
         seed: result.seed,
         seconds: result.seconds,
         failures,
         panicked: result.panicked,
         halt: result.halt,
         tested_nothing: result.inconclusive.is_some(),
-        replay: Some(source.replay_command(result.seed)),
+        replay: Some(subject.replay_command(result.seed)),
     }
 }
 
-/// Whether the seed is the lowest one so far with its kind of failure, or with some kind of harm.
+/// Whether the seed is the lowest one so far with its kind of failure and its cause, or with some kind of harm.
 pub fn is_new(result: &SeedResult, summary: &HuntSummary) -> bool {
     summary.findings.iter().any(|finding| finding.first.seed == result.seed)
         || summary.harm.values().any(|harm| harm.seed == result.seed)
 }
 
-/// Prints the finding. With `out`, it also saves the run there, and a shrunk scenario for each new kind of harm.
+/// Prints the finding. With `out`, it also saves the run there, and a shrunk scenario for each new kind of harm, and
+/// returns the folder.
 pub fn report(
     source: &Source,
     result: &SeedResult,
     summary: &HuntSummary,
     out: Option<&Path>,
     cancel: &StopSignal,
-) -> io::Result<()> {
-    let ended = finished_run(source, result);
+) -> io::Result<Option<PathBuf>> {
+    let ended = finished_run(&summary.subject, result);
     eprintln!("seed {}: {}\n  replay     {}", result.seed, ended.failures.join("; "), ended.replay_command());
     if result.replayed == Some(Replayed::Same) {
         eprintln!("  replayed   the same");
     }
-    let Some(directory) = out.filter(|_| result.halt.is_none()) else { return Ok(()) };
+    let Some(directory) = out.filter(|_| result.halt.is_none()) else { return Ok(None) };
     let found = source.scenario_for(result.seed);
     let folder = save_run(directory, &found, &ended)?;
     eprintln!("  saved      {}", folder.display());
     for (measure, _) in summary.harm.iter().filter(|(_, harm)| harm.seed == result.seed) {
         save_shrunk(&folder, &found, result.seed, measure, cancel)?;
     }
-    Ok(())
+    Ok(Some(folder))
+}
+
+/// Copies the folder in which a shard has saved a run into the folder of the merged hunt.
+pub fn copy_saved(folder: &Path, out: &Path) -> Result<(), String> {
+    let copy = out.join(folder.file_name().unwrap_or_default());
+    let attempt = || -> io::Result<()> {
+        let files = std::fs::read_dir(folder)?;
+        std::fs::create_dir_all(&copy)?;
+        for file in files {
+            let file = file?;
+            std::fs::copy(file.path(), copy.join(file.file_name()))?;
+        }
+        Ok(())
+    };
+    attempt().map_err(|error| format!("{} cannot be copied to {}: {error}", folder.display(), copy.display()))
 }
 
 fn save_shrunk(

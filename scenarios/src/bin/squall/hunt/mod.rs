@@ -1,4 +1,4 @@
-//! `squall hunt`: its options, its exit status, and the handling of ^C.
+//! `squall hunt`: its options, its results and exit status, and the handling of ^C. A merge of shards ends in the same way.
 
 #![allow(clippy::disallowed_methods, reason = "a hunt is bounded by, and measured in, real time")]
 
@@ -7,7 +7,7 @@ mod table;
 mod timer;
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -16,8 +16,10 @@ use squall_runner::run::seeds::{Seeds, Shard};
 use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::Replayed;
 use squall_scenarios::catalog::Source;
+use squall_scenarios::hunt::shard::{self, HuntShard, KeptSeed};
 use squall_scenarios::hunt::{HuntSignals, HuntSummary, SeedRange, hunt};
 use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json};
+use squall_scenarios::shards::{Job, JobKind, Shards};
 use squall_sim::Span;
 use squall_sim::junit::render;
 
@@ -40,7 +42,8 @@ pub struct HuntArguments {
     /// Run only the seeds of this range, both ends included.
     #[arg(long, value_name = "A..B")]
     seeds: Option<Seeds>,
-    /// Run every N-th seed, starting with the I-th, counted from 0: N computers can share a hunt.
+    /// Run every N-th seed, starting with the I-th, counted from 0: N computers can share a hunt, and
+    /// `squall merge` joins their folders of --out.
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
     /// Stop after the first failure or harm.
@@ -61,6 +64,13 @@ pub struct HuntArguments {
     json: bool,
     #[command(flatten)]
     guests: GuestArguments,
+}
+
+/// Where the results of a hunt go.
+pub struct HuntOutputs<'a> {
+    pub out: Option<&'a Path>,
+    pub junit: Option<&'a Path>,
+    pub json: bool,
 }
 
 /// The last seed of a hunt without a range; larger seeds are variants of the same families.
@@ -88,47 +98,81 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
     let line = status_line(format!("{}: playing the first seed", source.name()));
     let mut cases = Vec::new();
     let mut error = None;
-    let mut halt = None;
+    let mut kept = Vec::new();
+    let shard_folder = arguments.out.as_deref().filter(|_| arguments.shard.is_some());
     let summary = hunt(&source, range, arguments.jobs, &signals, |result, summary| {
         if let Some(Replayed::Differs(difference)) = &result.replayed {
             line.suspend(|| eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed));
         }
         // After a halt, the next seeds would end in the same way.
-        halt = halt.or(result.halt);
         let has_found = summary.failed() > 0 || summary.harmed > 0;
-        if halt.is_some() || arguments.until_found && has_found {
+        if summary.halt.is_some() || arguments.until_found && has_found {
             signals.stop.request();
         }
         if arguments.junit.is_some() {
-            cases.push(findings::finished_run(&source, result));
+            cases.push(findings::finished_run(&summary.subject, result));
         }
+        let mut folder = None;
         if findings::is_new(result, summary) {
             let saved = line.suspend(|| {
                 findings::report(&source, result, summary, arguments.out.as_deref(), &signals.cancel)
             });
-            error = saved.err().or(error.take());
+            match saved {
+                Ok(saved) => folder = saved,
+                Err(failure) => error = Some(failure),
+            }
+        }
+        if shard_folder.is_some() {
+            kept.push(KeptSeed::of(result, folder));
         }
         line.set_message(table::status_line(source.name(), summary, &timer));
     });
     line.finish_and_clear();
-    if arguments.json {
-        print_text(&format!("{:#}\n", summary.to_json(&source)));
-    } else {
-        print_text(&table::summary_text(&source, &summary, &timer));
+    if let Some(folder) = shard_folder {
+        // Without a range, ^C is one of the ways in which a hunt is meant to end.
+        let was_interrupted = arguments.seeds.is_some() && signals.cancel.is_requested() && !timer.is_over();
+        let seeds = arguments.seeds.map(|seeds| format!(" --seeds {seeds}")).unwrap_or_default();
+        let scenario = source.file().map_or("", |found| &found.text);
+        let job = Job::new(JobKind::Hunt, format!("{}{seeds}", summary.subject.command()), scenario);
+        let results = HuntShard { subject: summary.subject.clone(), skipped: summary.skipped, seeds: kept };
+        error = job.save(folder, range.shard, was_interrupted, &results).err().or(error);
     }
-    if let Some(error) = write_results(&arguments, &source, &summary, cases).err().or(error) {
+    if let Some(error) = arguments.outputs().present(&summary, cases, Some(&timer)).err().or(error) {
         return exit_with_error(EXIT_INVALID, &error);
-    }
-    // Harm alone fails no hunt. In a strict scenario it is among the failures.
-    if summary.failed() > 0 || summary.comparisons.failure().is_some() {
-        return ExitCode::from(halt.map_or(EXIT_FAILED, exit_status));
     }
     if summary.seeds == 0 && summary.skipped > 0 {
         let replay = source.replay_command(range.seeds.first);
         return exit_with_error(EXIT_INVALID, &format!("no seed could run; `{replay}` says why"));
     }
     // A hunt without seeds is no surprise after ^C, or for a shard whose part of the range is empty.
-    if summary.why_inconclusive().is_some() && (summary.seeds > 0 || timer.is_over()) {
+    if summary.seeds == 0 && !timer.is_over() {
+        return ExitCode::SUCCESS;
+    }
+    status_of(&summary)
+}
+
+/// Presents the seeds of all shards as one hunt.
+pub fn merge(shards: &Shards, outputs: &HuntOutputs<'_>) -> Result<ExitCode, String> {
+    outputs.prepare()?;
+    let mut cases = Vec::new();
+    let mut folders = Vec::new();
+    let summary = shard::merge(shards, |result, summary, folder| {
+        cases.extend(outputs.junit.map(|_| findings::finished_run(&summary.subject, result)));
+        folders.extend(folder.filter(|_| findings::is_new(result, summary)));
+    })?;
+    if let Some(out) = outputs.out {
+        folders.iter().try_for_each(|folder| findings::copy_saved(folder, out))?;
+    }
+    outputs.present(&summary, cases, None).map_err(|error| error.to_string())?;
+    Ok(status_of(&summary))
+}
+
+fn status_of(summary: &HuntSummary) -> ExitCode {
+    // Harm alone fails no hunt. In a strict scenario it is among the failures.
+    if summary.failed() > 0 || summary.comparisons.failure().is_some() {
+        return ExitCode::from(summary.halt.map_or(EXIT_FAILED, exit_status));
+    }
+    if summary.why_inconclusive().is_some() {
         return ExitCode::from(EXIT_INCONCLUSIVE);
     }
     ExitCode::SUCCESS
@@ -143,12 +187,7 @@ fn prepare(arguments: &mut HuntArguments, cancel: &StopSignal) -> Result<Source,
         arguments.guests.random_faults = true;
     }
     let source = arguments.guests.add_to(source)?;
-    if let Some(path) = &arguments.junit {
-        prepare_output(path)?;
-    }
-    if let Some(directory) = &arguments.out {
-        prepare_output(&directory.join("hunt.json"))?;
-    }
+    arguments.outputs().prepare()?;
     // The first ^C ends the hunt with its results, the second one at once.
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
         signal_hook::flag::register_conditional_shutdown(signal, 130, cancel.flag())
@@ -158,20 +197,40 @@ fn prepare(arguments: &mut HuntArguments, cancel: &StopSignal) -> Result<Source,
     Ok(source)
 }
 
-fn write_results(
-    arguments: &HuntArguments,
-    source: &Source,
-    summary: &HuntSummary,
-    mut cases: Vec<FinishedRun>,
-) -> io::Result<()> {
-    if let Some(directory) = &arguments.out {
-        write_json(&directory.join("hunt.json"), &summary.to_json(source))?;
+impl HuntArguments {
+    fn outputs(&self) -> HuntOutputs<'_> {
+        HuntOutputs { out: self.out.as_deref(), junit: self.junit.as_deref(), json: self.json }
     }
-    if let Some(path) = &arguments.junit {
-        cases.sort_by_key(|case| case.seed);
-        let mut cases: Vec<_> = cases.iter().map(FinishedRun::junit_case).collect();
-        cases.extend(summary.junit_cases(source));
-        std::fs::write(path, render(&cases))?;
+}
+
+impl HuntOutputs<'_> {
+    /// Checks that the files can be written.
+    fn prepare(&self) -> Result<(), String> {
+        self.junit.map_or(Ok(()), prepare_output)?;
+        self.out.map_or(Ok(()), |directory| prepare_output(&directory.join("hunt.json")))
     }
-    Ok(())
+
+    /// Prints the summary, and writes the files.
+    fn present(
+        &self,
+        summary: &HuntSummary,
+        mut cases: Vec<FinishedRun>,
+        timer: Option<&HuntTimer>,
+    ) -> io::Result<()> {
+        if self.json {
+            print_text(&format!("{:#}\n", summary.to_json()));
+        } else {
+            print_text(&table::summary_text(summary, timer));
+        }
+        if let Some(directory) = self.out {
+            write_json(&directory.join("hunt.json"), &summary.to_json())?;
+        }
+        if let Some(path) = self.junit {
+            cases.sort_by_key(|case| case.seed);
+            let mut cases: Vec<_> = cases.iter().map(FinishedRun::junit_case).collect();
+            cases.extend(summary.junit_cases());
+            std::fs::write(path, render(&cases))?;
+        }
+        Ok(())
+    }
 }

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, load};
+use squall_scenarios::catalog::{BUILTIN_SCENARIOS, load};
 use squall_scenarios::hunt::{HuntSummary, Occurrences};
-use squall_scenarios::report::differences::imitation;
 
 use super::timer::HuntTimer;
 
@@ -24,10 +23,11 @@ pub fn status_line(name: &str, summary: &HuntSummary, timer: &HuntTimer) -> Stri
     )
 }
 
-/// The summary. It begins with what was not tested, because that limits the meaning of everything else.
-pub fn summary_text(source: &Source, summary: &HuntSummary, timer: &HuntTimer) -> String {
-    let mut text = headline(source, summary);
-    let not_tested = summary.not_tested(source);
+/// The summary. It begins with what was not tested, because that limits the meaning of everything else. A merged
+/// hunt has no timer.
+pub fn summary_text(summary: &HuntSummary, timer: Option<&HuntTimer>) -> String {
+    let mut text = headline(summary);
+    let not_tested = summary.not_tested();
     for part in &not_tested {
         let _ = writeln!(text, "  not tested {part}");
     }
@@ -43,25 +43,24 @@ pub fn summary_text(source: &Source, summary: &HuntSummary, timer: &HuntTimer) -
         let _ =
             writeln!(text, "  failovers  in {} seeds, under traffic in {under_traffic}", summary.failovers);
     }
-    if let Some(servers) = source.file().and_then(|file| imitation(&file.scenario)) {
+    if let Some(servers) = &summary.subject.imitation {
         let _ = writeln!(text, "  servers    {servers}");
     }
     write_effort(&mut text, summary, timer);
     text.push_str(&summary.comparisons.to_string());
     text.push_str(&summary.excuses.to_string());
-    // The probes are about Squall's own server, which only the swarms set out to cover.
-    if source.file().is_none() && !source.scenario_for(1).scenario.has_guests() {
+    if summary.subject.seeks_probes {
         write_probes(&mut text, summary);
     }
-    write_findings(&mut text, source, summary);
+    write_findings(&mut text, summary);
     text
 }
 
-fn headline(source: &Source, summary: &HuntSummary) -> String {
+fn headline(summary: &HuntSummary) -> String {
     let why_inconclusive = summary.why_inconclusive();
     let verdict = if why_inconclusive.is_some() { "INCONCLUSIVE: " } else { "" };
     let mut text =
-        format!("{}: {verdict}{} seeds, {} failed", source.name(), summary.seeds, summary.failed());
+        format!("{}: {verdict}{} seeds, {} failed", summary.subject.name, summary.seeds, summary.failed());
     if summary.harmed > 0 {
         let _ = write!(text, ", {} did harm", summary.harmed);
     }
@@ -80,9 +79,7 @@ fn headline(source: &Source, summary: &HuntSummary) -> String {
     text + "\n\n"
 }
 
-fn write_effort(text: &mut String, summary: &HuntSummary, timer: &HuntTimer) {
-    let elapsed = timer.elapsed().as_secs_f64();
-    let cpu = timer.cpu_time().as_secs_f64().max(0.001);
+fn write_effort(text: &mut String, summary: &HuntSummary, timer: Option<&HuntTimer>) {
     let _ = writeln!(
         text,
         "  simulated  {}, {} operations, {} events",
@@ -90,6 +87,17 @@ fn write_effort(text: &mut String, summary: &HuntSummary, timer: &HuntTimer) {
         summary.operations,
         summary.events
     );
+    if let Some(timer) = timer {
+        write_resources(text, summary, timer);
+    }
+    if summary.skipped > 0 {
+        let _ = writeln!(text, "  skipped    {} seeds that the server cannot run", summary.skipped);
+    }
+}
+
+fn write_resources(text: &mut String, summary: &HuntSummary, timer: &HuntTimer) {
+    let elapsed = timer.elapsed().as_secs_f64();
+    let cpu = timer.cpu_time().as_secs_f64().max(0.001);
     let _ = writeln!(
         text,
         "  speed      {:.0} simulated seconds and {:.2} seeds per CPU second ({elapsed:.0} s of time, {cpu:.0} s of CPU)",
@@ -102,9 +110,6 @@ fn write_effort(text: &mut String, summary: &HuntSummary, timer: &HuntTimer) {
         resident_megabytes("VmRSS:"),
         resident_megabytes("VmHWM:")
     );
-    if summary.skipped > 0 {
-        let _ = writeln!(text, "  skipped    {} seeds that the server cannot run", summary.skipped);
-    }
 }
 
 fn write_probes(text: &mut String, summary: &HuntSummary) {
@@ -127,13 +132,14 @@ fn write_probes(text: &mut String, summary: &HuntSummary) {
     }
 }
 
-fn write_findings(text: &mut String, source: &Source, summary: &HuntSummary) {
+fn write_findings(text: &mut String, summary: &HuntSummary) {
     let mut write_entry = |label: &str, what: &str, seeds: String, seed: u64| {
-        let _ =
-            writeln!(text, "\n  {label:<10} {what}\n             {seeds}; {}", source.replay_command(seed));
+        let replay = summary.subject.replay_command(seed);
+        let _ = writeln!(text, "\n  {label:<10} {what}\n             {seeds}; {replay}");
     };
     for (measure, seen) in summary.seen() {
-        let seeds = format!("{} seeds with `{measure}`, which [[expect]] can bound", seen.count);
+        let advice = if summary.subject.could_bound(measure) { ", which [[expect]] can bound" } else { "" };
+        let seeds = format!("{} seeds with `{measure}`{advice}", seen.count);
         write_entry("seen", &seen.text, seeds, seen.seed);
     }
     for (measure, harm) in harm_beside_failures(summary) {
@@ -141,7 +147,9 @@ fn write_findings(text: &mut String, source: &Source, summary: &HuntSummary) {
     }
     for finding in &summary.findings {
         let first = &finding.first;
-        write_entry("finding", &first.failures.join("; "), format!("{} seeds", finding.count), first.seed);
+        let cause = first.cause.as_ref().map(|cause| format!(" at {cause}")).unwrap_or_default();
+        let seeds = format!("{} seeds{cause}", finding.count);
+        write_entry("finding", &first.failures.join("; "), seeds, first.seed);
     }
     if summary.harmed > 0 && summary.failed() == 0 {
         text.push_str("\nHarm fails a hunt with --strict, or with `strict = true` in the file.\n");
