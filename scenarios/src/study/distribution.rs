@@ -52,8 +52,8 @@ impl Quantity {
             ),
             Quantity::Staleness => (
                 "staleness".to_owned(),
-                "reads",
-                "for how long the value of a read had been overwritten, or 0 if it was fresh",
+                "stale reads",
+                "for how long the value of a read had been overwritten",
             ),
             Quantity::Lag(replica) => (
                 format!("lag of {replica}"),
@@ -61,12 +61,12 @@ impl Quantity {
                 "the time from a write at the primary until this replica has applied it",
             ),
             Quantity::Outage => (
-                "length of an outage".to_owned(),
+                "outage length".to_owned(),
                 "outages",
                 "the time for which a client waited to be served by a shard",
             ),
             Quantity::Failover => (
-                "time of a failover".to_owned(),
+                "failover time".to_owned(),
                 "failovers",
                 "the time from the end of a primary's service to its successor's first acknowledged write",
             ),
@@ -98,8 +98,12 @@ pub(super) fn keyword(kind: SampleKind) -> &'static str {
 /// Counts the samples of these kinds in a run.
 pub(super) fn count_samples(measures: &Measures, kinds: &[SampleKind]) -> Vec<(Quantity, TimeCounts)> {
     let wanted = measures.samples.iter().filter(|series| kinds.contains(&series.kind));
-    let mut counted =
-        Vec::from_iter(wanted.map(|it| (Quantity::of(it), TimeCounts::of(it.values.iter().copied()))));
+    let count = |series: &Series| {
+        // Most reads are fresh, and their zeros would flatten the rest. The curve of fresh reads has their share.
+        let is_shown = |time: &Nanos| series.kind != SampleKind::Staleness || *time > Nanos::ZERO;
+        (Quantity::of(series), TimeCounts::of(series.values.iter().copied().filter(is_shown)))
+    };
+    let mut counted = Vec::from_iter(wanted.map(count));
     if kinds.contains(&SampleKind::Staleness) {
         for (quantity, is_stale) in
             [(Quantity::DelayOfFreshReads, false), (Quantity::DelayOfStaleReads, true)]

@@ -83,11 +83,31 @@ impl FreshnessCurve {
         self.0.iter().map(|bin| bin.reads).sum()
     }
 
-    /// The time in seconds after which no bin has less than this share of fresh reads; `None` if the last one has.
-    pub(super) fn time_to_reach(&self, share: f64) -> Option<f64> {
-        match self.0.iter().rposition(|bin| bin.share() < share) {
-            None => Some(0.0),
-            Some(position) => Some(self.0.get(position + 1)?.first as f64 / 1e9),
+    /// From when on the curve stays at or above this share of fresh reads.
+    pub(super) fn time_to_reach(&self, share: f64) -> Reached {
+        let Some(position) = self.0.iter().rposition(|bin| bin.share() < share) else {
+            return Reached::Before(self.0[0].time());
+        };
+        let [below, above, ..] = self.0[position..] else { return Reached::Never };
+        let part = (share - below.share()) / (above.share() - below.share());
+        Reached::At(below.time() + part * (above.time() - below.time()))
+    }
+}
+
+/// When a curve reaches a share, in seconds since the write.
+#[derive(Clone, Copy)]
+pub(super) enum Reached {
+    /// Its first bin, which has this time, has reached the share already.
+    Before(f64),
+    At(f64),
+    Never,
+}
+
+impl Reached {
+    pub(super) fn at_the_latest(self) -> Option<f64> {
+        match self {
+            Reached::Before(time) | Reached::At(time) => Some(time),
+            Reached::Never => None,
         }
     }
 }

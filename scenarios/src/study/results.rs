@@ -75,11 +75,16 @@ impl StudyResults {
         };
         let has_reads = quantities.iter().any(|quantity| quantity.words().is_none());
         if has_reads {
-            add("freshness".to_owned(), "fresh reads".to_owned(), View::Freshness, Unit::Share);
+            add(
+                "freshness".to_owned(),
+                "the probability of a fresh read".to_owned(),
+                View::Freshness,
+                Unit::Share,
+            );
         }
         for quantity in quantities {
-            let Some(QuantityWords { name, cases, .. }) = quantity.words() else { continue };
-            let axis = format!("{name}, over all {cases}");
+            let Some(QuantityWords { name, .. }) = quantity.words() else { continue };
+            let axis = format!("the distribution of {name}");
             add(format!("{}-samples", name.replace(' ', "-")), axis, View::Samples(quantity), Unit::Time);
         }
     }
@@ -186,7 +191,7 @@ impl StudyResults {
 
     /// `± 0.4`. A single run tells nothing of the interval.
     pub(super) fn interval(&self, outcome: usize, estimate: Estimate) -> Option<String> {
-        (estimate.runs > 1).then(|| format!("± {}", self.unit_of(outcome).half_width(estimate.half_width)))
+        (estimate.runs > 1).then(|| format!("± {}", self.unit_of(outcome).half_width(estimate)))
     }
 
     /// A remark for a mean that leaves out runs.

@@ -4,6 +4,7 @@
 use squall_scenario_format::amount::Unit;
 
 use super::distribution::QuantityWords;
+use super::freshness::Reached;
 use super::results::View;
 use super::units::{DisplayUnit, unit_in};
 use super::{StudyOutcome, StudyResults};
@@ -83,16 +84,18 @@ impl StudyResults {
 
     fn table_of_freshness(&self, sweep: usize) -> Option<String> {
         let curves = self.freshness_curves(sweep);
-        let halfway = curves.iter().filter_map(|(_, curve)| curve.time_to_reach(0.5));
+        let halfway = curves.iter().filter_map(|(_, curve)| curve.time_to_reach(0.5).at_the_latest());
         let unit = DisplayUnit::fitting(Unit::Time, halfway.fold(1e-6, f64::max));
         let mut columns = vec!["reads".to_owned()];
         columns.extend(FRESH_PERCENTAGES.map(|percent| unit.heading(&format!("{percent} % from"))));
         let rows = curves.iter().map(|(point, curve)| {
             let times = FRESH_PERCENTAGES.map(|percent| curve.time_to_reach(percent / 100.0));
             let mut cells = vec![curve.reads().to_string()];
-            cells.extend(
-                times.map(|time| time.map_or_else(|| "not reached".to_owned(), |it| unit.number(it))),
-            );
+            cells.extend(times.map(|time| match time {
+                Reached::Before(time) => format!("< {}", unit.number(time)),
+                Reached::At(time) => unit.number(time),
+                Reached::Never => "not reached".to_owned(),
+            }));
             (*point, cells)
         });
         Some(format!(

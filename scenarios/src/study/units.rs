@@ -1,10 +1,11 @@
 //! The unit in which a column of a table or an axis of a figure is written, and the digits of its numbers.
 
+use squall_runner::measures::statistics::Estimate;
 use squall_scenario_format::amount::{Amount, Unit};
 
-/// The digits of a value, and those of the width of its confidence interval.
+/// The significant digits of a value, and those of what a high percentage lacks.
 const VALUE_DIGITS: i32 = 3;
-const INTERVAL_DIGITS: i32 = 2;
+const REST_DIGITS: i32 = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DisplayUnit {
@@ -37,27 +38,27 @@ impl DisplayUnit {
     /// The value without the symbol. Only zero is written as zero, and only the whole as 100 %.
     pub(super) fn number(self, value: f64) -> String {
         let shown = value * self.scale;
-        let rest = 100.0 - shown;
-        if self.symbol == "%" && rest > 0.0 && rest < 1.0 {
-            return format!("{shown:.*}", decimals_for(rest, INTERVAL_DIGITS));
-        }
-        self.with_digits(shown, VALUE_DIGITS)
+        format!("{shown:.*}", self.decimals(shown))
     }
 
-    /// The half-width of a confidence interval.
-    pub(super) fn half_width(self, value: f64) -> String {
-        self.with_digits(value * self.scale, INTERVAL_DIGITS)
+    /// The half-width of a confidence interval. It has the decimals of its mean, or more if those would hide it.
+    pub(super) fn half_width(self, estimate: Estimate) -> String {
+        let shown = estimate.half_width * self.scale;
+        if shown == 0.0 {
+            return "0".to_owned();
+        }
+        format!("{shown:.*}", self.decimals(estimate.mean * self.scale).max(decimals_for(shown, 1)))
     }
 
     /// Counts have no decimals, unless their mean is small.
-    fn with_digits(self, shown: f64, digits: i32) -> String {
-        let decimals = match shown {
-            0.0 => 0,
+    fn decimals(self, shown: f64) -> usize {
+        match shown {
+            0.0 | 100.0 => 0,
+            99.0..100.0 if self.symbol == "%" => decimals_for(100.0 - shown, REST_DIGITS),
             _ if self.is_whole && (shown >= 10.0 || shown.fract() == 0.0) => 0,
             _ if self.is_whole && shown >= 0.1 => 1,
-            _ => decimals_for(shown, digits),
-        };
-        format!("{shown:.decimals$}")
+            _ => decimals_for(shown, VALUE_DIGITS),
+        }
     }
 }
 

@@ -156,7 +156,8 @@ fn a_study_has_the_lag_of_each_replica_in_a_unit_that_shows_it() {
     assert!(said.contains(" 0.500 ± 0\n") && !said.contains("0.000"), "{said}");
     let out = folder.path().join("out");
     let samples = rows_of(&out, "samples.csv");
-    let lags = samples.iter().filter(|row| row["quantity"].starts_with("lag"));
+    let is_common = |row: &&Row| number(row, "count") > 10.0;
+    let lags = samples.iter().filter(|row| row["quantity"].starts_with("lag")).filter(is_common);
     let lags = Vec::from_iter(
         lags.map(|row| [&row["quantity"], &row["value"], &row["seconds"]].map(String::as_str)),
     );

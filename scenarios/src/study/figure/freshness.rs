@@ -68,7 +68,10 @@ fn times_shown(curves: &[(usize, FreshnessCurve)]) -> (f64, f64, bool) {
         bins[after_stale.min(bins.len() - 1)].time()
     });
     let end = (ends.fold(0.0, f64::max) * BEYOND_LAST_STALE).max(1e-6);
-    let halfway = curves.iter().filter_map(|(_, curve)| curve.time_to_reach(0.5)).filter(|time| *time > 0.0);
+    let halfway = curves
+        .iter()
+        .filter_map(|(_, curve)| curve.time_to_reach(0.5).at_the_latest())
+        .filter(|time| *time > 0.0);
     let first = bins().map(Bin::time).filter(|time| *time > 0.0).fold(end, f64::min);
     match halfway.fold(end, f64::min) * LOGARITHMIC_FROM < end {
         true => (first * 0.8, end, true),
