@@ -18,8 +18,8 @@ pub struct DeliveryReport {
     pub delivered: u64,
     /// Elements that were popped more often than they were put.
     pub repeated: Vec<OpId>,
-    /// Elements that were claimed again, because the first consumer was too slow.
-    pub claimed_again: u64,
+    /// The claims that got an element again, because the first consumer was too slow.
+    pub claimed_again: Vec<OpId>,
     /// Elements whose put was acknowledged, and that are neither delivered nor queued.
     pub missing: Vec<OpId>,
     /// Elements that were delivered although their put was refused, or never sent.
@@ -72,7 +72,7 @@ fn count_deliveries(history: &[Operation], report: &mut DeliveryReport) -> BTree
             Action::Pop if *times > u64::from(put.sends) => {
                 repeated.insert(put.id);
             }
-            Action::Claim if *times > u64::from(put.sends) => report.claimed_again += 1,
+            Action::Claim if *times > u64::from(put.sends) => report.claimed_again.push(operation.id),
             _ => {}
         }
     }
@@ -172,7 +172,7 @@ mod tests {
             (60, 70, Action::Put, refused),
         ];
         let found = check_deliveries(&history(&operations), &at_rest(&[4]));
-        assert_eq!((found.repeated.len(), found.claimed_again), (0, 1));
+        assert_eq!((found.repeated.len(), found.claimed_again.len()), (0, 1));
         assert_eq!(found.resurrected, [OpId(4)]);
     }
 }

@@ -37,7 +37,7 @@ fn resent_operations(run: &CheckedRun<'_>) -> usize {
         writes.duplicated.len()
             + writes.increments_excess as usize
             + deliveries.repeated.len()
-            + deliveries.claimed_again as usize
+            + deliveries.claimed_again.len()
             + messages.repeated.len()
             + messages.reordered.len()
             + stale_reads(history).stale.len()

@@ -16,6 +16,9 @@ use crate::nodes::offset_log::{Step, Track};
 use crate::nodes::sampler::StateSample;
 use crate::run::run_record::RunRecord;
 
+/// [`Lag::longest_waits`] has at most one entry for each period of this length.
+const WAIT_PERIOD: Nanos = Nanos::from_millis(100);
+
 /// How far a replica is behind at one moment: the bytes that it lacks, and the age of the oldest write among them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LagPoint {
@@ -37,6 +40,9 @@ pub struct Lag {
     pub over_time: BTreeMap<String, Vec<LagPoint>>,
     /// The same figures for each replica alone, apart from `over_time`.
     pub replicas: BTreeMap<String, Lag>,
+    /// Only of one replica, by the number of each period: when its longest wait for a write ended, and how long that
+    /// was. Unlike the samples, these include the peak.
+    pub longest_waits: BTreeMap<u64, (Mono, Nanos)>,
 }
 
 /// What the primaries of one replication ID have written.
@@ -89,6 +95,7 @@ impl Lag {
                 bytes: stream.offset_at(sample.at).saturating_sub(offset),
                 time: oldest_missing.map_or(Nanos::ZERO, |write| sample.at.since(write.latest)),
             };
+            lag.raise_peak(point.at, point.time);
             lag.peak_bytes = lag.peak_bytes.max(point.bytes);
             over_time.entry(sample.node.clone()).or_default().push(point);
         }
@@ -147,8 +154,16 @@ impl Lag {
 
     /// Raises the peaks by a replica's wait for `write`, which lasted until `end`.
     fn add_wait(&mut self, write: Step, end: Step) {
-        self.peak = self.peak.max(end.earliest.since(write.latest));
+        self.raise_peak(end.earliest, end.earliest.since(write.latest));
         self.peak_at_most = self.peak_at_most.map(|bound| bound.max(end.latest.since(write.earliest)));
+    }
+
+    fn raise_peak(&mut self, at: Mono, wait: Nanos) {
+        self.peak = self.peak.max(wait);
+        let longest = self.longest_waits.entry(at.0 / WAIT_PERIOD.0).or_insert((at, wait));
+        if wait > longest.1 {
+            *longest = (at, wait);
+        }
     }
 }
 

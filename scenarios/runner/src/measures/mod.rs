@@ -257,8 +257,9 @@ pub const MEASURES: &[Measure] = &[
     measure(
         "repeated-claims",
         "elements that were claimed again after another client had claimed them",
-        |run| count(run.deliveries().claimed_again),
+        |run| count(run.deliveries().claimed_again.len() as u64),
     )
+    .with_proof(|run| run.deliveries().claimed_again.clone())
     .of(Subject::CLAIMS)
     .and_of_programs()
     .harm("jobs claimed twice")

@@ -216,6 +216,14 @@ impl RunRecord {
         self.history.get(usize::try_from(id.0).ok()?.checked_sub(1)?)
     }
 
+    /// When each process of a node took a role, and whether that is the primary's. The times are exact, but they are
+    /// known only in the simulator, and only while the node counts a replication offset.
+    pub fn roles_taken(&self, node: &str) -> Vec<(Mono, bool)> {
+        let mut tracks = Vec::from_iter(self.offsets.iter().flatten().filter(|track| track.node == node));
+        tracks.dedup_by_key(|track| (track.start, track.is_primary));
+        tracks.iter().map(|track| (track.steps[0].latest, track.is_primary)).collect()
+    }
+
     /// When an operation should have started.
     pub(crate) fn due_at(&self, operation: &Operation) -> Mono {
         self.dispatches.get(&operation.id).map_or(operation.invoked, |dispatch| dispatch.due)
