@@ -93,10 +93,9 @@ def report(squall: Path, scenario: str) -> tuple[Run, Palette]:
         )
         page = file.read_text(encoding="utf-8")
     data = page.split('<script type="application/json" id="data">')[1].split("</script>")[0]
-    themes: dict[str, list[str]] = {}
-    for name, colour in re.findall(r"--([a-z-]+): *(#\w+|rgba\([^)]*\))", page):
-        themes.setdefault(name, []).append(colour)
-    return json.loads(data), {name: (colours[0], colours[-1]) for name, colours in themes.items()}
+    colour = r"(#\w+|rgba\([^)]*\))"
+    colours = re.findall(rf"--([a-z-]+): light-dark\({colour}, {colour}\)", page)
+    return json.loads(data), {name: (light, dark) for name, light, dark in colours}
 
 
 # Later ones are drawn over earlier ones.
@@ -110,7 +109,7 @@ OUTCOMES = {
 
 
 def outcomes(operations: Run) -> list[str]:
-    """What became of each operation, classified as in `sim/src/page/page.js`."""
+    """What became of each operation, classified as in `sim/src/page/script/run.js`."""
     kinds = [("acknowledged", "refused", "unknown", "unknown")[outcome] for outcome in operations["outcome"]]
     for kind in ("stale", "lost"):
         for number in operations[kind]:

@@ -117,6 +117,11 @@ pub(crate) fn spread(values: &[Amount]) -> Option<[Amount; 3]> {
 
 /// `640 (612 to 655)`; one value if all are equal. Seeds without a value are named first, since they may be the worst.
 pub fn median_and_range(values: &[Amount]) -> String {
+    median_and_range_with(values, |amount| amount.to_string())
+}
+
+/// The same, with the numbers written by `text`.
+pub(crate) fn median_and_range_with(values: &[Amount], text: impl Fn(Amount) -> String) -> String {
     let mut parts = Vec::new();
     for absent in [Amount::Unknown, Amount::NotJudged, Amount::Never] {
         match values.iter().filter(|value| **value == absent).count() {
@@ -127,8 +132,8 @@ pub fn median_and_range(values: &[Amount]) -> String {
     }
     let others = if parts.is_empty() { "" } else { "else " };
     parts.extend(spread(values).map(|[least, median, most]| match least == most {
-        true => format!("{others}{median}"),
-        false => format!("{others}{median} ({least} to {most})"),
+        true => format!("{others}{}", text(median)),
+        false => format!("{others}{} ({} to {})", text(median), text(least), text(most)),
     }));
     parts.join(", ")
 }

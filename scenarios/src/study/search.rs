@@ -19,7 +19,7 @@ use squall_sim::{Rate, Size, Span};
 use toml::Table;
 
 use super::own_file::set;
-use super::page::layout;
+use super::page::{layout, link_to};
 use super::{Fingerprint, to_csv};
 use crate::catalog::{LoadedScenario, Source};
 use crate::play::play;
@@ -373,7 +373,7 @@ impl SearchResult {
 
     pub fn to_page(&self, title: &str, command: &str) -> String {
         let content = html! {
-            p { code { (command) } " repeats this search." }
+            p { code { (command) } " repeats this search. Its table is also in " (link_to("trials.csv")) "." }
             @for remark in self.untested() { p { b { "Not tested" } " " (remark) } }
             (self.to_html_table())
         };

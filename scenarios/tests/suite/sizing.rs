@@ -360,7 +360,7 @@ fn the_page_of_a_loop_of_full_syncs_names_it_and_shows_the_buffer() {
     assert!((100e3..400e3).contains(&peak("buffers")), "the limit is 256 kB: {}", peak("buffers"));
     assert!(peak("cpu") > 0.0 && peak("cpu") <= 1.0);
     // The replica has restarted empty, and lags throughout the loop.
-    let lane = data["lag"]["b"].as_array().unwrap().iter().map(|point| point[2].as_f64().unwrap() / 1e6);
+    let lane = data["lag"]["b"].as_array().unwrap().iter().map(|point| point[1].as_f64().unwrap() / 1e6);
     let measure = data["measures"].as_array().unwrap().iter().find(|it| it["name"] == "peak-lag").unwrap();
     let seconds = measure["amount"].as_str().unwrap().trim_end_matches(" s").parse().unwrap();
     assert_near(lane.fold(0.0, f64::max), seconds, 0.1);

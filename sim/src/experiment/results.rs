@@ -10,21 +10,14 @@ use serde_json::{Value, json};
 use squall_clock::Mono;
 
 use super::{Played, problem_of, replay_command};
-use crate::page::{OperationTable, StateSpan, TimelineView, render, static_page};
+use crate::page::{OperationTable, Page, StateSpan, TimelineView, render};
 use crate::trace::TraceSink;
 use crate::world::{Run, RunFailure};
 
 pub(super) const PAGE: &str = "page.html";
 
 /// The colours of the page, with the words for machines that are no servers of Squall.
-const LEGEND: [(&str, &str); 6] = [
-    ("in-step", "running"),
-    ("paused", "paused"),
-    ("off", "stopped"),
-    ("fault", "fault"),
-    ("message", "message between machines"),
-    ("request", "request and reply (when zoomed in)"),
-];
+const LEGEND: [(&str, &str); 3] = [("in-step", "running"), ("paused", "paused"), ("off", "stopped")];
 
 /// A name that is one part of a path.
 pub(super) fn file_name(name: &str) -> String {
@@ -51,7 +44,11 @@ pub(super) fn write(
     let page = match played {
         Ok(run) => render(&format!("{name} (seed {seed})"), &page_data(name, seed, run)),
         // A panic leaves no record of the run but the trace.
-        Err(failure) => static_page(name, "", &html! { pre { (failure.message) } }),
+        Err(failure) => {
+            let content = html! { pre { (failure.message) } };
+            Page { title: name, context: html! { "seed " (seed) }, heading: html! { (name) }, content }
+                .render()
+        }
     };
     std::fs::write(folder.join(PAGE), page)
 }

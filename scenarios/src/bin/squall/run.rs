@@ -20,7 +20,7 @@ use squall_scenarios::report::artefacts::{
 use squall_scenarios::report::differences::imitation;
 use squall_scenarios::report::ignored_settings::ignored_settings;
 use squall_scenarios::report::jepsen::clients_left_out;
-use squall_scenarios::report::variant_table::{VariantRow, VariantTable};
+use squall_scenarios::report::variant_table::{SeedCaveats, VariantRow, VariantTable};
 use squall_scenarios::{
     Detail, ReplayCheck, Replayed, Report, RunOptions, Scenario, SeedFigures, WallTime, play,
 };
@@ -262,6 +262,7 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
 struct ScenarioRuns {
     ended: Vec<FinishedRun>,
     figures: SeedFigures,
+    caveats: SeedCaveats,
     excuses: ExcuseTotals,
     comparisons: ComparisonTotals,
     /// The seeds that have been run or skipped.
@@ -274,6 +275,7 @@ impl ScenarioRuns {
     fn add(&mut self, shown: &str, report: &Report, detail: Detail) {
         if detail != Detail::Verdict && report.has_figures {
             self.figures.add(report);
+            self.caveats.add(report);
         }
         self.excuses.add(report.seed, &report.measures.excuses);
         self.comparisons.add(report.seed, report.comparison.as_ref(), &report.remedies);
@@ -379,6 +381,7 @@ fn compare_variants(series: &Series, runs: &[ScenarioRuns], arguments: &RunArgum
     let rows = series.sources.iter().filter_map(Source::file).zip(runs).map(|(variant, runs)| VariantRow {
         variant,
         figures: &runs.figures,
+        caveats: &runs.caveats,
         runs: runs.ended.len(),
         passed: runs.ended.iter().filter(|run| run.passed()).count(),
         inconclusive: runs.ended.iter().filter(|run| run.tested_nothing).count(),
