@@ -11,9 +11,9 @@ impl Sizing {
     pub fn to_page(&self, command: &str, file: &str) -> String {
         let content = html! {
             @for answer in &self.answers {
-                section.answer {
+                section.card.answer {
                     h2 { (answer.question) }
-                    p.figure.bad[answer.doubt.is_some()] { (answer.headline) }
+                    p.headline.bad[answer.doubt.is_some()] { (answer.headline) }
                     p { (with_code_spans(&answer.details.join(" "))) }
                     @if !answer.settings.is_empty() { pre { code { (answer.settings.join("\n")) } } }
                     @for search in &answer.searches {

@@ -1,24 +1,21 @@
 //! The page of a study, suitable for printing: the question, the method, and each figure with its numbers.
 
 use maud::{Html, html};
-use squall_sim::page::static_page;
+use squall_sim::page::Page;
 
 use super::StudyResults;
 
-const STYLE: &str = include_str!("page.css");
 const FAILED_RUNS_SHOWN_MAX: usize = 50;
 
-/// The layout that studies share with searches, sizings and tables of variants.
+/// The layout that studies share with searches and sizings.
 pub(crate) fn layout(title: &str, kind: &str, lead: &str, content: &Html) -> String {
-    let body = html! {
-        main {
-            p.eyebrow { "Squall · " (kind) }
-            h1 { (title) }
-            p.lead { (lead) }
-            (content)
-        }
-    };
-    static_page(title, STYLE, &body)
+    let content = html! { p.lead { (lead) } (content) };
+    Page { title, context: html! { "Squall · " (kind) }, heading: html! { (title) }, content }.render()
+}
+
+/// A link to a file that is written beside the page.
+pub(crate) fn link_to(file: &str) -> Html {
+    html! { a href=(file) { code { (file) } } }
 }
 
 /// Renders the page; `figures` are (sweep, outcome, SVG).
@@ -30,19 +27,19 @@ pub(super) fn render(results: &StudyResults, figures: &[(usize, usize, String)])
             "Each point is the mean over " (results.seeds) " seeds; its bar is the 95 % confidence interval "
             "(Student's distribution). Simulated time and seeded chance: "
             code { (study.command) " --seeds " (results.seeds) } " gives these numbers again, on any machine. "
-            "The tables are in " code { "points.csv" } ", every single run in " code { "runs.csv" } "."
+            "The tables are in " (link_to("points.csv")) ", every single run in " (link_to("runs.csv")) "."
         }
         @for (label, gap) in verdict.into_iter().chain(results.gaps()) {
             p { b { (capitalised(label)) } " " (gap) }
         }
         @for (number, (sweep, outcome, svg)) in figures.iter().enumerate() {
-            figure {
-                (Html::from_already_escaped(svg.clone()))
+            figure.plot {
+                div.wide { (Html::from_already_escaped(svg.clone())) }
                 figcaption {
                     b { "Figure " (number + 1) "." } " " (capitalised(&study.outcomes[*outcome].axis))
                     ", for each value of: " (study.sweeps[*sweep].axis) "."
                 }
-                details { summary { "Numbers" } (table(results, *sweep, *outcome)) }
+                details { summary { "Numbers" } div.wide { (table(results, *sweep, *outcome)) } }
             }
         }
         @if !results.failed_runs.is_empty() {
@@ -58,15 +55,19 @@ fn table(results: &StudyResults, sweep: usize, outcome: usize) -> Html {
     let rounded = |value| results.rounded(outcome, value);
     html! {
         table {
-            tr { th { (parameter.axis) } th { "mean" } th { "95 % interval" } th { "least" } th { "most" } }
+            caption { (capitalised(&results.plan.outcomes[outcome].axis)) }
+            tr {
+                th { (parameter.axis) }
+                @for column in ["mean", "95 % interval", "least", "most"] { th.number { (column) } }
+            }
             @for (number, point) in parameter.points.iter().enumerate() {
                 @if let Some(estimate) = results.estimate(sweep, number, outcome) {
                     tr {
                         td { (parameter.value_at(point.x)) @if !point.series.is_empty() { " (" (point.series) ")" } }
-                        td { (rounded(estimate.mean)) (results.runs_without_value(sweep, number, outcome)) }
-                        td { (results.interval(outcome, estimate).as_deref().unwrap_or("unknown")) }
-                        td { (rounded(estimate.least)) }
-                        td { (rounded(estimate.most)) }
+                        td.number { (rounded(estimate.mean)) (results.runs_without_value(sweep, number, outcome)) }
+                        td.number { (results.interval(outcome, estimate).as_deref().unwrap_or("unknown")) }
+                        td.number { (rounded(estimate.least)) }
+                        td.number { (rounded(estimate.most)) }
                     }
                 }
             }

@@ -1,14 +1,16 @@
 //! Pages: self-contained HTML files that work offline.
 //!
-//! The report of a run embeds its data as JSON. `page.js` fills the empty elements of `page.html` with it, and
-//! `programs.js` those about the user's programs. All other pages have no script, and share `static.css`.
+//! All pages are a [`Page`], and have the style sheet `page.css`. Only that of a run has a script, whose files are in
+//! the folder `script`. It reads the data that the page embeds as JSON.
 //!
 //! All times are microseconds since a beginning that the caller chooses. Large tables (operations, messages) are stored
 //! by column.
 
 mod operations;
+mod run_page;
+mod template;
 
-use maud::{DOCTYPE, Html, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 use squall_clock::Mono;
 
@@ -17,12 +19,9 @@ use crate::machine::MachineStatus;
 use crate::timeline::Timeline;
 
 pub use operations::OperationTable;
+pub use run_page::render;
+pub use template::Page;
 
-const SKELETON: &str = include_str!("page.html");
-const STYLE: &str = include_str!("page.css");
-const STATIC_STYLE: &str = include_str!("static.css");
-const SCRIPT: &str = concat!(include_str!("programs.js"), include_str!("page.js"));
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; img-src data:";
 const DATA_BEGINS: &str = "<script type=\"application/json\" id=\"data\">";
 
 /// An interval in which a node was in one state.
@@ -45,37 +44,6 @@ pub struct TimelineView<'a> {
     pub timeline: &'a Timeline,
     /// The time that the page shows as zero.
     pub begin: Mono,
-}
-
-/// The page with this data. Texts in the data stay texts.
-pub fn render(title: &str, data: &Value) -> String {
-    let body = html! { (Html::from_already_escaped_const(SKELETON)) (embed_data(data)) script { (Html::from_already_escaped_const(SCRIPT)) } };
-    document(title, STYLE, &format!("{POLICY}; script-src 'unsafe-inline'"), &body)
-}
-
-/// A page in which no script runs. `style` adds to the colours and fonts that such pages share.
-pub fn static_page(title: &str, style: &'static str, body: &Html) -> String {
-    document(title, &[STATIC_STYLE, style].concat(), POLICY, body)
-}
-
-fn document(title: &str, style: &str, policy: &str, body: &Html) -> String {
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="generator" content="squall";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                meta http-equiv="Content-Security-Policy" content=(policy);
-                link rel="icon" href="data:,";
-                title { (title) }
-                style { (Html::from_already_escaped(style.to_owned())) }
-            }
-            body { (body) }
-        }
-    };
-    page.into_string() + "\n"
 }
 
 /// A text in which the words between backticks are code.

@@ -27,7 +27,7 @@ pub struct OperationTable<'a> {
     outcomes: Vec<u8>,
 }
 
-/// What the client of an operation learnt. `page.js` knows the variants by their numbers, so their order is fixed.
+/// What the client of an operation learnt. `script/run.js` knows the variants by their numbers, so their order is fixed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum OutcomeCode {
     Acknowledged,

@@ -1,14 +1,16 @@
 //! The HTML report of a scenario: what it adds to the page of `squall-sim`. All times count from the beginning of the
 //! scenario.
 
+pub(super) mod caveats;
 mod states;
 
 use serde_json::{Value, json};
 use squall_clock::Mono;
-use squall_runner::measures::MEASURES;
+use squall_runner::measures::{MEASURES, Measure};
 use squall_runner::run::program::ProgramRun;
 use squall_runner::run::run_record::RunRecord;
 use squall_runner::run::strain::Curves;
+use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::system::SystemSpec;
 use squall_sim::page::{OperationTable, TimelineView, render};
@@ -17,7 +19,23 @@ use squall_sim::{OpId, Run};
 use crate::report::Report;
 use crate::report::recording::VERSION;
 use crate::report::transactions::TransactionFindings;
-use states::{SENTINEL_LEGEND, states_of, states_of_sentinel};
+use caveats::caveats;
+use states::{LEGEND, states_of, states_of_sentinel};
+
+/// The measures that have a tile at the top of the page, after those of harm.
+const KEY_MEASURES: [&str; 11] = [
+    "acknowledged-writes",
+    "acquired-locks",
+    "admitted-requests",
+    "lost-window",
+    "stalest-read",
+    "availability",
+    "longest-outage",
+    "failover",
+    "recovery",
+    "peak-lag",
+    "full-resyncs",
+];
 
 /// The data of the page, in addition to that of the report.
 pub(crate) fn page_data(scenario: &Scenario, run: &Run<RunRecord>, report: &Report) -> Value {
@@ -36,8 +54,9 @@ pub(crate) fn page_data(scenario: &Scenario, run: &Run<RunRecord>, report: &Repo
         json!({ "name": name, "shard": shard_of(name), "states": view.states(&states_of(name, run, view)) })
     });
     let lanes = lanes.chain(sentinels.iter().map(|name| {
-json!({ "name": name, "shard": "sentinels", "states": view.states(&states_of_sentinel(name, run, view)) })
-}));
+        let states = view.states(&states_of_sentinel(name, run, view));
+        json!({ "name": name, "shard": "sentinels", "states": states })
+    }));
     let clients: Vec<Value> = scenario
         .clients
         .iter()
@@ -47,14 +66,11 @@ json!({ "name": name, "shard": "sentinels", "states": view.states(&states_of_sen
         })
         .chain(record.programs.iter().flat_map(program_lanes))
         .collect();
-    let lag: serde_json::Map<String, Value> = report
-        .measures
-        .lag
-        .over_time
-        .iter()
-        .map(|(node, points)| {
-            let rows = points.iter().map(|point| json!([us(point.at), point.bytes, point.time.as_micros()]));
-            (node.clone(), rows.collect())
+    let waits = report.measures.lag.replicas.iter().map(|(node, lag)| (node, lag.longest_waits.values()));
+    let peak = waits.clone().flat_map(|(_, waits)| waits).max_by_key(|(_, wait)| *wait);
+    let lag: serde_json::Map<String, Value> = waits
+        .map(|(node, waits)| {
+            (node.clone(), waits.map(|(at, wait)| json!([us(*at), wait.as_micros()])).collect())
         })
         .collect();
     // Only where work takes time, or clients do not wait, can a set-up be overloaded.
@@ -89,7 +105,9 @@ json!({ "name": name, "shard": "sentinels", "states": view.states(&states_of_sen
         "queues": curves(RunRecord::queue_curves, scale.map_or(1.0, |scale| scale.writes)),
         "buffers": curves(RunRecord::buffer_curves, scale.map_or(1.0, |scale| scale.bytes)),
         "lag_is_sampled": report.measures.lag.is_sampled(),
-        "more_legend": if sentinels.is_empty() { &[][..] } else { &SENTINEL_LEGEND[..] },
+        "peak_lag_at": peak.filter(|(_, wait)| wait.0 > 0).map(|(at, _)| us(*at)),
+        "legend": LEGEND,
+        "sampling": format!("A node's link and slots are sampled every {}.", scenario.observe.every),
         "left_out": run.timeline.omitted,
     })
 }
@@ -105,12 +123,8 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
     data["servers"] = json!(report.servers());
     data["inputs"] = json!(report.inputs);
     data["inconclusive"] = json!(report.is_inconclusive());
-    let differences = report.differences.iter().map(|it| format!("Differs: {}. ", it.text));
-    let untested = report.untested.iter().map(|part| format!("Not tested: {part}. "));
-    let untested: String = untested.chain(differences).collect();
-    let unjudged: String =
-        report.unjudged_expectations().iter().map(|part| format!("Not judged: {part}. ")).collect();
-    data["story"] = json!(untested + &unjudged + &report.story);
+    data["story"] = json!(report.story);
+    data["caveats"] = json!(caveats(report, report.unjudged_expectations()));
     data["harms"] = json!(report.measures.harms());
     data["programs"] = report.programs_of_page();
     data["anomalies"] = report.anomalies_json();
@@ -123,20 +137,43 @@ pub(crate) fn to_page(report: &Report, scenario: &str) -> Option<String> {
         .iter()
         .map(|failure| json!({ "text": failure.text, "proof": numbers(&failure.proof) }))
         .collect();
-    data["measures"] = MEASURES
-        .iter()
-        .filter(|measure| report.measures.applies(measure.name))
-        .map(|measure| {
-            let reading = report.measures.reading(measure.name);
-            json!({
-                "name": measure.name, "amount": reading.to_string(), "meaning": measure.meaning,
-                "is_of_clients": report.operations > 0 && report.measures.applies_without_programs(measure.name),
-                "harm": measure.harm, "is_bad": measure.harm.is_some() && reading.amount.is_suspect(),
-            })
-        })
-        .collect();
+    data["measures"] = shown_measures(report).map(|measure| measure_data(report, measure)).collect();
+    data["tiles"] = tiles(report).into_iter().map(|measure| measure_data(report, measure)).collect();
     let title = format!("{} (seed {}): {}", report.name, report.seed, report.verdict());
     Some(render(&title, &data))
+}
+
+/// A measure that had nothing to measure is left out: "failover: never" would seem to deny a planned hand-over. Only
+/// that the nodes never recovered is a result.
+fn shown_measures(report: &Report) -> impl Iterator<Item = &'static Measure> {
+    MEASURES.iter().filter(|measure| {
+        let has_value = report.measures.get(measure.name) != Amount::Never || measure.name == "recovery";
+        report.measures.applies(measure.name) && has_value
+    })
+}
+
+/// Programs have their figures in a table of their own.
+fn tiles(report: &Report) -> Vec<&'static Measure> {
+    let rank = |measure: &Measure| KEY_MEASURES.iter().position(|name| *name == measure.name);
+    let mut tiles = Vec::from_iter(shown_measures(report).filter(|measure| {
+        let is_of_clients = report.operations > 0 && report.measures.applies_without_programs(measure.name);
+        (measure.harm.is_some() || rank(measure).is_some()) && (report.programs.is_empty() || is_of_clients)
+    }));
+    tiles.sort_by_key(|measure| rank(measure));
+    tiles
+}
+
+fn measure_data(report: &Report, measure: &Measure) -> Value {
+    let reading = report.measures.reading(measure.name);
+    json!({
+        "name": measure.name, "label": label_of(measure), "amount": reading.to_string(), "meaning": measure.meaning,
+        "is_bad": measure.harm.is_some() && reading.amount.is_suspect(),
+    })
+}
+
+/// What tiles and the heads of tables call a measure.
+pub(super) fn label_of(measure: &Measure) -> String {
+    measure.harm.map_or_else(|| measure.name.replace('-', " "), str::to_owned)
 }
 
 fn operations(view: TimelineView<'_>, record: &RunRecord, report: &Report) -> Value {

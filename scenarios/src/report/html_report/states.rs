@@ -1,5 +1,5 @@
-//! The state of each node over time, for the coloured band of its lane. It follows from the samples of the node, and
-//! from the status of its process.
+//! The state of each node over time, for the coloured band of its lane. The times at which its process stops and at
+//! which it takes a role are exact where the run has recorded them. All else follows from its samples.
 
 use squall_clock::Mono;
 use squall_runner::nodes::node_state::NodeState;
@@ -8,21 +8,75 @@ use squall_runner::run::run_record::RunRecord;
 use squall_sim::Run;
 use squall_sim::page::{StateSpan, TimelineView};
 
-pub(super) fn states_of(node: &str, run: &Run<RunRecord>, view: TimelineView<'_>) -> Vec<StateSpan> {
-    let mut changes = Vec::new();
-    for sample in run.outcome.samples.iter().filter(|sample| sample.node == node) {
-        let (kind, text) = of_sample(sample);
-        changes.push((sample.at, kind, text));
-    }
-    spans_of(node, changes, ("starting", "started, not yet heard of"), run, view)
-}
-
-/// The states of sentinels, and their names in the legend.
-pub(super) const SENTINEL_LEGEND: [(&str, &str); 3] = [
+/// The kinds of states, and their names in the legend.
+pub(super) const LEGEND: [(&str, &str); 10] = [
+    ("primary", "primary"),
+    ("in-step", "replica, link up"),
+    ("syncing", "receives a dataset"),
+    ("apart", "replica, link down"),
+    ("paused", "paused"),
+    ("off", "stopped"),
+    ("starting", "role not known"),
     ("sentinel", "sentinel"),
     ("suspecting", "sentinel, primary down"),
     ("leading", "sentinel, leads the failover"),
 ];
+
+/// The address that a replica names while it knows no primary.
+const NO_PRIMARY: &str = "?";
+
+/// From this time on, a node is in a state of this kind and with this text.
+type Change = (Mono, &'static str, String);
+
+/// What the record says about the role of a node at one time.
+enum Observation<'a> {
+    Sample(&'a StateSample),
+    TakesRole { is_primary: bool },
+    ProcessEnds,
+}
+
+pub(super) fn states_of(node: &str, run: &Run<RunRecord>, view: TimelineView<'_>) -> Vec<StateSpan> {
+    let end = Mono(run.simulated.0);
+    let stops = view.downtime(node, end);
+    let mut changes: Vec<Change> = Vec::new();
+    // When the role of the running process was last known, and whether it was the primary's.
+    let mut known: Option<(Mono, bool)> = None;
+    for (at, observation) in observations(node, &run.outcome, &stops) {
+        let was_primary = known.is_some_and(|(_, was_primary)| was_primary);
+        known = match observation {
+            Observation::Sample(sample) => {
+                // Without the exact time of a change, the band must not claim either role between two samples.
+                if let Some((since, _)) = known.filter(|_| was_primary != sample.state.is_primary) {
+                    changes.push((since, "starting", "changes its role within this period".to_owned()));
+                }
+                let (kind, text) = of_sample(sample);
+                changes.push((at, kind, text));
+                Some((at, sample.state.is_primary))
+            }
+            Observation::TakesRole { is_primary } => {
+                if is_primary != was_primary {
+                    let (kind, text) = if is_primary { ("primary", "primary") } else { ("apart", "replica") };
+                    changes.push((at, kind, text.to_owned()));
+                }
+                Some((at, is_primary))
+            }
+            Observation::ProcessEnds => None,
+        };
+    }
+    spans_of(changes, &stops, ("starting", "started, not yet heard of"), end)
+}
+
+/// All observations of a node, in the order of time.
+fn observations<'a>(node: &str, record: &'a RunRecord, stops: &[StateSpan]) -> Vec<(Mono, Observation<'a>)> {
+    let samples = record.samples.iter().filter(|sample| sample.node == node);
+    let mut all = Vec::from_iter(samples.map(|sample| (sample.at, Observation::Sample(sample))));
+    let ends = stops.iter().filter(|stop| stop.kind == "off");
+    all.extend(ends.map(|stop| (stop.from, Observation::ProcessEnds)));
+    let roles = record.roles_taken(node).into_iter();
+    all.extend(roles.map(|(at, is_primary)| (at, Observation::TakesRole { is_primary })));
+    all.sort_by_key(|(at, _)| *at);
+    all
+}
 
 /// What a sentinel thinks of the primary follows from its log.
 pub(super) fn states_of_sentinel(name: &str, run: &Run<RunRecord>, view: TimelineView<'_>) -> Vec<StateSpan> {
@@ -42,26 +96,29 @@ pub(super) fn states_of_sentinel(name: &str, run: &Run<RunRecord>, view: Timelin
         Some((line.at, kind, text.to_owned()))
     });
     let first = (Mono(0), WATCHING.0, WATCHING.1.to_owned());
-    spans_of(name, [first].into_iter().chain(changes).collect(), WATCHING, run, view)
+    let end = Mono(run.simulated.0);
+    spans_of([first].into_iter().chain(changes).collect(), &view.downtime(name, end), WATCHING, end)
 }
 
-/// `resumed` is the state of a process that runs again, until its next change.
+/// `restarted` is the state of a new process until its first change. One that was only paused goes on as it was.
 fn spans_of(
-    node: &str,
-    mut changes: Vec<(Mono, &'static str, String)>,
-    resumed: (&'static str, &str),
-    run: &Run<RunRecord>,
-    view: TimelineView<'_>,
+    mut observed: Vec<Change>,
+    stops: &[StateSpan],
+    restarted: (&'static str, &str),
+    end: Mono,
 ) -> Vec<StateSpan> {
-    let end = Mono(run.simulated.0);
-    let processes = view.downtime(node, end);
     // Drops samples from times at which the process did not run.
-    changes.retain(|(at, _, _)| !processes.iter().any(|stop| stop.from <= *at && *at < stop.until));
-    for stop in &processes {
-        changes.push((stop.from, stop.kind, stop.text.clone()));
-        changes.push((stop.until, resumed.0, resumed.1.to_owned()));
+    observed.retain(|(at, _, _)| !stops.iter().any(|stop| stop.from <= *at && *at < stop.until));
+    let mut changes: Vec<Change> = Vec::new();
+    for stop in stops {
+        let earlier = changes.iter().chain(&observed).filter(|(at, _, _)| *at <= stop.from);
+        let resumed = earlier.max_by_key(|(at, _, _)| *at).filter(|_| stop.kind == "paused");
+        let (kind, text) = resumed.map_or(restarted, |(_, kind, text)| (*kind, text.as_str()));
+        let after = (stop.until, kind, text.to_owned());
+        changes.extend([(stop.from, stop.kind, stop.text.clone()), after]);
     }
-    changes.sort_by_key(|(at, kind, _)| (*at, *kind != resumed.0));
+    changes.extend(observed);
+    changes.sort_by_key(|(at, _, _)| *at);
     let mut spans: Vec<StateSpan> = Vec::new();
     for (at, kind, text) in changes {
         match spans.last_mut() {
@@ -81,6 +138,7 @@ fn of_sample(sample: &StateSample) -> (&'static str, String) {
     let NodeState { is_primary, primary: follows, link_up, syncing, .. } = &sample.state;
     match (is_primary, link_up, syncing) {
         (true, _, _) => ("primary", "primary".to_owned() + &cluster_role_text(sample)),
+        _ if follows == NO_PRIMARY => ("apart", "replica that knows no primary".to_owned()),
         (false, true, _) => ("in-step", format!("replica of {follows}")),
         (false, false, true) => ("syncing", format!("receives the dataset of {follows}")),
         (false, false, false) => ("apart", format!("replica of {follows}, link down")),

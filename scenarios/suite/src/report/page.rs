@@ -1,13 +1,11 @@
 //! The report as one page that works offline, and has no script.
 
 use maud::{Html, html};
-use squall_sim::page::{static_page, with_code_spans};
+use squall_sim::page::{Page, with_code_spans};
 
 use super::{Report, counted, remedies, shell_line};
 use crate::finding::{Example, Finding, Step};
 use crate::outcome::Status;
-
-const STYLE: &str = include_str!("page.css");
 
 impl Report<'_> {
     pub fn to_page(&self) -> String {
@@ -19,31 +17,27 @@ impl Report<'_> {
         };
         let mut findings: Vec<&Finding> = self.outcome.findings.iter().collect();
         findings.sort_by_key(|finding| finding.is_accepted);
-        let body = html! {
-            header {
-                p.soft {
-                    code { "squall test -- " (shell_line(self.command)) }
-                    (format!(" · seed {} · {:.1} s", self.seed, self.seconds))
-                }
-                h1 class=(status) { (verdict) }
-            }
-            main {
-                @if findings.len() > 1 { (contents(&findings)) }
-                @for (number, finding) in findings.iter().enumerate() { (self.card(number, finding)) }
-                section id="summary" {
-                    h2 { "What was judged" }
-                    dl { @for (label, row) in self.summary() { dt { (label) } dd { (row) } } }
-                }
-            }
-            footer.soft { "Squall " (self.version) }
+        let context = html! {
+            code { "squall test -- " (shell_line(self.command)) }
+            (format!(" · seed {} · {:.1} s", self.seed, self.seconds))
         };
-        static_page(&format!("squall test: {verdict}"), STYLE, &body)
+        let content = html! {
+            @if findings.len() > 1 { (contents(&findings)) }
+            @for (number, finding) in findings.iter().enumerate() { (self.card(number, finding)) }
+            section.card id="summary" {
+                h2 { "What was judged" }
+                dl { @for (label, row) in self.summary() { dt { (label) } dd { (row) } } }
+            }
+            footer { "Squall " (self.version) }
+        };
+        let heading = html! { span class=(status) { (verdict) } };
+        Page { title: &format!("squall test: {verdict}"), context, heading, content }.render()
     }
 
     fn card(&self, number: usize, finding: &Finding) -> Html {
         let other_titles = finding.locations.iter().flat_map(|location| &location.other_titles);
         html! {
-            article.finding.accepted[finding.is_accepted] id={ "finding-" (number) } {
+            article.card.finding.accepted[finding.is_accepted] id={ "finding-" (number) } {
                 h2 { (badge(finding)) " " code { (finding.cause.function) } ": " (finding.gravest().title) }
                 @for (position, location) in finding.locations.iter().enumerate() {
                     @if let Some(function) = &location.affected {
@@ -103,7 +97,7 @@ impl Report<'_> {
 
 fn contents(findings: &[&Finding]) -> Html {
     html! {
-        nav {
+        nav.card.wide {
             table {
                 @for (number, finding) in findings.iter().enumerate() {
                     tr {
@@ -120,7 +114,7 @@ fn contents(findings: &[&Finding]) -> Html {
 
 fn badge(finding: &Finding) -> Html {
     html! {
-        span.badge.tolerated[finding.is_accepted] {
+        span.badge.failed.tolerated[finding.is_accepted] {
             (finding.cause.rule.name())
             @if finding.is_accepted { ", accepted" }
         }

@@ -1,19 +1,20 @@
-//! The variants of a file beside each other: as a table for a terminal, and as a page with a figure.
+//! The variants of a file beside each other: their table, and the advice which one to take.
+
+mod page;
 
 use std::fmt;
 
-use maud::{Html, html};
-use serde_json::json;
 use squall_runner::measures::{Measure, key_measures, measure_by_name};
 use squall_runner::run::seeds::Seeds;
-use squall_scenario_format::amount::Amount;
-use squall_sim::page::embed_data;
+use squall_scenario_format::amount::{Amount, Column};
 
 use crate::catalog::LoadedScenario;
-use crate::report::recording::VERSION;
-use crate::report::seed_figures::{SeedFigures, median_and_range, spread};
+pub use crate::report::html_report::caveats::SeedCaveats;
+use crate::report::html_report::label_of;
+use crate::report::seed_figures::{SeedFigures, median_and_range_with, spread};
 use crate::report::text_table::aligned;
-use crate::study::page::layout;
+
+const USUAL_LATENCY: &str = "latency-p50-before";
 
 pub struct VariantTable<'a> {
     pub file: &'a LoadedScenario,
@@ -25,10 +26,17 @@ pub struct VariantTable<'a> {
 pub struct VariantRow<'a> {
     pub variant: &'a LoadedScenario,
     pub figures: &'a SeedFigures,
+    pub caveats: &'a SeedCaveats,
     pub runs: usize,
     pub passed: usize,
     /// The runs that have neither passed nor failed.
     pub inconclusive: usize,
+}
+
+/// A measure, and the one unit in which all variants show it.
+struct MeasureColumn {
+    measure: &'static Measure,
+    unit: Column,
 }
 
 impl VariantRow<'_> {
@@ -55,7 +63,7 @@ impl VariantRow<'_> {
     }
 
     /// The median. Harm shows its worst seed as well, since a median of zero would hide it.
-    fn cell(&self, measure: &Measure) -> String {
+    fn cell(&self, MeasureColumn { measure, unit }: &MeasureColumn) -> String {
         let values = self.figures.values(measure.name);
         let cell = match spread(values) {
             _ if values.is_empty() => "-".to_owned(),
@@ -69,11 +77,11 @@ impl VariantRow<'_> {
                 let total = totals.map(|[_, total, _]| total).filter(is_shown);
                 let total = total.map(|total| format!(" of {total}")).unwrap_or_default();
                 match measure.harm.is_some() && most != median {
-                    true => format!("{median}{total} (up to {most})"),
-                    false => rounded(median) + &total,
+                    true => format!("{}{total} (up to {})", unit.text(median), unit.text(most)),
+                    false => unit.text(median) + &total,
                 }
             }
-            _ => median_and_range(values),
+            _ => median_and_range_with(values, |amount| unit.text(amount)),
         };
         if self.figures.has_lower_bounds(measure.name) { cell + " or more" } else { cell }
     }
@@ -90,8 +98,9 @@ impl VariantRow<'_> {
 }
 
 impl VariantTable<'_> {
-    /// What the workloads can suffer, the times of a failover, and whatever else the file expects.
-    fn measures(&self) -> Vec<&'static Measure> {
+    /// What the workloads can suffer, the times of a failover, the latency that a remedy may cost, and whatever else the
+    /// file expects.
+    fn columns(&self) -> Vec<MeasureColumn> {
         // Time in a client's own queue is no outage, so without these a small pool would seem to cure any overload.
         const OF_OPEN_LOOPS: [&str; 4] =
             ["unsent-operations", "latency-p99-before", "latency-p99-during", "latency-p99-after"];
@@ -104,7 +113,8 @@ impl VariantTable<'_> {
             let has_open_loop = scenario.clients.iter().any(|group| group.get_ref().work.in_flight > 1);
             let of_open_loops =
                 OF_OPEN_LOOPS.into_iter().filter(|_| has_open_loop).filter_map(measure_by_name);
-            for measure in key_measures(scenario).chain(of_open_loops).chain(expected) {
+            let latency = measure_by_name(USUAL_LATENCY);
+            for measure in key_measures(scenario).chain(latency).chain(of_open_loops).chain(expected) {
                 if measures.iter().all(|known| known.name != measure.name) {
                     measures.push(measure);
                 }
@@ -116,22 +126,26 @@ impl VariantTable<'_> {
             is_expected || values.any(|value| *value != Amount::Never)
         });
         measures.sort_by_key(|measure| measure.harm.is_none());
-        measures
+        let column = |measure: &'static Measure| {
+            let values = self.rows.iter().flat_map(|row| row.figures.values(measure.name));
+            MeasureColumn { measure, unit: Amount::column(values.copied()) }
+        };
+        measures.into_iter().map(column).collect()
     }
 
     /// Which variant to take, and its price against the first one. Of those that do no harm and pass in every seed, it
     /// is the one with the shortest outage.
-    fn advice(&self, measures: &[&Measure]) -> String {
+    fn advice(&self, columns: &[MeasureColumn]) -> String {
         const PRICES: [(&str, &str); 2] =
-            [("longest-outage", "the longest outage"), ("latency-p50-before", "the median latency")];
+            [("longest-outage", "the longest outage"), (USUAL_LATENCY, "the median latency")];
         let is_safe = |row: &&VariantRow<'_>| {
-            row.passed == row.runs && !measures.iter().any(|measure| row.is_harmed(measure))
+            row.passed == row.runs && !columns.iter().any(|column| row.is_harmed(column.measure))
         };
         let safe: Vec<&VariantRow<'_>> = self.rows.iter().filter(is_safe).collect();
         let best = safe.iter().min_by_key(|row| row.median("longest-outage").and_then(Amount::number));
         let Some((best, first)) = best.zip(self.rows.first()) else {
             let is_in_doubt = |row: &VariantRow<'_>| {
-                let mut values = measures.iter().flat_map(|measure| row.figures.values(measure.name));
+                let mut values = columns.iter().flat_map(|column| row.figures.values(column.measure.name));
                 row.inconclusive > 0 || values.any(|value| *value == Amount::NotJudged)
             };
             let doubt = if self.rows.iter().any(is_in_doubt) { " or could not be judged," } else { "" };
@@ -148,9 +162,10 @@ impl VariantTable<'_> {
         };
         let prices = PRICES.iter().filter_map(|(name, what)| {
             let (own, other) = best.median(name).zip(first.median(name))?;
+            let unit = columns.iter().find(|column| column.measure.name == *name)?.unit;
             // A tenth more is within the spread of seeds.
             (own.as_f64()? > other.as_f64()? * 1.1)
-                .then(|| format!("{what} is {} instead of {}", rounded(own), rounded(other)))
+                .then(|| format!("{what} is {} instead of {}", unit.text(own), unit.text(other)))
         });
         let price = match prices.collect::<Vec<_>>().join(", and ") {
             prices if prices.is_empty() => String::new(),
@@ -165,109 +180,25 @@ impl VariantTable<'_> {
             runs => format!("the median of {runs} seeds"),
         }
     }
-
-    /// The page. It carries the file and the seeds, so `squall run` repeats it.
-    pub fn to_page(&self) -> String {
-        let scenario = &self.file.scenario;
-        let measures = self.measures();
-        let title = if scenario.title.is_empty() { &self.file.name } else { &scenario.title };
-        let data = json!({ "scenario": self.file.text, "seeds": self.seeds.to_string(), "version": VERSION });
-        let content = html! {
-            p.lead { b { (self.advice(&measures)) } }
-            figure {
-                div.panels { @for measure in &measures { (self.panel(measure)) } }
-                figcaption { "A bar is the median, its line reaches from the least to the greatest seed." }
-            }
-            div.variants { (self.html_table(&measures)) }
-            p.eyebrow {
-                "Simulated by squall " (VERSION) ". " code { "squall run THIS-PAGE.html" } " gives these numbers again, and "
-                code { "squall run THIS-PAGE.html#VARIANT --report run.html" } " shows one run."
-            }
-            details { summary { "The scenario" } pre { (self.file.text) } }
-            (embed_data(&data))
-        };
-        layout(title, &format!("{} variants, {}", self.rows.len(), self.method()), &scenario.about, &content)
-    }
-
-    /// One measure, with a bar for each variant.
-    fn panel(&self, measure: &Measure) -> Html {
-        let all = self.rows.iter().flat_map(|row| row.figures.values(measure.name));
-        let top = all.filter_map(|value| value.number()).max().unwrap_or(0).max(1) as f64;
-        let bar = |row: &VariantRow<'_>| {
-            let values = row.figures.values(measure.name);
-            let known = spread(values).filter(|_| !values.contains(&Amount::Unknown));
-            let [least, median, most] = known.map_or([0.0; 3], |known| {
-                known.map(|value| value.number().unwrap_or(0) as f64 * 100.0 / top)
-            });
-            html! {
-                span.track.bad[row.is_harmed(measure)] {
-                    i style=(format!("width:{median:.1}%")) {}
-                    u style=(format!("left:{least:.1}%;width:{:.1}%", most - least)) {}
-                }
-            }
-        };
-        html! {
-            section {
-                h2 { (heading(measure)) }
-                @for row in &self.rows { span { (row.name()) } (bar(row)) b { (row.cell(measure)) } }
-            }
-        }
-    }
-
-    fn html_table(&self, measures: &[&Measure]) -> Html {
-        html! {
-            table {
-                tr {
-                    th { "variant" }
-                    th { "servers" }
-                    @for measure in measures { th { (heading(measure)) } }
-                    th { "expectations" }
-                }
-                @for row in &self.rows {
-                    tr {
-                        td { b { (row.name()) } pre { (self.file.scenario.variant_changes(row.name()).join("\n")) } }
-                        td { (row.servers()) }
-                        @for measure in measures { td.bad[row.is_harmed(measure)] { (row.cell(measure)) } }
-                        td.bad[row.passed < row.runs] { (row.verdict()) }
-                    }
-                }
-            }
-        }
-    }
 }
 
 impl fmt::Display for VariantTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let measures = self.measures();
-        let line = |names: [&str; 2], cell: &dyn Fn(&Measure) -> String, last: String| -> Vec<String> {
-            names
-                .map(str::to_owned)
-                .into_iter()
-                .chain(measures.iter().map(|measure| cell(measure)))
-                .chain([last])
-                .collect()
+        let columns = self.columns();
+        let line = |names: [&str; 2], cell: &dyn Fn(&MeasureColumn) -> String, last: String| -> Vec<String> {
+            names.map(str::to_owned).into_iter().chain(columns.iter().map(cell)).chain([last]).collect()
         };
+        let heading = |column: &MeasureColumn| label_of(column.measure);
         let mut lines = vec![line(["variant", "servers"], &heading, "expectations".to_owned())];
         lines.extend(
             self.rows
                 .iter()
-                .map(|row| line([row.name(), row.servers()], &|measure| row.cell(measure), row.verdict())),
+                .map(|row| line([row.name(), row.servers()], &|column| row.cell(column), row.verdict())),
         );
         writeln!(f, "{}: {} variants, {}", self.file.name, self.rows.len(), self.method())?;
         if !self.file.scenario.title.is_empty() {
             writeln!(f, "{}", self.file.scenario.title)?;
         }
-        writeln!(f, "\n{}\n{}\n", aligned(&lines, 2), self.advice(&measures))
-    }
-}
-
-fn heading(measure: &Measure) -> String {
-    measure.harm.map_or_else(|| measure.name.replace('-', " "), str::to_owned)
-}
-
-fn rounded(amount: Amount) -> String {
-    match amount {
-        Amount::Time(time) if time.as_millis() >= 100 => format!("{:.1} s", time.0 as f64 / 1e9),
-        other => other.to_string(),
+        writeln!(f, "\n{}\n{}\n", aligned(&lines, 2), self.advice(&columns))
     }
 }
