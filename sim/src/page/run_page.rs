@@ -3,7 +3,7 @@
 use maud::{Html, html};
 use serde_json::Value;
 
-use super::{Page, embed_data};
+use super::{Page, embed_data, with_code_spans};
 
 /// These files form one module of JavaScript. Each may use what the others define, and `main.js` starts it all.
 const SCRIPT: &str = concat!(
@@ -106,10 +106,10 @@ fn story(data: &Value) -> Html {
     html! {
         p.lead id="story" { (text(&data["story"])) }
         dl.caveats {
-            @for caveat in items(&data["caveats"]) { dt { (text(&caveat[0])) } dd { (text(&caveat[1])) } }
+            @for caveat in items(&data["caveats"]) { dt { (text(&caveat[0])) } dd { (with_code_spans(text(&caveat[1]))) } }
         }
         section.about {
-            p.soft { (text(&data["about"]).trim()) }
+            p.soft { (with_code_spans(text(&data["about"]).trim())) }
             div.row {
                 code.replay id="replay" { @if is_replayable { "squall run THIS-PAGE.html" } @else { (text(&data["replay"])) } }
                 button id="copy" type="button" { "Copy" }
@@ -148,7 +148,7 @@ fn diagram() -> Html {
                 div.row.soft {
                     label {
                         "Key "
-                        input id="key" type="search" list="known-keys" placeholder="name or prefix*" size="14"
+                        input id="key" type="search" list="known-keys" placeholder="name or prefix*" size="17"
                             spellcheck="false" autocapitalize="none" autocomplete="off";
                     }
                     datalist id="known-keys" {}

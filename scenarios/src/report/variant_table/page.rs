@@ -3,7 +3,7 @@
 use maud::{Html, html};
 use serde_json::json;
 use squall_scenario_format::amount::Amount;
-use squall_sim::page::{Page, embed_data};
+use squall_sim::page::{Page, embed_data, with_code_spans};
 
 use super::{MeasureColumn, VariantRow, VariantTable};
 use crate::report::html_report::label_of;
@@ -33,10 +33,10 @@ impl VariantTable<'_> {
             dl.caveats {
                 @for (label, text, names) in self.caveats() {
                     dt { (label) }
-                    dd { b { (names.join(", ")) ": " } (text) }
+                    dd { b { (names.join(", ")) ": " } (with_code_spans(&text)) }
                 }
             }
-            p.soft { (scenario.about) }
+            p.soft { (with_code_spans(&scenario.about)) }
             h2 { "Figures" }
             p.hint { "A bar is the median, and its line reaches from the least to the greatest seed." }
             div.panels { @for column in &columns { (self.panel(column)) } }

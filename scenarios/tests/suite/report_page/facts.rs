@@ -12,7 +12,7 @@ const HAND_OVER: &str = r#"
 node = [{ name = "a" }, { name = "b", replica_of = "a" }]
 server = { repl-diskless-sync-delay = 0 }
 clients = [{ name = "w", work = { kind = "appends", rate = 20, write_to = ["a", "b"] } }]
-operator = [{ at = "1s", do = "failover", node = "a" }]
+operator = [{ at = "1s", do = "switch-over", node = "b" }]
 faults = { duration = "3s" }
 fault = [{ at = "2s", for = "300ms", fault = "pause", node = "b" }]
 "#;

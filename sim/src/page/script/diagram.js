@@ -2,6 +2,10 @@
 
 // In these states a node does not serve, or nobody knows what it does.
 const HATCHED = ["off", "paused", "starting"];
+const MACHINE_FAULTS = ["clock-drift", "clock-jump", "cpu-stall", "crash", "disk", "flip-bit", "pause", "power-loss"];
+// The widths of the label of an order, in pixels.
+const ORDER_LABEL_MIN = 60;
+const ORDER_LABEL_MAX = 240;
 const REQUESTS_DRAWN_MAX = 900;
 const MESSAGES_DRAWN_MAX = 12_000;
 
@@ -10,7 +14,7 @@ let draggedPeriod = null;
 
 function drawDiagram() {
   const pen = new Pen(byId("picture"), layout.height);
-  drawBackground(pen, 20, faults.filter((fault) => !MACHINE_FAULTS.includes(fault.kind)));
+  shadeFaults(pen);
   for (const [at, text] of ticks()) {
     const left = xOf(at) - pen.widthOf(text) / 2;
     if (left >= 0 && left + pen.widthOf(text) <= layout.width) pen.label("soft", text, left, 10);
@@ -27,6 +31,17 @@ function drawDiagram() {
     if (view.selection) SELECTABLE[view.selection.kind].highlight(pen, view.selection.index);
     if (draggedPeriod) drawDraggedPeriod(pen);
   });
+}
+
+// A fault of a machine shades that machine's lane. One of the network shades all lanes.
+function shadeFaults(pen) {
+  const isOfMachine = (fault) => MACHINE_FAULTS.includes(fault.kind);
+  drawBackground(pen, 20, faults.filter((fault) => !isOfMachine(fault)));
+  for (const { from, to, nodes } of faults.filter(isOfMachine)) {
+    for (const { top, height } of nodes.map((node) => layout.nodeLanes[node])) {
+      pen.box("shade", clampedX(from), top, clampedX(to) - clampedX(from), height);
+    }
+  }
 }
 
 function drawNames(pen) {
@@ -66,14 +81,23 @@ function drawBands(pen) {
   }
 }
 
-// The latest order is labelled first, so that each label ends before the next order.
+// Orders that are too close for a label each share one, which ends before the next order.
 function drawOrders(pen) {
-  for (const { at, nodes, text } of orders.filter((order) => isInPeriod(order.at)).toReversed()) {
-    for (const { top, orderTop, labelMiddle, isFolded } of nodes.map((node) => layout.nodeLanes[node])) {
-      pen.marker(isFolded ? "card" : "accent", xOf(at), top + orderTop);
-      if (!isFolded) pen.label("accent", text, xOf(at) + 6, top + labelMiddle, 160);
+  layout.nodeLanes.forEach(({ top, orderTop, labelMiddle, isFolded }, node) => {
+    const labels = [];
+    for (const { at, text } of orders.filter((order) => order.nodes.includes(node) && isInPeriod(order.at))) {
+      const previous = labels.at(-1);
+      const x = xOf(at);
+      pen.marker(isFolded ? "card" : "accent", x, top + orderTop);
+      if (x - previous?.last < ORDER_LABEL_MIN) Object.assign(previous, { last: x, text: `${previous.text}, ${text}` });
+      else labels.push({ first: x, last: x, text });
     }
-  }
+    if (isFolded) return;
+    labels.forEach(({ last, text }, n) => {
+      const room = (labels[n + 1]?.first ?? Infinity) - last - 12;
+      pen.label("accent", text, last + 6, top + labelMiddle, Math.min(room, ORDER_LABEL_MAX));
+    });
+  });
 }
 
 function boxOfFault({ from, to }, node) {
@@ -84,10 +108,9 @@ function boxOfFault({ from, to }, node) {
 function drawFaults(pen) {
   for (const fault of faults.filter(({ from, to }) => isInPeriod(from, to))) {
     for (const node of fault.nodes) {
-      const { top, height, labelMiddle, isFolded } = layout.nodeLanes[node];
+      const { top, labelMiddle, isFolded } = layout.nodeLanes[node];
       const box = boxOfFault(fault, node);
       const [left, , width] = box;
-      if (MACHINE_FAULTS.includes(fault.kind)) pen.box("shade", left, top, width, height);
       pen.box("fault", ...box, 0.75);
       if (!isFolded) pen.label("fault", fault.kind, left + 1, top + labelMiddle, width - 4);
     }
@@ -117,7 +140,7 @@ const visibleMessages = () => [...messages.sent.keys()].filter((index) => isInPe
 function drawMessages(pen) {
   const visible = visibleMessages();
   const stride = Math.max(1, Math.floor(visible.length / MESSAGES_DRAWN_MAX));
-  const opacity = Math.max(0.06, Math.min(0.7, plotWidth() / 5 / visible.length));
+  const opacity = Math.max(0.025, Math.min(0.7, plotWidth() / 5 / visible.length));
   pen.lines("message", (path) => {
     for (let n = 0; n < visible.length; n += stride) traceMessage(path, visible[n]);
   }, { opacity });

@@ -3,8 +3,6 @@
 const FONT = '12px system-ui, -apple-system, "Segoe UI", "DejaVu Sans", sans-serif';
 const LABEL_HEIGHT = 12;
 const LABEL_GAP = 4;
-// A fault of a machine shades that machine's lane. One of the network shades all lanes.
-const MACHINE_FAULTS = ["clock-drift", "clock-jump", "cpu-stall", "crash", "disk", "flip-bit", "pause", "power-loss"];
 
 class Pen {
   #labels = [];

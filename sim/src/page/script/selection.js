@@ -46,8 +46,11 @@ function zoom(factor) {
 
 // Scrolls the page until the diagram is in the window, and the selection too where the diagram is taller than that.
 function scrollToDiagram() {
-  const { top, bottom } = byId("picture").getBoundingClientRect();
-  if (top < 0 || bottom > innerHeight) byId("drawing").scrollIntoView();
+  // The controls come into view as well if there is room, since they tell what the filter leaves out.
+  for (const id of ["diagram", "drawing"]) {
+    const { top, bottom } = byId("picture").getBoundingClientRect();
+    if (top < 0 || bottom > innerHeight) byId(id).scrollIntoView();
+  }
   if (!view.selection) return;
   const y = byId("picture").getBoundingClientRect().top + SELECTABLE[view.selection.kind].y(view.selection.index);
   // In a narrow window, the details cover the lower part.

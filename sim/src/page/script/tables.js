@@ -1,7 +1,7 @@
 // The tables of events and of operations.
 
 // Notes that only repeat what a fault, an order or a band tells.
-const REPEATING_NOTE = /^(begin |(cut|heal|link) to |disk fault |(heal all|crash|killed)$)/;
+const REPEATING_NOTE = /^(begin |(cut|heal|link) to |disk fault |(heal all|crash|killed|pause)$)/;
 
 const timeCell = (micros) => make("td", "time", seconds(micros));
 
@@ -30,7 +30,8 @@ function eventsOfBands() {
 
 function eventsOfNotes() {
   // Of the testbed's own machines, only the orders matter.
-  const isOfTestbed = (source, text) => source === "observer" || text.startsWith("start ") && !nodeNumbers.has(source);
+  const isOfTestbed = (source, text) => source === "observer"
+    || !nodeNumbers.has(source) && (text.startsWith("start ") || text === "exit" && !programs.some(({ name }) => name === source));
   return run.remarks
     .filter(([, source, text]) => !REPEATING_NOTE.test(text) && !isOfTestbed(source, text))
     .map(([at, source, text]) => (
