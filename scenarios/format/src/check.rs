@@ -86,7 +86,7 @@ impl Scenario {
         text.push_str(&self.management_config(node));
         for (name, setting) in self.server.iter().chain(&node.config) {
             for line in setting.config_lines(name) {
-                text.push_str(&line.replace("{node}", &node.name));
+                text.push_str(&self.variables.fill_config(&line.replace("{node}", &node.name)));
                 text.push('\n');
             }
         }

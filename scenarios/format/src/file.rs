@@ -13,6 +13,7 @@ use crate::backups::BackupStep;
 use crate::programs::{EndpointSpec, PROGRAM, ProgramSpec};
 use crate::sentinel_group::SentinelGroup;
 use crate::system::SystemSpec;
+use crate::variables::VariableTable;
 
 pub use crate::compatible::Compatible;
 pub use crate::expectation::{Bound, Expectation};
@@ -119,6 +120,11 @@ pub struct Scenario {
     #[serde(default, rename = "program", skip_serializing_if = "Vec::is_empty")]
     #[schemars(with = "Vec<ProgramSpec>")]
     pub programs: Vec<Spanned<ProgramSpec>>,
+    /// Variables that each run reads, with the file that has them, or `"shell"`: `TOKEN = ".env"`. `{{TOKEN}}` then stands
+    /// for the value in the commands, `env` and `load` of programs, and in the passwords of servers. Pages hide secret values.
+    #[serde(default, skip_serializing_if = "VariableTable::is_empty")]
+    #[schemars(with = "BTreeMap<String, String>")]
+    pub variables: VariableTable,
     /// Further host names for programs, each with its machine: `"cache.example.com" = "a"`. The machine may also be
     /// `primary.endpoint` or `replicas.endpoint`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -16,6 +16,7 @@
 //! reason is then its only failure, so that no caller takes it for a pass.
 
 pub mod artefacts;
+mod concealment;
 pub mod coverage;
 pub mod differences;
 pub(crate) mod html_report;

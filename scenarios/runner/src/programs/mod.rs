@@ -11,6 +11,7 @@ use squall_net::Address;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::ProgramSpec;
 use squall_scenario_format::sentinel_group::DEFAULT_GROUP;
+use squall_scenario_format::variables::secrets::url_encoded;
 use squall_sim::Testbed;
 
 /// The addresses that the testbed provides in addition to those of the scenario's machines.
@@ -36,19 +37,13 @@ pub fn environment(
         .into_iter()
         .chain(spec.zone.clone().map(|zone| ("SQUALL_ZONE", zone)))
         .map(|(name, value)| (name.to_owned(), value));
-    own.chain(addresses_of_servers(world, scenario, services)).chain(spec.env.clone()).collect()
+    let given = spec.env.iter().map(|(name, value)| (name.clone(), scenario.variables.fill(value)));
+    own.chain(addresses_of_servers(world, scenario, services)).chain(given).collect()
 }
 
 /// The part of a URL before its host.
 pub fn url_login(password: &str) -> String {
-    let escape = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    format!("default:{}@", password.bytes().map(escape).collect::<String>())
+    format!("default:{}@", url_encoded(password))
 }
 
 /// Returns the password of the first primary's default user, if the scenario has it in clear.

@@ -32,10 +32,11 @@ pub(crate) fn sentinel_program(
     let more = scenario.compatible.unwrap_or_default().sentinel_config(group.group())
         + &scenario.sentinel_access_config(group);
     let (group, name) = (group.clone(), name.to_owned());
+    let variables = scenario.variables.clone();
     Rc::new(move |host: SimHost| {
         let world = host.world();
         let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
-        let first = group.file_text(world.address_of(&name).port, &address) + &more;
+        let first = variables.fill_config(&group.file_text(world.address_of(&name).port, &address)) + &more;
         Box::pin(run(host, first, tls.clone())) as Process
     })
 }
