@@ -35,9 +35,11 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     }
     report.page_data = html_report.then(|| page_data(scenario, &run, &report));
     report.history = history.then(|| jepsen::history(scenario, &run.outcome));
-    let Some(kept) = kept.filter(|_| report.halt.is_none()) else { return Ok(report) };
+    let Some(kept) = kept.filter(|_| report.halt.is_none()) else {
+        return Ok(report.without_secrets(scenario));
+    };
     let files = run.outcome.guests.inputs.files.iter();
-    report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref)));
+    report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref), &scenario.variables));
     // A run that was only judged too little has no failure that anybody would want to replay.
     let has_failed = !report.passed() && report.nothing_tested != Some(NothingTested::TooLittleJudged);
     if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && has_failed {
@@ -50,5 +52,5 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
         )?;
         report.replayed = Some(kept.compare(&again, &run.outcome));
     }
-    Ok(report)
+    Ok(report.without_secrets(scenario))
 }

@@ -5,12 +5,14 @@
 
 use std::fmt::Write;
 
-use squall_resp::{Args, split_line};
 use squall_sim::WorkloadKind;
 use toml::Spanned;
 
 use crate::file::{NodeSpec, Scenario};
 use crate::sentinel_group::SentinelGroup;
+use crate::variables::secrets::Secrets;
+
+pub use crate::config_line::{config_word, config_words};
 
 pub const DEFAULT_PORT: u16 = 6379;
 /// A node keeps its copy of the user's `aclfile` under this name.
@@ -32,32 +34,6 @@ fn login_line() -> String {
     format!("user {LOGIN} on >{LOGIN} ~* &* +@all\n")
 }
 
-/// Writes the text as one word of redis.conf. Letters outside ASCII stay as they are, so that a person can read them.
-pub fn config_word(text: &str) -> String {
-    let is_plain = |letter: char| !letter.is_whitespace() && !letter.is_control() && !"\"'".contains(letter);
-    if text.chars().all(is_plain) && !text.is_empty() {
-        return text.to_owned();
-    }
-    let mut quoted = String::from('"');
-    for letter in text.chars() {
-        if letter.is_control() || "\"\\".contains(letter) {
-            quoted.push_str(&letter.to_string().as_bytes().escape_ascii().to_string());
-        } else {
-            quoted.push(letter);
-        }
-    }
-    quoted + "\""
-}
-
-/// Returns the words of a line of redis.conf, as the server reads them. `None` if a quote is open, or a word is not
-/// UTF-8.
-pub fn config_words(line: &str) -> Option<Vec<String>> {
-    let mut text = Vec::new();
-    let mut ranges = Vec::new();
-    split_line(line.as_bytes(), &mut text, &mut ranges).ok()?;
-    Args::from_ranges(&text, &ranges).iter().map(|word| String::from_utf8(word.to_vec()).ok()).collect()
-}
-
 impl Scenario {
     /// Returns the arguments of each line that a node has for this directive.
     pub(crate) fn directives(&self, node: &str, directive: &str) -> Vec<String> {
@@ -66,7 +42,7 @@ impl Scenario {
             self.server.get(directive).into_iter().chain(spec.and_then(|spec| spec.config.get(directive)));
         settings
             .flat_map(|setting| setting.config_lines(""))
-            .map(|line| line.trim().replace("{node}", node))
+            .map(|line| self.variables.fill_config(&line.trim().replace("{node}", node)))
             .collect()
     }
 
@@ -142,6 +118,17 @@ impl Scenario {
         (of_nodes || of_sentinels).then_some(LOGIN)
     }
 
+    /// Returns what a run must not show. Programs often load `.env` by themselves, so that of the current folder counts
+    /// even if the scenario does not name it.
+    pub fn secrets(&self) -> Secrets {
+        if self.variables.is_empty() && !self.has_guests() {
+            return Secrets::default();
+        }
+        // The scenario shows these names anyway, and a page finds its data by them.
+        let names: Vec<String> = self.machine_names().into_iter().chain(self.hosts.keys().cloned()).collect();
+        Secrets::new(&self.variables, &names)
+    }
+
     /// Returns the user's `aclfile`, with the testbed's user in it.
     pub fn acl_file(&self, node: &NodeSpec) -> Option<Vec<u8>> {
         let users = std::fs::read(self.directive(&node.name, "aclfile")?).ok()?;
@@ -206,11 +193,14 @@ impl Scenario {
         text
     }
 
-    /// Returns a setting with which the simulated nodes could not be judged, or could not reach each other.
+    /// Returns a setting with which the simulated nodes could not start, be judged, or reach each other.
     pub fn lockout(&self) -> Option<String> {
         let mut works = self.clients.iter().map(|group| group.get_ref().work.kind);
         if works.any(|kind| kind == WorkloadKind::CompareAndSwap) && self.login().is_some() {
             return Some("the clients of compare-and-swap have no password for memcached-port".to_owned());
+        }
+        if let Some(lack) = self.variables.lack() {
+            return Some(lack);
         }
         self.judged_nodes().find_map(|node| {
             Some(format!("the configuration of `{}`: {}", node.name, self.lockout_of(node)?))

@@ -53,7 +53,8 @@ impl Scenario {
             .flat_map(|node| TLS_PATHS.map(|name| self.directive(&node.get_ref().name, name)));
         let texts =
             self.programs.iter().flat_map(|spec| spec.get_ref().env.values().chain([&spec.get_ref().run]));
-        let words = texts.flat_map(|text| text.split([' ', '=', '&', '"', '\'']));
+        let texts: Vec<String> = texts.map(|text| self.variables.fill(text)).collect();
+        let words = texts.iter().flat_map(|text| text.split([' ', '=', '&', '"', '\'']));
         let named = of_nodes
             .flatten()
             .map(|path| newest_in(Path::new(&path)))

@@ -17,7 +17,7 @@ use squall_net::Address;
 use squall_resp::Value;
 use squall_scenario_format::access::DEFAULT_PORT;
 use squall_scenario_format::file::Scenario;
-use squall_scenario_format::programs::{PROGRAM, ProgramSpec};
+use squall_scenario_format::programs::{ENDPOINT_NAMES, PROGRAM, ProgramSpec};
 use squall_sim::{Client, Latency, LinkChange, MachineId, SimHost, Span, Testbed, World, WorldOptions};
 use squall_suite::campaign::{Worker, Worlds};
 use squall_suite::direct::{Machines, RealTime, Setup, current_minute, is_occupied};
@@ -108,7 +108,13 @@ impl SuiteWorlds {
             named.map(|position| scenario.programs.remove(position).into_inner().env).unwrap_or_default();
         scenario.faults.clear();
         scenario.random_faults = None;
+        // Without failovers, the names of the endpoint always lead to the primary.
         scenario.endpoint = None;
+        for machine in
+            scenario.hosts.values_mut().filter(|machine| ENDPOINT_NAMES.contains(&machine.as_str()))
+        {
+            machine.clone_from(&primary);
+        }
         // Nobody looks at the samples of the nodes.
         scenario.observe.every = Span::from_secs(3_600);
         scenario.observe.digest_every = scenario.observe.every;

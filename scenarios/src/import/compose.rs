@@ -3,20 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use serde_norway::{Mapping, Value};
-use squall_scenario_format::programs::shell_word;
+use squall_scenario_format::variables::SHELL;
+use squall_scenario_format::variables::env_file::{
+    DOT_ENV, Variables, expand, names_in, parse_env_file, read_env_file, read_text, shell_variables,
+};
 
-use super::variables::{Variables, expand, parse_env_file};
-use super::{STACK_FILES, Service, Stack, base_name, dockerfile, joined, read_dot_env, read_text};
+use super::{STACK_FILES, Service, Stack, base_name, dockerfile, in_shell, joined};
 
 /// The fields of a service that are read, or that mean nothing to a run.
 const KNOWN: &str = "image build command entrypoint environment env_file depends_on links healthcheck ports expose volumes \
     working_dir restart deploy scale hostname container_name networks profiles extends secrets configs labels logging tty \
     stdin_open init platform pull_policy develop";
-const ENVIRONMENT: &str = ".env or the shell";
 const NESTING_MAX: usize = 8;
 
 struct Reader<'a> {
+    /// The values of `${NAME}`: those of `.env`, which the shell overrides.
     variables: Variables,
+    dot_env: Variables,
     stack: &'a mut Stack,
     folder: PathBuf,
 }
@@ -24,18 +27,18 @@ struct Reader<'a> {
 pub(super) fn read(files: &[PathBuf], stack: &mut Stack) -> Result<Vec<Service>, String> {
     let first = files.first().ok_or("name a compose file")?;
     let folder = joined(first, "..");
-    let of_shell: Variables = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect();
-    let mut variables = parse_env_file(&read_dot_env(&folder)?, &of_shell);
-    variables.extend(of_shell);
+    let of_shell = shell_variables();
+    let dot_env = read_env_file(&folder.join(DOT_ENV), &of_shell)?;
+    let variables = dot_env.clone().into_iter().chain(of_shell).collect();
     // Compose adds the override file by itself only to a file with one of the usual names.
     let is_default = files.len() == 1 && STACK_FILES.iter().any(|name| first.ends_with(name));
     let overrides = ["override.yaml", "override.yml"].map(|extension| first.with_extension(extension));
-    let (mut reader, mut whole) = (Reader { variables, stack, folder }, Value::Null);
+    let mut reader = Reader { variables, dot_env, stack, folder };
+    let mut source = Value::Null;
     for file in files.iter().chain(overrides.iter().find(|file| is_default && file.is_file())) {
-        merge(&mut whole, reader.document(file, 0)?, "");
+        merge(&mut source, reader.document(file, 0)?, "");
     }
+    let whole = reader.interpolated(source.clone());
     let listed = whole["services"].as_mapping().filter(|services| !services.is_empty());
     let listed = listed.ok_or_else(|| format!("{}: it has no `services`", first.display()))?;
     if whole["networks"].as_mapping().is_some_and(|networks| networks.len() > 1) {
@@ -58,7 +61,10 @@ pub(super) fn read(files: &[PathBuf], stack: &mut Stack) -> Result<Vec<Service>,
         let is_job = listed
             .values()
             .any(|other| other["depends_on"][&name]["condition"] == "service_completed_successfully");
-        services.extend(reader.service(&name, fields, &whole)?.map(|service| Service { is_job, ..service }));
+        if let Some(mut service) = reader.service(&name, fields, &whole)? {
+            reader.add_templates(&mut service, &source["services"][&name]);
+            services.push(Service { is_job, ..service });
+        }
     }
     Ok(services)
 }
@@ -130,28 +136,78 @@ fn normalise(service: &mut Value) {
     }
 }
 
+/// Replaces `<<` from the inside out, as an anchor may have one of its own.
+fn apply_anchors(value: &mut Value) -> Result<(), serde_norway::Error> {
+    match value {
+        Value::Sequence(list) => list.iter_mut().try_for_each(apply_anchors)?,
+        Value::Mapping(table) => table.values_mut().try_for_each(apply_anchors)?,
+        Value::Tagged(tagged) => apply_anchors(&mut tagged.value)?,
+        _ => {}
+    }
+    value.apply_merge()
+}
+
 impl Reader<'_> {
-    /// Replaces variables, and `<<` from the inside out, as an anchor may have one of its own.
-    fn resolve(&mut self, value: &mut Value) -> Result<(), serde_norway::Error> {
+    fn expanded(&mut self, text: &str) -> String {
+        let mut unset = Vec::new();
+        let text = expand(text, &self.variables, &mut unset);
+        unset.iter().for_each(|name| self.stack.note(name, "this variable is not set, so it is empty"));
+        text
+    }
+
+    /// Replaces variables by their values, also in keys, since some lists have become tables.
+    fn interpolated(&mut self, value: Value) -> Value {
         match value {
-            Value::String(text) => {
-                let mut unset = Vec::new();
-                let with_defaults = expand(text, &Variables::new(), &mut Vec::new());
-                *text = expand(text, &self.variables, &mut unset);
-                // The text now has a value that the compose file itself does not show.
-                if *text != with_defaults {
-                    self.stack.note_secrets(ENVIRONMENT);
-                }
-                unset
-                    .iter()
-                    .for_each(|name| self.stack.note(name, "this variable is not set, so it is empty"));
+            Value::String(text) => self.expanded(&text).into(),
+            Value::Sequence(list) => list.into_iter().map(|item| self.interpolated(item)).collect(),
+            Value::Mapping(table) => Value::Mapping(
+                table
+                    .into_iter()
+                    .map(|(key, item)| (self.interpolated(key), self.interpolated(item)))
+                    .collect(),
+            ),
+            Value::Tagged(mut tagged) => {
+                tagged.value = self.interpolated(std::mem::take(&mut tagged.value));
+                Value::Tagged(tagged)
             }
-            Value::Sequence(list) => list.iter_mut().try_for_each(|item| self.resolve(item))?,
-            Value::Mapping(table) => table.values_mut().try_for_each(|item| self.resolve(item))?,
-            Value::Tagged(tagged) => self.resolve(&mut tagged.value)?,
-            _ => {}
+            other => other,
         }
-        value.apply_merge()
+    }
+
+    /// The reference to a variable of `.env` or the shell, if it is set.
+    fn reference(&mut self, name: &str) -> Option<String> {
+        let value = self.variables.get(name)?;
+        let file = joined(&self.folder, DOT_ENV).to_string_lossy().into_owned();
+        let place = if self.dot_env.get(name) == Some(value) { file.as_str() } else { SHELL };
+        Some(self.stack.variables.add(place, name, value))
+    }
+
+    /// Replaces variables by references. An empty one stays empty, because it may select a default.
+    fn template(&mut self, text: &str) -> String {
+        let mut references = Variables::new();
+        for name in names_in(text) {
+            let is_empty = self.variables.get(name).is_some_and(String::is_empty);
+            let reference = if is_empty { Some(String::new()) } else { self.reference(name) };
+            references.extend(reference.map(|reference| (name.to_owned(), reference)));
+        }
+        expand(text, &references, &mut Vec::new())
+    }
+
+    /// `source` has the fields of the service before their variables were replaced.
+    fn add_templates(&mut self, service: &mut Service, source: &Value) {
+        for (name, value) in entries(&source["environment"]) {
+            let template = match text(value) {
+                Some(text) => Some(self.template(&text)),
+                None => self.reference(&name),
+            };
+            service.templates.env.extend(template.map(|template| (name, template)));
+        }
+        for command in [&source["entrypoint"], &source["command"], &source["healthcheck"]["test"]] {
+            for template in texts(command).iter().map(|text| self.template(text)) {
+                let words = command.is_string().then(|| shlex::split(&template)).flatten();
+                service.templates.words.extend(words.into_iter().flatten().chain([template]));
+            }
+        }
     }
 
     fn parse(&mut self, file: &Path, depth: usize) -> Result<Value, String> {
@@ -164,7 +220,7 @@ impl Reader<'_> {
         }
         let invalid = |error| format!("{}: {error}", file.display());
         let mut document: Value = serde_norway::from_str(&read_text(file)?).map_err(invalid)?;
-        self.resolve(&mut document).map_err(invalid)?;
+        apply_anchors(&mut document).map_err(invalid)?;
         Ok(document)
     }
 
@@ -172,6 +228,7 @@ impl Reader<'_> {
         let (mut whole, mut own) = (Value::Null, self.parse(file, depth)?);
         for path in items(&own["include"]).iter().flat_map(|entry| texts(entry.get("path").unwrap_or(entry)))
         {
+            let path = self.expanded(&path);
             merge(&mut whole, self.document(&file.with_file_name(path), depth + 1)?, "");
         }
         for service in
@@ -185,7 +242,7 @@ impl Reader<'_> {
 
     fn extended(&mut self, file: &Path, mut service: Value, depth: usize) -> Result<Value, String> {
         normalise(&mut service);
-        let extends = &service["extends"];
+        let extends = &self.interpolated(service["extends"].clone());
         let Some(name) = text(extends.get("service").unwrap_or(extends)) else { return Ok(service) };
         let file = text(&extends["file"]).map_or(file.to_owned(), |other| file.with_file_name(other));
         let base = self.parse(&file, depth + 1)?["services"].get(&name).cloned();
@@ -317,16 +374,23 @@ impl Reader<'_> {
             let path = joined(&self.folder, text(entry.get("path").unwrap_or(entry)).unwrap_or_default());
             match read_text(&path) {
                 Ok(lines) => {
-                    service.env.extend(parse_env_file(&lines, &self.variables));
-                    self.stack.note_secrets(&path.to_string_lossy());
+                    let assignments = parse_env_file(&lines, &self.variables);
+                    for name in names_in(&lines).filter(|name| !assignments.contains_key(*name)) {
+                        let reference = self.reference(name);
+                        self.stack.needed_by_files.extend(reference);
+                    }
+                    service
+                        .templates
+                        .env
+                        .extend(self.stack.refer_to_file(&path.to_string_lossy(), &assignments));
+                    service.env.extend(assignments);
                 }
                 Err(_) if entry["required"] == false => {}
                 Err(error) => self.stack.note(&service.name, error),
             }
         }
         for (name, value) in entries(&fields["environment"]) {
-            let passed_on =
-                || self.variables.get(&name).cloned().inspect(|_| self.stack.note_secrets(ENVIRONMENT));
+            let passed_on = || self.variables.get(&name).cloned();
             service.env.extend(text(value).or_else(passed_on).map(|value| (name, value)));
         }
     }
@@ -370,13 +434,13 @@ impl Reader<'_> {
     }
 }
 
-fn probe(healthcheck: &Value) -> Option<String> {
+fn probe(healthcheck: &Value) -> Option<Vec<String>> {
     let test = texts(&healthcheck["test"]);
     let (kind, words) = test.split_first().filter(|_| healthcheck["disable"] != true)?;
     match kind.as_str() {
         "NONE" => None,
-        "CMD" => Some(words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")),
-        "CMD-SHELL" => Some(words.join(" ")),
-        _ => Some(test.join(" ")),
+        "CMD" => Some(words.to_vec()),
+        "CMD-SHELL" => Some(in_shell(&words.join(" "))),
+        _ => Some(in_shell(&test.join(" "))),
     }
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::variables::{Variables, expand};
+use squall_scenario_format::variables::env_file::{Variables, expand};
+
 use super::{base_name, in_shell, joined};
 
 #[derive(Clone, Default)]

@@ -4,26 +4,31 @@
 
 #![allow(clippy::disallowed_methods, reason = "the user's files and variables are read outside of any world")]
 
+mod address;
 mod compose;
 mod dockerfile;
+mod failover;
 mod postgres;
 mod procfile;
 mod programs;
 mod redis;
 mod requests;
 pub mod system;
-mod variables;
+mod templates;
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use squall_base::text::decode_string;
 use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::ProgramSpec;
+use squall_scenario_format::variables::VariableTable;
+use squall_scenario_format::variables::env_file::{expand, read_text};
 use toml::Spanned;
 
+use address::Address;
 pub use requests::LoadOptions;
+use templates::Templates;
 
 /// What `squall new` looks for, in this order.
 pub const STACK_FILES: [&str; 5] =
@@ -48,6 +53,7 @@ struct Service {
     /// The entry point and the command.
     words: Vec<String>,
     env: BTreeMap<String, String>,
+    templates: Templates,
     /// Paths in the container, and where they are on this computer.
     mounts: Vec<(PathBuf, PathBuf)>,
     working_dir: PathBuf,
@@ -58,7 +64,8 @@ struct Service {
     count: u32,
     /// The first one that it publishes.
     port: Option<u16>,
-    probe: Option<String>,
+    /// The words of its health check.
+    probe: Option<Vec<String>>,
     restarts: bool,
     /// Another service waits for its end.
     is_job: bool,
@@ -71,6 +78,10 @@ struct Stack {
     notes: Vec<(String, Vec<String>)>,
     /// The nodes of a cluster share one port: each host, its old port, and the new one.
     moved: Vec<(String, u16, u16)>,
+    /// All variables that templates refer to. The scenario gets those that it needs.
+    variables: VariableTable,
+    /// The references to the variables that files of `env_file` use.
+    needed_by_files: String,
 }
 
 fn is_procfile(path: &Path) -> bool {
@@ -82,27 +93,55 @@ pub fn is_stack_file(path: &Path) -> bool {
     has("yaml") || has("yml") || is_procfile(path) && !has("toml")
 }
 
-/// Reads one Procfile, or compose files of which each overrides those before it.
-pub fn import(files: &[PathBuf], load: &LoadOptions) -> Result<Imported, String> {
+/// Fails for a file that is empty, or that neither its name nor its content shows to be of a stack.
+fn check_kind(file: &Path) -> Result<(), String> {
+    let text = read_text(file)?;
+    if text.trim().is_empty() {
+        return Err(format!("{}: it is empty", file.display()));
+    }
+    let mut keys =
+        text.lines().filter_map(|line| Some(line.split_once(':')?.0.trim_matches(['{', '"', ' '])));
+    if is_stack_file(file) || keys.any(|key| key == "services" || key == "include") {
+        return Ok(());
+    }
+    Err(format!(
+        "{}: it is none of what --from reads: a compose file, a Procfile, a file named *.conf, or the output of INFO",
+        file.display()
+    ))
+}
+
+/// Reads one Procfile, or compose files of which each overrides those before it. If the stack has a single Redis,
+/// `wants_replica` gets its name, and decides whether it can fail over.
+pub fn import(
+    files: &[PathBuf],
+    load: &LoadOptions,
+    wants_replica: impl FnOnce(&str) -> bool,
+) -> Result<Imported, String> {
+    check_kind(files.first().ok_or("name a compose file")?)?;
     let mut stack = Stack::default();
     let services = match files {
         [file] if is_procfile(file) => procfile::read(file, &mut stack)?,
         _ => compose::read(files, &mut stack)?,
     };
     for service in redis::add_servers(&mut stack, &services) {
-        if postgres::is_server(service) {
-            postgres::add(&mut stack, service)
+        let service = stack.with_new_addresses(service, &services);
+        if postgres::is_server(&service) {
+            postgres::add(&mut stack, &service)
         } else {
-            programs::add(&mut stack, service)
+            programs::add(&mut stack, &service)
         }
     }
-    stack.replace_addresses(&services);
+    if failover::single_server(&stack).is_some_and(|name| wants_replica(&name)) {
+        failover::add_replica(&mut stack);
+    }
     stack.name_hosts(&services);
     stack.order_programs();
     requests::add_load(&mut stack, &services, load)?;
+    stack.list_variables(&stack.scenario.to_toml(&SquallRules));
     let Stack { mut scenario, notes, .. } = stack;
+    let secrets = scenario.secrets();
     let line = |(text, subjects): (String, Vec<String>)| {
-        format!("{}: {text}", subjects.join(", ")).replace(char::is_control, " ")
+        format!("{}: {}", subjects.join(", "), secrets.hide(&text)).replace(char::is_control, " ")
     };
     let notes: Vec<String> = notes.into_iter().map(line).collect();
     let source = files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>().join(", ");
@@ -119,18 +158,6 @@ pub fn import(files: &[PathBuf], load: &LoadOptions) -> Result<Imported, String>
         text: format!("{head}{}\n\n{}", lines("\n# - "), scenario.to_short_toml(&SquallRules)),
         notes,
     })
-}
-
-/// The text of a file, with Unix line ends.
-fn read_text(path: &Path) -> Result<String, String> {
-    let text = std::fs::read(path).and_then(|file| decode_string(&file));
-    Ok(text.map_err(|error| format!("{}: {error}", path.display()))?.replace("\r\n", "\n"))
-}
-
-/// The text of the file `.env` in a folder. A project need not have one, and may keep a virtualenv under that name.
-fn read_dot_env(folder: &Path) -> Result<String, String> {
-    let path = folder.join(".env");
-    if path.is_file() { read_text(&path) } else { Ok(String::new()) }
 }
 
 /// `path` below `folder`, without needless dots.
@@ -154,6 +181,12 @@ fn in_shell(script: &str) -> Vec<String> {
     ["sh", "-c", script].map(str::to_owned).to_vec()
 }
 
+/// The script of `sh -c`, or of another shell.
+fn script_in(words: &[String]) -> Option<&str> {
+    let [shell, option, script] = words else { return None };
+    (base_name(shell).ends_with("sh") && option.starts_with('-') && option.contains('c')).then_some(script)
+}
+
 impl Service {
     /// Where a path of the container is on this computer. Mounts in which the path exists are preferred. Among them the
     /// innermost counts, and of equal ones the last.
@@ -165,18 +198,14 @@ impl Service {
         found.max_by_key(|(depth, local)| (local.exists(), *depth)).map(|(_, local)| local)
     }
 
-    /// The script of `sh -c`.
     fn script(&self) -> Option<&str> {
-        let [shell, option, script] = &self.words[..] else { return None };
-        (base_name(shell).ends_with("sh") && option.starts_with('-') && option.contains('c'))
-            .then_some(script)
+        script_in(&self.words)
     }
 
     /// The arguments of the last call of one of these programs, also within a script.
     fn arguments_of(&self, programs: &[&str]) -> Option<Vec<String>> {
-        let script = self
-            .script()
-            .map(|script| variables::expand(script, &self.env, &mut Vec::new()).replace("\\\n", " "));
+        let script =
+            self.script().map(|script| expand(script, &self.env, &mut Vec::new()).replace("\\\n", " "));
         let words = script.map_or(Some(self.words.clone()), |script| shlex::split(&script))?;
         let ends_command = |word: &str| word.ends_with([';', '&', '|']);
         let begins_line = |word: &str| {
@@ -217,11 +246,6 @@ impl Stack {
         }
     }
 
-    /// People keep such values out of their repository, and may commit the scenario.
-    fn note_secrets(&mut self, source: &str) {
-        self.note(source, "values from there, also secret ones, are now in the scenario and its pages");
-    }
-
     fn add_program(&mut self, spec: ProgramSpec) {
         self.scenario.programs.push(Spanned::new(0..0, spec));
     }
@@ -230,8 +254,9 @@ impl Stack {
         self.scenario.programs.iter().map(Spanned::get_ref).find(|spec| spec.name == name)
     }
 
-    /// Replaces fixed IP addresses by names, and old ports by new ones, in the commands and variables of programs.
-    fn replace_addresses(&mut self, services: &[Service]) {
+    /// The service with names in place of fixed IP addresses, and new ports in place of old ones.
+    fn with_new_addresses(&self, service: &Service, services: &[Service]) -> Service {
+        let mut service = service.clone();
         let names = services
             .iter()
             .flat_map(|service| service.addresses.iter().map(|ip| (ip.clone(), service.name.clone())));
@@ -241,21 +266,20 @@ impl Stack {
             // Only whole words are replaced, so that `10.0.0.1` leaves `10.0.0.12` alone.
             let is_end =
                 |letter: char| !(letter.is_alphanumeric() || "-_.".contains(letter) || old.contains(letter));
-            for spec in self.scenario.programs.iter_mut().map(Spanned::get_mut) {
-                for text in spec.env.values_mut().chain([&mut spec.run]) {
-                    let replaced = |word: &str| {
-                        word.replacen(&old, &new, usize::from(word.trim_end_matches(is_end) == old))
-                    };
-                    *text = text.split_inclusive(is_end).map(replaced).collect();
-                }
+            let replaced =
+                |word: &str| word.replacen(&old, &new, usize::from(word.trim_end_matches(is_end) == old));
+            let Service { env, words, probe, templates, .. } = &mut service;
+            let commands = words.iter_mut().chain(probe.iter_mut().flatten()).chain(&mut templates.words);
+            for text in env.values_mut().chain(templates.env.values_mut()).chain(commands) {
+                *text = text.split_inclusive(is_end).map(replaced).collect();
             }
         }
-        let variables = self.scenario.programs.iter_mut().flat_map(|spec| &mut spec.get_mut().env);
-        for (_, value) in variables.filter(|(name, _)| name.contains("_PORT")) {
+        for (_, value) in service.env.iter_mut().filter(|(name, _)| name.contains("_PORT")) {
             if let Some((.., new)) = self.moved.iter().find(|(_, old, _)| value.parse() == Ok(*old)) {
                 *value = new.to_string();
             }
         }
+        service
     }
 
     /// Gives each service its other host names, and notes the URLs that lead to none.
@@ -273,9 +297,8 @@ impl Stack {
             self.scenario.hosts.extend(aliases.map(|alias| (alias.clone(), machine.clone())));
         }
         for spec in self.scenario.programs.clone().into_iter().map(Spanned::into_inner) {
-            for (name, url) in
-                spec.env.iter().filter_map(|(name, value)| Some((name, variables::Address::parse(value)?)))
-            {
+            for (name, value) in &spec.env {
+                let Some(url) = Address::parse(&self.variables.fill(value)) else { continue };
                 let is_known = url.host == "0.0.0.0"
                     || machines.iter().chain(self.scenario.hosts.keys()).any(|host| *host == url.host);
                 if !is_known {

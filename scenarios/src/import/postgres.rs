@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use squall_runner::nodes::binary::find_on_path;
 use squall_scenario_format::programs::{ProgramSpec, Readiness, shell_word};
 
+use super::templates::written;
 use super::{Service, Stack};
 
 const IMAGES: [&str; 5] = ["postgres", "postgresql", "postgis", "pgvector", "timescaledb"];
@@ -28,8 +29,12 @@ pub(super) fn is_server(service: &Service) -> bool {
 
 pub(super) fn add(stack: &mut Stack, service: &Service) {
     let name = &service.name;
+    let variables = stack.variables.clone();
+    let written_env = |name: &str, value: &str| written(&variables, value, service.templates.env.get(name));
     let first = |names: &[&str]| {
-        names.iter().find_map(|name| service.env.get(*name).filter(|value| !value.is_empty())).cloned()
+        names
+            .iter()
+            .find_map(|name| Some(written_env(name, service.env.get(*name).filter(|it| !it.is_empty())?)))
     };
     let user = first(&["POSTGRES_USER", "POSTGRESQL_USERNAME"]).unwrap_or("postgres".to_owned());
     let database = first(&["POSTGRES_DB", "POSTGRESQL_DATABASE"]).unwrap_or(user.clone());
@@ -49,7 +54,9 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
                 stack.note(name, format!("not carried over: {option} {}", value.unwrap_or_default()));
             }
             value => {
-                run.extend([option].into_iter().chain(value).map(|word| format!(" {}", shell_word(&word))))
+                let words = [option].into_iter().chain(value);
+                let words = words.map(|word| written(&variables, &word, &service.templates.words));
+                run.extend(words.map(|word| format!(" {}", shell_word(&word))))
             }
         }
     }
@@ -82,7 +89,7 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
     stack.add_program(server);
     let steps: String = init_scripts(service).iter().filter_map(|path| init_step(path)).collect();
     if !steps.is_empty() {
-        env.extend(service.env.clone());
+        env.extend(service.env.iter().map(|(name, value)| (name.clone(), written_env(name, value))));
         env.extend(
             [("PGHOST", name.clone()), ("POSTGRES_USER", user), ("POSTGRES_DB", database)]
                 .map(|(name, value)| (name.to_owned(), value)),

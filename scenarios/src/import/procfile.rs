@@ -2,18 +2,23 @@
 
 use std::path::Path;
 
-use super::variables::{Address, Variables, parse_env_file};
-use super::{Service, Stack, in_shell, joined, postgres, read_dot_env, read_text, redis};
+use squall_scenario_format::variables::env_file::{
+    DOT_ENV, Variables, read_env_file, read_text, shell_variables,
+};
+
+use super::address::Address;
+use super::templates::Templates;
+use super::{Service, Stack, in_shell, joined, postgres, redis};
 
 /// That of foreman and `heroku local`.
 const PORT: u16 = 5000;
 
 pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, String> {
     let folder = joined(file, "..");
-    let mut env = parse_env_file(&read_dot_env(&folder)?, &Variables::new());
-    if !env.is_empty() {
-        stack.note_secrets(".env");
-    }
+    let dot_env = joined(&folder, DOT_ENV);
+    let mut env: Variables = read_env_file(&dot_env, &shell_variables())?;
+    let references = stack.refer_to_file(&dot_env.to_string_lossy(), &env);
+    let mut templates = Templates { env: references, words: Vec::new() };
     let port = env.entry("PORT".to_owned()).or_insert(PORT.to_string()).parse().ok();
     let mut services = Vec::new();
     for (number, line) in (1..)
@@ -35,6 +40,7 @@ pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, Strin
             is_own: true,
             words: in_shell(run),
             env: env.clone(),
+            templates: templates.clone(),
             mounts: vec![("/app".into(), folder.clone())],
             working_dir: "/app".into(),
             count: 1,
@@ -47,10 +53,11 @@ pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, Strin
         return Err(format!("{}: it has no processes", file.display()));
     }
     let node = add_on(&mut services, stack, "redis", redis::is_server);
-    let (node, mut database) = (redis::url(&services[node]), None);
+    let node = redis::url(&services[node], &stack.variables);
+    let mut database = None;
     for (name, value) in &mut env {
         let Some(url) = Address::parse(value) else { continue };
-        *value = if url.scheme.starts_with("redis") {
+        let template = if url.scheme.starts_with("redis") {
             format!("{node}/{}", url.path)
         } else if url.scheme.starts_with("postg") {
             let at = add_on(&mut services, stack, "postgres", postgres::is_server);
@@ -59,6 +66,8 @@ pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, Strin
         } else {
             continue;
         };
+        *value = stack.variables.fill(&template);
+        templates.env.insert(name.clone(), template);
         stack.note(name, "now leads to the scenario's server");
     }
     // The testbed sets these.
@@ -67,6 +76,7 @@ pub(super) fn read(file: &Path, stack: &mut Stack) -> Result<Vec<Service>, Strin
         services.iter_mut().filter(|service| !redis::is_server(service) && !postgres::is_server(service))
     {
         (service.env, service.after) = (env.clone(), Vec::from_iter(database.clone()));
+        service.templates = templates.clone();
     }
     stack.note(
         "localhost",

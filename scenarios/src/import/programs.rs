@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use squall_runner::nodes::binary::find_on_path;
 use squall_scenario_format::programs::{ProgramSpec, Readiness, shell_word};
+use squall_scenario_format::variables::VariableTable;
 
-use super::{Service, Stack, base_name};
+use super::templates::written;
+use super::{Service, Stack, base_name, script_in};
 
 /// Where a machine has its named volumes.
 pub(super) const VOLUMES: &str = "/var/tmp/squall-volumes";
@@ -25,12 +27,18 @@ pub(super) fn is_test(name: &str) -> bool {
     name.split(['-', '_']).any(|word| ["test", "tests", "e2e", "sut"].contains(&word))
 }
 
-/// A service, and the folder in which it starts.
-struct Placed<'a>(&'a Service, PathBuf);
+/// A service on this computer.
+struct Placed<'a> {
+    service: &'a Service,
+    /// Where it starts.
+    folder: PathBuf,
+    variables: VariableTable,
+}
 
 pub(super) fn add(stack: &mut Stack, service: &Service) {
     let name = &service.name;
-    let placed = Placed(service, service.local(".").filter(|folder| folder.is_dir()).unwrap_or(".".into()));
+    let folder = service.local(".").filter(|folder| folder.is_dir()).unwrap_or(".".into());
+    let placed = Placed { service, folder, variables: stack.variables.clone() };
     let Some(command) = placed.command() else {
         return stack.note(
             name,
@@ -54,7 +62,7 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
         None => stack
             .note(name, format!("runs on this computer, without the files of its image `{}`", service.image)),
     }
-    let mut probe = service.probe.as_ref().map(|probe| placed.localised(probe));
+    let mut probe = service.probe.as_ref().map(|words| placed.probe(words));
     if let Some(program) = probe.as_ref().and_then(|probe| placed.missing_program(probe)) {
         stack.note(name, format!("not carried over: healthcheck, as `{program}` is not on this computer"));
         probe = None;
@@ -75,7 +83,7 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
     let env = service.env.iter().filter(|(name, _)| !OF_THE_IMAGE.contains(&name.as_str()));
     let mut spec = ProgramSpec {
         count: service.count,
-        env: env.map(|(name, value)| (name.clone(), placed.localised(value))).collect(),
+        env: env.map(|(name, value)| (name.clone(), placed.variable(name, value))).collect(),
         background,
         restart: background && service.restarts,
         after: service.after.clone(),
@@ -104,11 +112,9 @@ pub(super) fn add(stack: &mut Stack, service: &Service) {
 
 impl Placed<'_> {
     fn command(&self) -> Option<String> {
-        let service = self.0;
-        if let Some(script) =
-            service.script().filter(|_| base_name(&service.words[0]) == "sh" && service.words[1] == "-c")
-        {
-            return Some(self.localised(script.trim()));
+        let service = self.service;
+        if let Some(script) = self.script(&service.words) {
+            return Some(script);
         }
         let words =
             service.words.iter().skip_while(|word| ["tini", "dumb-init", "--"].contains(&base_name(word)));
@@ -118,7 +124,7 @@ impl Placed<'_> {
             words.splice(..0, start.split(' ').map(str::to_owned));
         }
         let program = words.first()?.clone();
-        match self.1.join(&program).metadata() {
+        match self.folder.join(&program).metadata() {
             // A script that only the Dockerfile makes executable needs an interpreter here.
             Ok(file) if program.contains('/') && file.permissions().mode() & 0o100 == 0 => {
                 words.insert(0, "bash".to_owned())
@@ -129,25 +135,55 @@ impl Placed<'_> {
             Err(_) if program == "python" && find_on_path("python").is_none() => words[0].push('3'),
             _ => {}
         }
-        let quoted = |word: &String| match word.split_once('=').filter(|_| word.starts_with('-')) {
+        Some(self.line(&words))
+    }
+
+    fn probe(&self, words: &[String]) -> String {
+        let localised: Vec<String> = words.iter().map(|word| self.localised(word)).collect();
+        self.script(words).unwrap_or_else(|| self.line(&localised))
+    }
+
+    /// The script of `sh -c`, which needs no second shell.
+    fn script(&self, words: &[String]) -> Option<String> {
+        let script = script_in(words).filter(|_| base_name(&words[0]) == "sh" && words[1] == "-c")?;
+        Some(self.word(&self.localised(script.trim())))
+    }
+
+    /// Joins localised words to a command.
+    fn line(&self, words: &[String]) -> String {
+        let quoted = |word: String| match word.split_once('=').filter(|_| word.starts_with('-')) {
             Some((option, value)) => format!("{}={}", shell_word(option), shell_word(value)),
-            None => shell_word(word),
+            None => shell_word(&word),
         };
-        Some(words.iter().map(quoted).collect::<Vec<_>>().join(" "))
+        words.iter().map(|word| quoted(self.word(word))).collect::<Vec<_>>().join(" ")
+    }
+
+    /// What the scenario has for a localised word of a command.
+    fn word(&self, word: &str) -> String {
+        let templates: Vec<String> =
+            self.service.templates.words.iter().map(|template| self.localised(template.trim())).collect();
+        written(&self.variables, word, &templates)
+    }
+
+    /// What the scenario has for the value of one of the service's variables.
+    fn variable(&self, name: &str, value: &str) -> String {
+        let template = self.service.templates.env.get(name).map(|template| self.localised(template));
+        written(&self.variables, &self.localised(value), &template)
     }
 
     fn in_folder(&self, command: &str) -> String {
-        if self.1 == Path::new(".") {
+        if self.folder == Path::new(".") {
             command.to_owned()
         } else {
-            format!("cd {} || exit; {command}", shell_word(&self.1.to_string_lossy()))
+            format!("cd {} || exit; {command}", shell_word(&self.folder.to_string_lossy()))
         }
     }
 
     fn missing_program(&self, command: &str) -> Option<String> {
-        let program = shlex::Shlex::new(command).find(|word| !word.contains('='))?;
+        let program =
+            shlex::Shlex::new(&self.variables.fill_command(command)).find(|word| !word.contains('='))?;
         let exists = if program.contains('/') {
-            self.1.join(&program).is_file()
+            self.folder.join(&program).is_file()
         } else {
             find_on_path(&program).is_some()
         };
@@ -162,14 +198,15 @@ impl Placed<'_> {
             let path = piece.trim_end_matches(SEPARATORS);
             let is_path = path.len() > 1 && path.starts_with('/') && !path.starts_with("//");
             let is_mounted = self
-                .0
+                .service
                 .mounts
                 .iter()
                 .any(|(inside, _)| inside.parent().is_some() && Path::new(path).starts_with(inside));
-            let local = self.0.local(path).filter(|local| is_path && (is_mounted || local.is_file()))?;
-            let shown = match local.strip_prefix(&self.1) {
+            let local =
+                self.service.local(path).filter(|local| is_path && (is_mounted || local.is_file()))?;
+            let shown = match local.strip_prefix(&self.folder) {
                 Ok(below) => Path::new(".").join(below),
-                Err(_) if self.1 == Path::new(".") => self.1.join(local),
+                Err(_) if self.folder == Path::new(".") => self.folder.join(local),
                 Err(_) => std::path::absolute(local).ok()?,
             };
             Some(format!("{}{}", shown.display(), &piece[path.len()..]))

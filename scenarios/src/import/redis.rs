@@ -8,10 +8,12 @@ use squall_runner::programs::url_login;
 use squall_scenario_format::access::{DEFAULT_PORT, NEEDED_COMMANDS, TLS_PATHS, config_word, config_words};
 use squall_scenario_format::file::{ClusterFormation, ClusterSpec, Compatible, NodeSpec, Setting};
 use squall_scenario_format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
+use squall_scenario_format::variables::VariableTable;
+use squall_scenario_format::variables::env_file::{expand, read_text};
 use toml::Spanned;
 
-use super::variables::expand;
-use super::{Service, Stack, base_name, read_text};
+use super::templates::written;
+use super::{Service, Stack, base_name};
 
 const IMAGES: &str = "redis valkey redis-stack redis-stack-server redis-sentinel valkey-sentinel redis-cluster valkey-cluster \
     valkey-bundle redismod redisearch rejson keydb dragonfly squall";
@@ -29,6 +31,16 @@ const OF_THE_MACHINE: &str = "bind dir daemonize supervised pidfile logfile prot
     enable-debug-command cluster-config-file cluster-port";
 const SENTINEL_SETTINGS: [&str; 5] =
     ["down-after-milliseconds", "failover-timeout", "parallel-syncs", "auth-pass", "auth-user"];
+/// The directives that may have a secret. The others shape the scenario, so it keeps their values.
+const WITH_SECRETS: [&str; 7] = [
+    "requirepass",
+    "masterauth",
+    "primaryauth",
+    "user",
+    "rename-command",
+    "tls-key-file-pass",
+    "tls-client-key-file-pass",
+];
 /// Bitnami's variables without `REDIS_`, and the start of the line that each stands for.
 const VARIABLES: [(&str, &str); 15] = [
     ("PASSWORD", "requirepass"),
@@ -61,10 +73,24 @@ pub(super) fn is_server(service: &Service) -> bool {
             && service.runs_image()
 }
 
-pub(super) fn url(service: &Service) -> String {
+/// Returns the template of the server's URL.
+pub(super) fn url(service: &Service, variables: &VariableTable) -> String {
     let lines = Lines::of(service, &mut Stack::default());
     let login = lines.value("requirepass").map(url_login).unwrap_or_default();
+    let login = written_word(service, variables, &login);
     format!("redis://{login}{}:{}", service.name, lines.port().unwrap_or(DEFAULT_PORT))
+}
+
+/// Returns a word of the server's configuration, with references in place of its secrets.
+fn written_word(service: &Service, variables: &VariableTable, word: &str) -> String {
+    // A server often gets the whole `.env`, in which another password may be the same by chance.
+    let is_read = |name: &str| {
+        name.starts_with("REDIS")
+            || name.starts_with("VALKEY")
+            || service.script().is_some_and(|it| it.contains(name))
+    };
+    let of_env = service.templates.env.iter().filter(|(name, _)| is_read(name)).map(|(_, template)| template);
+    written(variables, word, service.templates.words.iter().chain(of_env))
 }
 
 /// Returns the services that are left.
@@ -179,7 +205,12 @@ fn add_sentinels(
                     (Some(name.clone()), named(host), quorum.parse().ok());
             }
             [kind, _, value] if SENTINEL_SETTINGS.contains(&kind.as_str()) => {
-                _ = group.config.insert(kind.clone(), setting(vec![config_word(value)]))
+                let value = if kind == "auth-pass" {
+                    written_word(service, &stack.variables, value)
+                } else {
+                    value.clone()
+                };
+                group.config.insert(kind.clone(), setting(vec![config_word(&value)]));
             }
             [kind, ..] => stack.note(&service.name, format!("not carried over: sentinel {kind}")),
             [] => {}
@@ -191,11 +222,10 @@ fn add_sentinels(
             "no service was found in a `sentinel monitor`, so it watches the first primary",
         );
     }
-    group.config.extend(
-        lines
-            .value("requirepass")
-            .map(|password| ("requirepass".to_owned(), Setting::Text(config_word(password)))),
-    );
+    if let Some(password) = lines.value("requirepass") {
+        let password = config_word(&written_word(service, &stack.variables, password));
+        group.config.insert("requirepass".to_owned(), Setting::Text(password));
+    }
     stack.scenario.hosts.extend(group.machine_names().next().map(|first| (service.name.clone(), first)));
     stack.scenario.sentinels.push(Spanned::new(0..0, group));
 }
@@ -337,6 +367,10 @@ impl Lines {
             {
                 dropped.push(name.as_str());
             } else {
+                if WITH_SECRETS.contains(&name.as_str()) {
+                    let words = words.iter().map(|word| written_word(service, &stack.variables, word));
+                    value = words.map(|word| config_word(&word)).collect::<Vec<_>>().join(" ");
+                }
                 kept.entry(name.clone()).or_default().push(value);
             }
         }

@@ -77,6 +77,8 @@ pub(super) struct RealGuest {
     program: PlacedProgram,
     world: RealWorld,
     services: RealServices,
+    /// The program's command, with the values of its variables.
+    command: String,
     environment: BTreeMap<String, String>,
     patience: Nanos,
     child: RefCell<Option<Child>>,
@@ -97,6 +99,7 @@ impl RealGuest {
         let traffic = world.guests().add(machine);
         RealGuest {
             machine,
+            command: scenario.variables.fill_command(&program.spec.run),
             environment: environment(world, scenario, &services.addresses, (&program.machine, &program.spec)),
             program,
             services: services.clone(),
@@ -135,7 +138,7 @@ impl Guest for RealGuest {
             return;
         }
         let mut shell = Command::new("sh");
-        shell.args(["-c", &self.program.spec.run]).envs(&self.environment).stdin(Stdio::null());
+        shell.args(["-c", &self.command]).envs(&self.environment).stdin(Stdio::null());
         // Standard output is for the report. With a group of its own, all its processes can be ended together.
         shell.stdout(std::io::stderr()).process_group(0);
         match shell.spawn() {

@@ -99,6 +99,9 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
     if !scenario.backups.is_empty() {
         return Err(RealError::Environment("[[backup]] needs the simulator: use `squall run`".to_owned()));
     }
+    if let Some(lack) = scenario.variables.lack() {
+        return Err(RealError::Environment(lack));
+    }
     // Other servers do not know the settings that make Squall behave like them.
     let compatible = scenario.compatible.filter(|_| options.server.is_squall);
     let mut scenario = Scenario { compatible, ..scenario.clone() };
@@ -137,7 +140,7 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
     report.server = Some(options.server.clone());
     report.page_data = options.html_report.then(|| page_data(scenario, &run, &report));
     report.history = options.history.then(|| jepsen::history(scenario, &run.outcome));
-    Ok(report)
+    Ok(report.without_secrets(scenario))
 }
 
 async fn run(
@@ -230,13 +233,15 @@ fn sentinel(scenario: &Scenario, group: &SentinelGroup) -> Program<RealMachine> 
     let more = scenario.compatible.unwrap_or_default().sentinel_config(group.group())
         + &scenario.sentinel_access_config(group);
     let (primary, group) = (scenario.watched_primary(group), group.clone());
+    let variables = scenario.variables.clone();
     Rc::new(move |host: RealMachine| {
         let (primary, group, more) = (primary.clone(), group.clone(), more.clone());
+        let variables = variables.clone();
         Box::pin(async move {
             let (world, id) = (host.world().clone(), host.machine());
             let (address, directory) = (world.server_address(id), world.directory(id));
-            let text =
-                server::sentinel_text(&group, &address, &world.address_of(&primary), &directory) + &more;
+            let own = server::sentinel_text(&group, &address, &world.address_of(&primary), &directory);
+            let text = variables.fill_config(&own) + &more;
             if let Err(error) = process::write_sentinel_file(&directory, &world.server().fit_config(text)) {
                 return world.record_failure(format!("{}: {error}", directory.display()));
             }

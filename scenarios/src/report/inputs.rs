@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use squall_runner::guests::project::{inherited_variables, results_in};
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use squall_scenario_format::variables::{VariableTable, reference};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 const NAMED_MAX: usize = 5;
 const FILE_BYTES_MAX: u64 = 1 << 30;
@@ -17,11 +18,32 @@ const FILE_BYTES_MAX: u64 = 1 << 30;
 const MISSING: u64 = 0;
 
 /// A hash of the kernel's release, the processor, each variable and each of these files, by its name.
-pub(crate) fn fingerprints<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeMap<String, String> {
+pub(crate) fn fingerprints<'a>(
+    files: impl Iterator<Item = &'a Path>,
+    variables: &VariableTable,
+) -> BTreeMap<String, String> {
     // Interpreters try many names. A missing folder stands for all below it.
     let outermost =
         |path: &'a Path| path.ancestors().take_while(|path| !path.exists()).last().unwrap_or(path);
-    hashes(files.map(outermost).collect::<BTreeSet<_>>().into_iter())
+    let mut all = hashes(files.map(outermost).collect::<BTreeSet<_>>().into_iter());
+    all.extend(variable_hashes(variables));
+    all
+}
+
+/// These have only 16 bits. That shows a change, but so many passwords share each hash that it confirms no guess.
+fn variable_hashes(variables: &VariableTable) -> impl Iterator<Item = (String, String)> {
+    variables.values().map(|(name, value)| {
+        let hash = xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes())) as u16;
+        (reference(name), format!("{hash:04x}"))
+    })
+}
+
+/// Names the scenario's variables whose values are not the recorded ones; `None` if there are none.
+pub(crate) fn changed_variables(recorded: &Value, variables: &VariableTable) -> Option<String> {
+    let changed = variable_hashes(variables)
+        .filter(|(name, hash)| recorded[name].as_str().is_some_and(|it| it != hash));
+    let names: Vec<String> = changed.map(|(name, _)| name.replace(char::is_control, " ")).collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 fn hashes<'a>(files: impl Iterator<Item = &'a Path>) -> BTreeMap<String, String> {
@@ -64,9 +86,10 @@ fn hash_of(path: &Path) -> Option<u64> {
 }
 
 /// Names what is no longer as it was recorded; `None` if nothing has changed.
-pub(crate) fn changes(recorded: &Value) -> Option<String> {
+pub(crate) fn changes(recorded: &Value, variables: &VariableTable) -> Option<String> {
     let recorded = recorded.as_object()?;
-    let now = hashes(recorded.keys().filter(|name| name.starts_with('/')).map(Path::new));
+    let mut now = hashes(recorded.keys().filter(|name| name.starts_with('/')).map(Path::new));
+    now.extend(variable_hashes(variables));
     let changed = recorded.iter().filter(|(name, hash)| now.get(*name).map(String::as_str) != hash.as_str());
     let mut names: Vec<String> = changed.map(|(name, _)| name.replace(char::is_control, " ")).collect();
     names.extend(now.into_keys().filter(|name| !recorded.contains_key(name)));

@@ -6,12 +6,13 @@ use std::path::Path;
 
 use serde_json::Value;
 use squall_base::text::decode_string;
+use squall_scenario_format::variables::VariableTable;
 use squall_sim::page::embedded_data;
 pub use squall_version::VERSION;
 
 use squall_runner::run::seeds::Seeds;
 
-use crate::report::inputs::changes;
+use crate::report::inputs::{changed_variables, changes};
 
 /// A recorded run, or the runs of a comparison of variants.
 #[derive(Clone, Debug)]
@@ -24,6 +25,8 @@ pub struct Recording {
     server: Option<String>,
     /// Hashes of what its guests have read.
     inputs: Value,
+    /// Those of its scenario, with the values that they have now.
+    variables: VariableTable,
 }
 
 impl Recording {
@@ -41,7 +44,7 @@ impl Recording {
             let text = data["scenario"]
                 .as_str()
                 .ok_or("the page does not carry its scenario; run the command that it shows")?;
-            return Ok((text.to_owned(), Recording::of(&data, &data["trace"])));
+            return Ok((text.to_owned(), Recording::of(text, &data, &data["trace"])));
         }
         let read = |name: &str| {
             read_text(path.join(name)).map_err(|error| {
@@ -51,10 +54,14 @@ impl Recording {
         let text = read("scenario.toml")?;
         let result: Value =
             serde_json::from_str(&read("result.json")?).map_err(|error| format!("result.json: {error}"))?;
-        Ok((text, Recording::of(&result, &result["trace"]["hash"])))
+        let recording = Recording::of(&text, &result, &result["trace"]["hash"]);
+        Ok((text, recording))
     }
 
-    fn of(data: &Value, trace_hash: &Value) -> Recording {
+    fn of(scenario: &str, data: &Value, trace_hash: &Value) -> Recording {
+        // The caller reads the whole scenario, and reports its mistakes.
+        let table =
+            toml::from_str::<toml::Table>(scenario).ok().and_then(|mut file| file.remove("variables"));
         let text = |value: &Value| Some(value.as_str()?.replace(char::is_control, " "));
         Recording {
             seed: data["seed"].as_u64(),
@@ -63,6 +70,7 @@ impl Recording {
             trace_hash: text(trace_hash),
             server: text(&data["server"]),
             inputs: data["inputs"].clone(),
+            variables: table.and_then(|table| table.try_into().ok()).unwrap_or_default(),
         }
     }
 
@@ -72,10 +80,17 @@ impl Recording {
         Some(match &self.server {
             Some(server) => format!("with {server}; this run was simulated, `squall real` repeats that one"),
             None if *self.trace_hash.as_ref()? == format!("{trace_hash:016x}") => {
-                format!("by squall {version}; this is the same run, byte for byte")
+                // A trace has no secrets, so it can be the same with other ones.
+                match changed_variables(&self.inputs, &self.variables) {
+                    Some(names) => format!(
+                        "by squall {version}; this run has the same trace, but these have changed: {names}"
+                    ),
+                    None => format!("by squall {version}; this is the same run, byte for byte"),
+                }
             }
             None => {
-                let cause = changes(&self.inputs).map(|changes| format!("these have changed: {changes}"));
+                let cause = changes(&self.inputs, &self.variables)
+                    .map(|changes| format!("these have changed: {changes}"));
                 let cause = cause.as_deref().unwrap_or("the program or the scenario has changed");
                 format!("by squall {version}; this run of squall {VERSION} DIFFERS: {cause}")
             }

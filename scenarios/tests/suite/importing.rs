@@ -5,21 +5,27 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 /// The scenario that is written in a folder with these files, and what is printed.
-fn import(files: &[(&str, &str)]) -> (Value, String) {
-    import_bytes(files)
+fn import(files: &[(&str, impl AsRef<[u8]>)]) -> (Value, String) {
+    import_with(&folder_with(files), &[])
 }
 
-fn import_bytes(files: &[(&str, impl AsRef<[u8]>)]) -> (Value, String) {
+pub(crate) fn folder_with(files: &[(&str, impl AsRef<[u8]>)]) -> TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     for (name, text) in files {
         let path = folder.path().join(name);
         std::fs::create_dir_all(path.parent().expect("it has one")).expect("a folder");
         std::fs::write(path, text).expect("a file");
     }
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_squall")).arg("new").current_dir(&folder).output().expect("it runs");
+    folder
+}
+
+fn import_with(folder: &TempDir, options: &[&str]) -> (Value, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
+    command.arg("new").args(options).env("FROM_SHELL", "value-of-the-shell").current_dir(folder);
+    let output = command.output().expect("it runs");
     let written = std::fs::read_to_string(folder.path().join("scenario.toml")).unwrap_or_default();
     (
         toml::from_str(&written).expect("TOML"),
@@ -59,7 +65,7 @@ services:
             "FROM x AS base\nWORKDIR /srv\nCOPY . .\nFROM base\nENTRYPOINT [\"sh\"]\nCMD \\\n [\"/srv/main.sh\"]",
         ),
     ]);
-    let env = json!({ "A": "hello", "B": "$HOME", "C": "2", "D": "two\nlines", "E": "$kept", "MAIL": "smtp://mail:25" });
+    let env = json!({ "A": "{{GREETING}}", "B": "$HOME", "C": "2", "D": "{{D}}", "E": "{{E}}", "MAIL": "smtp://mail:25" });
     let api = json!({
         "name": "api", "run": "cd api || exit; sh ./main.sh", "env": env, "background": true, "restart": true,
         "after": ["schema"], "ready": { "run": "cd api || exit; test -e ./up" },
@@ -72,7 +78,110 @@ services:
     {
         assert!(said.contains(note), "{said}");
     }
-    assert!(said.contains(".env or the shell, app.env: values from there, also secret ones"), "{said}");
+    assert_eq!(scenario["variables"], json!({ "GREETING": ".env", "D": "app.env", "E": "app.env" }));
+    assert!(said.contains(".env, app.env: each run reads the values"), "{said}");
+}
+
+#[test]
+fn no_value_of_a_file_or_of_the_shell_is_copied() {
+    let compose = r#"
+services:
+  app:
+    image: x
+    command: sleep --pin=${PIN} "${PHRASE}" 7
+    env_file: app.env
+    environment: ["DB=postgres://postgres:${DB_PASSWORD}@db/postgres", FROM_SHELL, "NEAR=${NEAR}"]
+    healthcheck: { test: "test -n '${PHRASE}'" }
+  other: { image: x, command: sleep 1, env_file: other.env }
+  db: { image: postgres, environment: { POSTGRES_USER: "${OWNER}" } }
+  main:
+    image: redis
+    environment: { REDIS_ARGS: "${ARGS}" }
+    networks: { n: { ipv4_address: 10.5.0.2 } }
+  watch:
+    image: redis
+    command: redis-sentinel --sentinel monitor m main 6379 1 --sentinel auth-pass m ${PIN}
+"#;
+    let dot_env = "PIN=4711\nPHRASE=it is long\nDB_PASSWORD=postgres\nOWNER=me\nARGS=--requirepass abc --maxmemory 9mb\n\
+                   NEAR=redis://:abc@10.5.0.2/1\nSEED=5\nUNUSED=1";
+    let (scenario, said) = import(&[
+        ("compose.yaml", compose),
+        (".env", dot_env),
+        ("app.env", "TOKEN=one-${SEED}"),
+        ("other.env", "TOKEN=two"),
+    ]);
+    let [app, other, db] = [0, 1, 2].map(|number| &scenario["program"][number]);
+    assert_eq!(app["run"], "sleep --pin='{{PIN}}' '{{PHRASE}}' 7", "{said}");
+    assert_eq!(app["ready"]["run"], "test -n '{{PHRASE}}'");
+    let env = json!({
+        "DB": "postgres://postgres:{{DB_PASSWORD}}@db/postgres", "FROM_SHELL": "{{FROM_SHELL}}", "TOKEN": "{{TOKEN}}",
+        "NEAR": "redis://:{{NEAR:password}}@main/1",
+    });
+    assert_eq!(app["env"], env);
+    assert_eq!([&other["env"]["TOKEN"], &db["env"]["PGUSER"]], ["{{TOKEN_2}}", "{{OWNER}}"]);
+    assert_eq!(
+        scenario["node"][0]["config"],
+        json!({ "maxmemory": "9mb", "requirepass": "{{ARGS:password}}" })
+    );
+    assert_eq!(scenario["sentinel"][0]["config"]["auth-pass"], "{{PIN}}");
+    let variables = json!({
+        "PIN": ".env", "PHRASE": ".env", "DB_PASSWORD": ".env", "OWNER": ".env", "ARGS": ".env", "NEAR": ".env",
+        "SEED": ".env", "FROM_SHELL": "shell", "TOKEN": "app.env", "TOKEN_2": "other.env#TOKEN",
+    });
+    assert_eq!(scenario["variables"], variables);
+}
+
+#[test]
+fn the_password_of_a_procfiles_redis_stays_in_its_file() {
+    let procfile = "work: sleep 1\nstore: redis-server --requirepass $STORE_PASSWORD";
+    let env = "STORE_PASSWORD=p@ss\nBROKER=redis://localhost/2";
+    let (scenario, said) = import(&[("Procfile", procfile), (".env", env)]);
+    let broker = &scenario["program"][0]["env"]["BROKER"];
+    assert_eq!(broker, "redis://default:{{STORE_PASSWORD:url}}@store:6379/2", "{said}");
+    assert_eq!(scenario["server"]["requirepass"], "{{STORE_PASSWORD}}");
+}
+
+#[test]
+fn a_single_redis_gets_a_replica_and_its_names_follow_the_primary() {
+    let compose = "services:\n  cache: { image: redis, hostname: store, command: --maxmemory 9mb }\n  \
+                   cache-1: { image: x, command: sleep 1 }";
+    let (scenario, said) = import(&[("compose.yaml", compose)]);
+    assert_eq!(
+        scenario["node"],
+        json!([{ "name": "cache-2" }, { "name": "cache-3", "replica_of": "cache-2" }])
+    );
+    assert_eq!(scenario["hosts"], json!({ "cache": "primary.endpoint", "store": "primary.endpoint" }));
+    assert_eq!([&scenario["server"], &scenario["endpoint"]], [&json!({ "maxmemory": "9mb" }), &json!({})]);
+    assert!(said.contains("cache: added a replica") && said.contains("--single-server"), "{said}");
+
+    let (single, said) = import_with(&folder_with(&[("compose.yaml", compose)]), &["--single-server"]);
+    assert_eq!(single["node"], json!([{ "name": "cache", "config": { "maxmemory": "9mb" } }]), "{said}");
+    assert_eq!(single["endpoint"], Value::Null);
+}
+
+#[test]
+fn suggested_commands_can_be_pasted() {
+    let folder = folder_with(&[("Procfile", "work: sleep 1")]);
+    let (_, said) = import_with(&folder, &["my stack.toml"]);
+    assert!(
+        said.contains("squall run 'my stack.toml' ") && said.contains("squall hunt 'my stack.toml' "),
+        "{said}"
+    );
+    let (_, said) = import_with(&folder, &["my own.toml", "--yes"]);
+    assert!(said.contains("squall run 'my own.toml' ") && said.contains("--report 'my own.html'"), "{said}");
+}
+
+#[test]
+fn an_unknown_file_is_not_taken_for_a_compose_file() {
+    for (text, cause) in
+        [("", "it is empty"), ("\r\n", "it is empty"), ("a: [\rb", "it is none of what --from reads")]
+    {
+        let (_, said) = import_with(&folder_with(&[("some.txt", text)]), &["--from", "some.txt"]);
+        assert!(said.contains(&format!("some.txt: {cause}")), "{said}");
+    }
+    let folder = folder_with(&[("stack.dist", "services: { cache: { image: redis } }")]);
+    let (scenario, said) = import_with(&folder, &["--from", "stack.dist"]);
+    assert_eq!(scenario["node"], json!([{ "name": "cache" }]), "{said}");
 }
 
 #[test]
@@ -157,7 +266,11 @@ fn a_procfile_gets_its_add_ons() {
         "name": "web", "run": "sleep $PORT", "env": env, "background": true, "after": ["postgres", "release"],
         "ready": { "port": 5000 },
     });
-    assert_eq!([&scenario["program"][0], &scenario["node"]], [&web, &json!([{ "name": "redis" }])], "{said}");
+    assert_eq!(
+        [&scenario["program"][0], &scenario["hosts"]],
+        [&web, &json!({ "redis": "primary.endpoint" })],
+        "{said}"
+    );
 }
 
 #[test]
@@ -185,17 +298,17 @@ fn the_unknown_host_of_a_url_is_named() {
 
 #[test]
 fn files_from_windows_give_the_same_scenario() {
-    let compose = "services:\n  app: { build: ., environment: [CITY=$CITY] }\n  \
-                   cache: { image: redis, command: redis-server /r.conf, volumes: [./r.conf:/r.conf] }\n";
+    let compose = "services:\n  app: { build: ., environment: [CITY=$CITY, HOME_TOWN=Zürich] }\n  \
+                   cache: { image: redis, command: redis-server /r.conf --repl-backlog-size $SIZE, volumes: [./r.conf:/r.conf] }\n";
     let files = [
         ("compose.yaml", compose),
-        (".env", "CITY=Zürich\n"),
+        (".env", "CITY=Zürich\nSIZE=9mb\n"),
         ("Dockerfile", "FROM x\nCMD sleep 1\n"),
         ("r.conf", "maxmemory 9mb\n"),
     ];
     let (expected, said) = import(&files);
-    assert_eq!(expected["program"][0]["env"]["CITY"], "Zürich", "{said}");
-    assert_eq!(expected["node"][0]["config"]["maxmemory"], "9mb", "{said}");
+    assert_eq!(expected["program"][0]["env"], json!({ "CITY": "{{CITY}}", "HOME_TOWN": "Zürich" }), "{said}");
+    assert_eq!(expected["server"], json!({ "maxmemory": "9mb", "repl-backlog-size": "9mb" }), "{said}");
     let encodings: [fn(String) -> Vec<u8>; 3] = [
         String::into_bytes,
         |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
@@ -204,15 +317,14 @@ fn files_from_windows_give_the_same_scenario() {
     for encode in encodings {
         let saved =
             files.map(|(name, text)| (name, encode(format!("\u{feff}{}", text.replace('\n', "\r\n")))));
-        let (scenario, said) = import_bytes(&saved);
+        let (scenario, said) = import(&saved);
         assert_eq!(scenario, expected, "{said}");
     }
 }
 
 #[test]
 fn variables_that_cannot_be_decoded_are_refused_and_not_left_out() {
-    let (scenario, said) =
-        import_bytes(&[("Procfile", &b"web: sleep 1"[..]), (".env", b"A=1\nCITY=Z\xfcrich")]);
+    let (scenario, said) = import(&[("Procfile", &b"web: sleep 1"[..]), (".env", b"A=1\nCITY=Z\xfcrich")]);
     assert!(scenario == json!({}) && said.contains(".env: line 2 is not UTF-8"), "{said}");
 }
 

@@ -1,4 +1,4 @@
-//! Whole stacks in the simulator: services and their order, passwords and TLS, drawn faults, and `squall inspect`.
+//! Whole stacks in the simulator: services and their order, passwords and TLS, drawn faults, secrets, and `squall inspect`.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![allow(clippy::disallowed_methods, reason = "guests are real processes with real files")]
@@ -8,7 +8,8 @@ use squall_scenarios::{Scenario, SquallRules};
 use squall_sim::Fault;
 use tempfile::TempDir;
 
-use crate::guests::{assert_passes_twice_alike, report, require, squall, text};
+use crate::guests::{assert_passes_twice_alike, command, report, require, squall, text};
+use crate::importing::folder_with;
 
 const REDIS_CLI: &str = "redis-cli --version";
 const TLS: &str = "port = 0\ntls-port = 6380\ntls-cert-file = 'cert.pem'\ntls-key-file = 'key.pem'\ntls-ca-cert-file = 'cert.pem'\ntls-replication = true";
@@ -211,4 +212,116 @@ fn sentinels_use_tls_for_a_primary_that_need_not_recover() {
     let scenario = Scenario::read("s.toml", &file, &SquallRules).expect("a valid scenario");
     let config = scenario.sentinel_access_config(scenario.sentinels[0].get_ref());
     assert!(config.contains("tls-port 26379\ntls-replication yes\n"), "{config}");
+}
+
+#[test]
+#[ignore = "needs ptrace and Python"]
+fn a_hunt_of_an_imported_stack_finds_the_service_that_stays_with_a_former_primary() {
+    let service = r#"import socket, sys, time
+while True:
+    try:
+        with socket.create_connection(("redis", 6379), 20) as link:
+            while True:
+                link.sendall(b"SET alive 1\r\n")
+                reply = link.recv(999)
+                if not reply or reply.startswith(b"-READONLY") and "reconnects" in sys.argv:
+                    break
+                time.sleep(0.5)
+    except OSError:
+        pass
+    time.sleep(0.5)
+"#;
+    require("python3 --version");
+    let hunt = |option: &str, seeds: &str| {
+        let compose = format!(
+            "services: {{ redis: {{ image: redis }}, app: {{ image: x, command: python3 -S app.py {option} }} }}"
+        );
+        let folder = folder_with(&[("compose.yaml", compose.as_str()), ("app.py", service)]);
+        assert!(squall(&folder, &["new", "stack.toml", "--from", "compose.yaml"]).status.success());
+        squall(&folder, &["hunt", "stack.toml", "--seeds", seeds, "--until-found"])
+    };
+    let stays = hunt("", "1..60");
+    assert!(stays.status.code() == Some(1) && text(&stays).contains("READONLY"), "{}", text(&stays));
+    let fixed = hunt("reconnects", "1..12");
+    assert!(fixed.status.success(), "{}", text(&fixed));
+}
+
+#[test]
+#[ignore = "needs ptrace and redis-cli"]
+fn programs_get_the_values_of_variables_and_no_result_shows_them() {
+    let compose = r#"
+services:
+  redis: { image: redis, command: [redis-server, --requirepass, "${REDIS_PASSWORD}"] }
+  test: { image: x, command: [sh, job.sh, "${REDIS_PASSWORD}"], env_file: app.env }
+"#;
+    let job = r#"export REDISCLI_AUTH="$1"
+        echo "$1" "$REDIS_URL" "$WORKERS"; echo "$PEM"; grep OWN .env; echo "${MAIL#*:*:}"
+        redis-cli -h redis set "user:$TOKEN" "$(printf '%050d' 0)$TOKEN"; redis-cli -h redis get "user:$TOKEN" | wc -c
+        redis-cli -h redis hello 2 auth default "$1" >/dev/null; redis-cli -h redis set phrase "$1"
+        echo "error: $TOKEN"; exit 1"#;
+    // Each secret has `Zq7` near its beginning.
+    let dot_env = "\u{feff}REDIS_PASSWORD=\"Zq7 it's \\\"ü\\\" \\$x\"\r\nOWN=Zq7-read-by-the-program\r\n";
+    let app_env = "TOKEN=Zq7-0123456789abcdef\nWORKERS=4\nMAIL=smtp://me:Zq7x@mail\nPEM='Zq7-first-line\nZq7-second-line'";
+    let folder =
+        folder_with(&[("compose.yaml", compose), ("job.sh", job), (".env", dot_env), ("app.env", app_env)]);
+    require(REDIS_CLI);
+    let mut shown = text(&squall(&folder, &["new", "s.toml"]));
+    shown += &text(&squall(&folder, &["run", "s.toml", "--junit", "junit.xml", "--artefacts", "saved"]));
+    let saved = ["report.html", "result.json", "scenario.toml", "trace.txt"]
+        .map(|name| format!("saved/s-seed-1/{name}"));
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).expect("it was written");
+    for file in saved.iter().map(String::as_str).chain(["s.toml", "junit.xml"]).map(read).chain([shown]) {
+        assert_eq!(file.find("Zq7").map(|at| file[at..].chars().take(60).collect::<String>()), None);
+    }
+    assert!(read(&saved[0]).contains("user:{{TOKEN}}"));
+    let output = json!([
+        "{{REDIS_PASSWORD}} redis://default:{{REDIS_PASSWORD:url}}@primary.endpoint:6379 4",
+        "{{PEM}}",
+        "{{PEM}}",
+        "OWN={{OWN}}",
+        "{{MAIL:password}}@mail",
+        "OK",
+        "71",
+        "OK",
+        "error: {{TOKEN}}",
+    ]);
+    let result: Value = serde_json::from_str(&read(&saved[1])).expect("JSON");
+    assert_eq!(result["programs"][0]["output"], output);
+
+    let replay = || text(&squall(&folder, &["run", &saved[0], "--no-replay-check"]));
+    assert!(replay().contains("the same run, byte for byte"), "{}", replay());
+    std::fs::write(folder.path().join("app.env"), app_env.replace("abcdef", "fedcba")).expect("a file");
+    assert!(replay().contains("these have changed: {{TOKEN}}"), "{}", replay());
+}
+
+#[test]
+#[ignore = "needs ptrace"]
+fn a_variable_that_its_file_lacks_comes_from_the_shell_or_is_named() {
+    let folder = project(
+        r#"variables = { SOME_WORD = ".env" }
+        program = [{ run = "printf '%s\\n' \"{{SOME_WORD}}\" '{{SOME_WORD}}' '{{other}}'" }]"#,
+    );
+    require("true");
+    let refused = squall(&folder, &["run", "s.toml"]);
+    assert!(
+        refused.status.code() == Some(2) && text(&refused).contains("SOME_WORD (.env)"),
+        "{}",
+        text(&refused)
+    );
+    let mut run = command(env!("CARGO_BIN_EXE_squall"), &folder);
+    let output =
+        run.args(["run", "s.toml", "--json"]).env("SOME_WORD", "$a'\"`\\").output().expect("it runs");
+    let result: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(result["programs"][0]["output"], json!(["$a'\"`\\", "$a'\"`\\", "{{other}}"]));
+}
+
+#[test]
+fn sentinels_fail_over_with_a_password_from_a_variable() {
+    let failover = FAILOVER.replace("config = {", "config = { auth-pass = '{{PASSWORD}}',");
+    let more = r#"covers = ['promoted']
+        variables.PASSWORD = 'some.env'
+        server = { requirepass = '"two words"', masterauth = '{{PASSWORD}}' }"#;
+    let scenario = format!("{failover}\n{more}");
+    let folder = folder_with(&[("s.toml", scenario.as_str()), ("some.env", "PASSWORD='two words'")]);
+    assert_eq!(run_once(&folder, "s.toml")["failures"], json!([]));
 }

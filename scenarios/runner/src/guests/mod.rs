@@ -24,6 +24,7 @@ use squall_clock::Nanos;
 use squall_guest::{Command, Halt, HaltKind, MachineFiles, Surroundings, Tracer, TracerOptions, Watchdog};
 use squall_net::Host;
 use squall_scenario_format::file::Scenario;
+use squall_scenario_format::variables::secrets::Secrets;
 use squall_sim::{MachineId, SimHost, World};
 
 use crate::nodes::binary::{InstalledServers, ServerProgram, find_on_path};
@@ -42,6 +43,7 @@ pub(crate) struct GuestSetup {
     /// By machine.
     servers: BTreeMap<String, ServerProgram>,
     loads: LoadFiles,
+    secrets: Secrets,
 }
 
 /// The script and the other files of each program with `load`, by the program's name.
@@ -57,6 +59,7 @@ struct Shared {
     inherited: BTreeMap<String, String>,
     installed: InstalledServers,
     loads: LoadFiles,
+    secrets: Secrets,
     tracer: Tracer,
     tls: TlsPorts,
     record: RefCell<GuestRecord>,
@@ -70,6 +73,9 @@ pub(crate) fn cannot_run(text: String) -> Halt {
 
 impl GuestSetup {
     pub(crate) fn find(scenario: &Scenario, seed: u64, notes_inputs: bool) -> Result<GuestSetup, Halt> {
+        if let Some(lack) = scenario.variables.lack() {
+            return Err(cannot_run(lack));
+        }
         let mut servers = BTreeMap::new();
         for (machine, binary) in scenario.real_servers() {
             servers.insert(machine, ServerProgram::find(binary).map_err(cannot_run)?);
@@ -94,6 +100,7 @@ impl GuestSetup {
             inherited: project::inherited_variables(),
             servers,
             loads,
+            secrets: scenario.secrets(),
         })
     }
 }
@@ -101,20 +108,23 @@ impl GuestSetup {
 fn load_files(scenario: &Scenario, project: &Path) -> Result<LoadFiles, String> {
     let mut files = LoadFiles::new();
     for program in scenario.programs.iter().map(toml::Spanned::get_ref) {
-        let Some(spec) = &program.load else { continue };
+        let Some(mut spec) = program.load.clone() else { continue };
+        for text in spec.requests.iter_mut().chain(spec.headers.values_mut()) {
+            *text = scenario.variables.fill(text);
+        }
         let name = &program.name;
         find_on_path("curl")
             .ok_or(format!("the load of `{name}` needs curl, which is not on this computer"))?;
         let requests =
-            squall_http_load::read(spec).map_err(|error| format!("the load of `{name}`: {error}"))?;
-        files.insert(name.clone(), squall_http_load::script::files(&requests, spec, project));
+            squall_http_load::read(&spec).map_err(|error| format!("the load of `{name}`: {error}"))?;
+        files.insert(name.clone(), squall_http_load::script::files(&requests, &spec, project));
     }
     Ok(files)
 }
 
 impl Guests {
     pub(crate) fn new(world: &World, scenario: &Scenario, setup: GuestSetup) -> Result<Guests, Halt> {
-        let GuestSetup { options, watchdog, inherited, servers, loads } = setup;
+        let GuestSetup { options, watchdog, inherited, servers, loads, secrets } = setup;
         let tracer = Tracer::new(options, watchdog)?;
         let installed = InstalledServers::default();
         servers.iter().for_each(|(machine, server)| installed.install(machine, server.clone()));
@@ -127,6 +137,7 @@ impl Guests {
             inherited,
             installed,
             loads,
+            secrets,
             tracer,
             record,
             tls: TlsPorts::default(),

@@ -128,7 +128,7 @@ impl SimulatedProgram {
         variables.extend(self.tls_url().map(|url| ("REDIS_TLS_URL".to_owned(), url)));
         variables.extend(environment(self.world(), &guests.0.scenario, services, (&self.name(), spec)));
         let command = Command {
-            arguments: self.0.supervision.start(spec),
+            arguments: self.0.supervision.start(spec, &guests.0.scenario.variables),
             environment: variables.into_iter().collect(),
             has_own_folder: spec.load.is_some(),
             files: guests.0.loads.get(&spec.name).cloned().unwrap_or_default(),
@@ -300,6 +300,7 @@ impl Guest for SimulatedProgram {
 impl Surroundings for SimulatedProgram {
     fn output(&self, line: &str) {
         let Some(line) = self.0.supervision.read(&self.0.spec, line) else { return };
+        let line = self.0.guests.0.secrets.hide(line);
         let mut output = self.0.output.borrow_mut();
         if self.0.lines.replace(self.0.lines.get() + 1) < LINES_KEPT {
             self.world().annotate(&self.name(), format_args!("{OUTPUT_MARK}{line}"));
@@ -307,7 +308,7 @@ impl Surroundings for SimulatedProgram {
             self.world().trace(&self.name(), format_args!("{OUTPUT_MARK}{line}"));
             output.pop_front();
         }
-        output.push_back((self.world().now(), line.to_owned()));
+        output.push_back((self.world().now(), line));
     }
 
     fn hosts(&self) -> Vec<(String, Ipv4Addr)> {

@@ -107,7 +107,8 @@ impl Guests {
             let server = guests.server_to_start(&host.name());
             let (world, primary) = (host.world(), guests.0.scenario.watched_primary(&group));
             let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
-            let text = group.file_text(world.address_of(&host.name()).port, &address)
+            let own = group.file_text(world.address_of(&host.name()).port, &address);
+            let text = guests.0.scenario.variables.fill_config(&own)
                 + "protected-mode no\n"
                 + &guests.0.scenario.sentinel_access_config(&group);
             // Writing the file again would erase the sentinel's votes and its current primary.

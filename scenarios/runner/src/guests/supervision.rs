@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::programs::{ProgramSpec, last_line, shell_word};
+use squall_scenario_format::variables::VariableTable;
 use squall_sim::{MachineId, World};
 
 /// The loop around `ready.run` prints this line when the command has succeeded.
@@ -23,12 +24,16 @@ pub(super) struct Supervision {
 
 impl Supervision {
     /// Forgets what the last process has shown, and returns the command line of the next.
-    pub(super) fn start(&self, spec: &ProgramSpec) -> Vec<String> {
+    pub(super) fn start(&self, spec: &ProgramSpec, variables: &VariableTable) -> Vec<String> {
         self.has_printed.set(false);
         self.has_passed_probe.set(false);
-        let mut script =
-            if spec.load.is_some() { squall_http_load::script::COMMAND.to_owned() } else { spec.run.clone() };
-        if let Some(probe) = spec.ready.as_ref().and_then(|ready| ready.run.as_deref()).map(shell_word) {
+        let mut script = if spec.load.is_some() {
+            squall_http_load::script::COMMAND.to_owned()
+        } else {
+            variables.fill_command(&spec.run)
+        };
+        if let Some(probe) = spec.ready.as_ref().and_then(|ready| ready.run.as_deref()) {
+            let probe = shell_word(&variables.fill_command(probe));
             // The loop is an orphan, so that the program has no child which it did not start.
             let attempts = format!("until sleep 0.5; /bin/sh -c {probe} >/dev/null 2>&1; do :; done");
             script = format!("({{ {attempts}; echo {PROBE_PASSED}; }} &); {script}");

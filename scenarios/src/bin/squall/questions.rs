@@ -1,11 +1,12 @@
 //! `squall new`: writes a scenario file for a compose file, a Procfile or a real server, or asks what the options leave open.
 
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, value_parser};
+use squall_scenario_format::programs::shell_word;
 use squall_scenario_format::starter::{Answers, Servers, Setup, Trouble, Work};
 use squall_scenarios::import::system::{SystemOptions, TlsFiles, import_system, is_of_server};
 use squall_scenarios::import::{Imported, LoadOptions, STACK_FILES, import, is_stack_file};
@@ -38,6 +39,10 @@ pub struct StarterArguments {
     /// If the file has requests to several hosts: the one that stands for that service.
     #[arg(long, value_name = "HOST", requires = "load")]
     load_host: Option<String>,
+    /// Keep a stack's only Redis as it is. Default: it gets a replica, and its host name follows the primary, so that
+    /// hunts play failovers.
+    #[arg(long)]
+    single_server: bool,
     /// What replaces a primary that fails.
     #[arg(long)]
     setup: Option<Setup>,
@@ -118,7 +123,29 @@ pub fn run(arguments: StarterArguments) -> ExitCode {
     }
 }
 
+/// Writes a path so that it can be pasted into a command.
+fn argument(path: &Path) -> String {
+    let path = path.to_string_lossy();
+    shell_word(&if path.starts_with('-') { format!("./{path}") } else { path.into_owned() })
+}
+
 impl StarterArguments {
+    /// Asks only at a terminal, since a script expects no question about a stack.
+    fn wants_replica(&self, server: &str) -> bool {
+        if self.single_server || !std::io::stdin().is_terminal() {
+            return !self.single_server;
+        }
+        let question = format!(
+            "`{server}` is a single server. Add a replica, so that hunts play failovers? (yes, no)\n[yes]"
+        );
+        let parse = |answer: &str| match answer.to_lowercase().as_str() {
+            "y" | "yes" => Some(true),
+            "n" | "no" => Some(false),
+            _ => None,
+        };
+        self.ask(&question, parse).unwrap_or(true)
+    }
+
     fn write_file(&self) -> Result<(), String> {
         // As the name of a file, a URL would put its password on the disk.
         if self.file.to_string_lossy().contains("://") {
@@ -128,6 +155,7 @@ impl StarterArguments {
         let is_toml = file.extension().is_some_and(|extension| extension == "toml");
         let path = if is_toml { file.to_owned() } else { file.with_added_extension("toml") };
         let name = path.display();
+        let word = argument(&path);
         if path.exists() {
             return Err(format!("{name} exists already; name another file"));
         }
@@ -144,7 +172,7 @@ impl StarterArguments {
             let Imported { text, notes } = self.server.import(&self.from)?;
             write(text)?;
             let notes: String = notes.iter().flat_map(|note| ["  - ", note, "\n"]).collect();
-            print_text(&format!("Wrote {name}. Check in it:\n{notes}Next:\n  squall size {name}\n"));
+            print_text(&format!("Wrote {name}. Check in it:\n{notes}Next:\n  squall size {word}\n"));
             return Ok(());
         }
         if self.server != ServerArguments::default() {
@@ -158,21 +186,26 @@ impl StarterArguments {
         if stack.is_empty() && (load.file.is_some() || load.to.is_some()) {
             return Err("a load needs a stack; name a compose file or a Procfile with --from".to_owned());
         }
+        if stack.is_empty() && self.single_server {
+            return Err(
+                "--single-server needs a stack; name a compose file or a Procfile with --from".to_owned()
+            );
+        }
         if let Some(first) = stack.first() {
-            let Imported { text, notes } = import(&stack, &load)?;
+            let Imported { text, notes } = import(&stack, &load, |server| self.wants_replica(server))?;
             write(text)?;
             let notes: String = notes.iter().flat_map(|note| ["  - ", note, "\n"]).collect();
             print_text(&format!("Wrote {name} from {}. What differs:\n{notes}", first.display()));
             print_text(&format!(
-                "Next:\n  squall run {name}     # does it start?\n  squall hunt {name}    # draws faults\n"
+                "Next:\n  squall run {word}     # does it start?\n  squall hunt {word}    # draws faults\n"
             ));
             return Ok(());
         }
         let answers = self.answers()?;
         write(answers.to_file())?;
         let seeds = if answers.setup == Setup::Group { "" } else { " --seeds 1..10" };
-        let page = path.with_extension("html");
-        print_text(&format!("Wrote {name}. Next:\n  squall run {name}{seeds} --report {}\n", page.display()));
+        let page = argument(&path.with_extension("html"));
+        print_text(&format!("Wrote {name}. Next:\n  squall run {word}{seeds} --report {page}\n"));
         Ok(())
     }
 

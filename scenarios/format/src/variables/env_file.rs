@@ -1,18 +1,45 @@
-//! Environment variables: `.env` files, `${NAME:-default}`, and the URLs in their values.
+//! Environment variables as Compose reads them: `.env` files, the shell's, and `${NAME:-default}`.
+
+#![allow(clippy::disallowed_methods, reason = "the user's files and variables are read outside of any world")]
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use percent_encoding::percent_decode_str;
-use url::Url;
+use squall_base::text::decode_string;
 
-pub(super) type Variables = BTreeMap<String, String>;
+/// Values by their names.
+pub type Variables = BTreeMap<String, String>;
 
+/// The file from which Compose takes the values of `${NAME}`.
+pub const DOT_ENV: &str = ".env";
 const NESTING_MAX: u32 = 20;
 /// Each line of a `.env` file could double a value.
 const VALUE_BYTES_MAX: usize = 128 << 10;
 
+/// Returns the text of a file, with Unix line ends.
+pub fn read_text(path: &Path) -> Result<String, String> {
+    let text = std::fs::read(path).and_then(|file| decode_string(&file));
+    Ok(text
+        .map_err(|error| format!("{}: {error}", path.display()))?
+        .replace("\r\n", "\n")
+        .replace('\r', "\n"))
+}
+
+/// Returns the assignments of a file, or none if there is no such file. A project need not have a `.env`, and may keep a
+/// virtualenv under that name.
+pub fn read_env_file(path: &Path, outer: &Variables) -> Result<Variables, String> {
+    Ok(if path.is_file() { parse_env_file(&read_text(path)?, outer) } else { Variables::new() })
+}
+
+/// Returns the variables of this process.
+pub fn shell_variables() -> Variables {
+    std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
+        .collect()
+}
+
 /// Replaces variables as Compose does. Those without a value or a default are empty, and are added to `unset`.
-pub(super) fn expand(text: &str, known: &Variables, unset: &mut Vec<String>) -> String {
+pub fn expand(text: &str, known: &Variables, unset: &mut Vec<String>) -> String {
     let name_len = |text: &str| {
         text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').unwrap_or(text.len())
     };
@@ -41,6 +68,12 @@ pub(super) fn expand(text: &str, known: &Variables, unset: &mut Vec<String>) -> 
     done + rest
 }
 
+/// Returns the names that follow a `$` or a `${` in the text.
+pub fn names_in(text: &str) -> impl Iterator<Item = &str> {
+    let ends_name = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
+    text.split('$').skip(1).filter_map(move |after| after.trim_start_matches('{').split(ends_name).next())
+}
+
 /// What lies within the braces at the start, and what follows them.
 fn braced(text: &str) -> Option<(&str, &str)> {
     let (inner, mut depth) = (text.strip_prefix('{')?, 0);
@@ -57,7 +90,7 @@ fn braced(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The assignments of a `.env` file. They may refer to earlier ones, and to `outer`.
-pub(super) fn parse_env_file(text: &str, outer: &Variables) -> Variables {
+pub fn parse_env_file(text: &str, outer: &Variables) -> Variables {
     let (mut own, mut known, mut lines) = (Variables::new(), outer.clone(), text.lines().map(str::trim));
     while let Some(line) = lines.next() {
         let Some((name, value)) =
@@ -90,33 +123,4 @@ fn quoted<'a>(first: &'a str, quote: char, later: impl Iterator<Item = &'a str>)
         }
     }
     text
-}
-
-/// What the import needs of `scheme://user:password@host:port/path?query`.
-pub(super) struct Address {
-    pub(super) scheme: String,
-    pub(super) host: String,
-    /// Without its first slash.
-    pub(super) path: String,
-}
-
-impl Address {
-    /// Of a list of servers, this reads the first.
-    pub(super) fn parse(text: &str) -> Option<Address> {
-        // The scheme is set aside, since drivers have some that no URL may have, such as `jdbc:postgresql`.
-        let (scheme, rest) = text.split_once("://")?;
-        let parse = |rest: &str| Url::parse(&format!("any://{rest}")).ok();
-        // A password may contain any character, even if it should have been escaped. So the last `@` ends it, unless
-        // that belongs to a path or a query.
-        let is_login =
-            |text: &str| parse(text).is_none_or(|url| url.path().is_empty() && url.query().is_none());
-        let servers =
-            rest.rsplit_once('@').filter(|(before, _)| is_login(before)).map_or(rest, |(_, after)| after);
-        let url = parse(servers.split([',', ';', ' ']).next()?)?;
-        Some(Address {
-            scheme: scheme.to_owned(),
-            host: percent_decode_str(url.host_str()?).decode_utf8_lossy().into_owned(),
-            path: url.path().trim_start_matches('/').to_owned(),
-        })
-    }
 }
