@@ -17,6 +17,7 @@
 
 pub mod artefacts;
 mod cause;
+mod concealment;
 pub mod coverage;
 pub mod differences;
 pub(crate) mod html_report;
