@@ -79,11 +79,12 @@ a program 4 is stuck, 5 used what is not modelled, 6 reached for the real networ
 
 #[derive(Subcommand)]
 enum Command {
-    /// Find bugs with the tests that you have: crashes, retries and races around each call to Redis.
+    /// Audit your code with the tests that you have: crashes, retries and races around each call to Redis.
     ///
     /// Runs each of your tests in the simulator, records what your code sends to Redis, and runs it again with one fault
     /// at a time. Then it checks the data, not the assertions: a test that fails under a fault is no finding. It needs no
-    /// running Redis and no change to your project, and leaves your files as they are.
+    /// running Redis and no change to your project. The simulator has no network, and leaves your files as they are.
+    /// With --mode direct, your tests run many times with real files, SQL and network.
     Test(TestArguments),
     /// Write a scenario file for your compose file, Procfile or running server, or from a few questions.
     #[command(name = "new")]
