@@ -4,7 +4,7 @@
 usage: tests/direct.py SQUALL [-k PATTERN]
 
 It needs redis-server, uvloop and the packages of examples/suites. NODE_PATH is the folder with ioredis, redis and jest.
-No test names the mode, so each also shows that it is chosen by itself. `.ci/weekly` compares it with the simulator.
+`.ci/weekly` compares the mode with the simulator.
 """
 
 import contextlib
@@ -80,8 +80,9 @@ class Project(unittest.TestCase):
     def write(self, name: str, text: str) -> None:
         (self.folder / name).write_text(textwrap.dedent(text))
 
-    def start(self, command: str, *options: str) -> subprocess.Popen[str]:
-        words = [str(Path.home() / "squall"), "test", *options, "--", command]
+    def start(self, command: str, *options: str, is_direct: bool = True) -> subprocess.Popen[str]:
+        mode = ["--mode", "direct"] if is_direct else []
+        words = [str(Path.home() / "squall"), "test", *mode, *options, "--", command]
         pipe = subprocess.PIPE
         squall = subprocess.Popen(words, cwd=self.folder, env=self.environment, stdout=pipe, stderr=pipe, text=True)
         self.enterContext(squall)
@@ -91,7 +92,7 @@ class Project(unittest.TestCase):
     def report(self, command: str, *options: str) -> dict[str, Any]:
         output, errors = self.start(command, "--json", *options).communicate(timeout=SECONDS_MAX)
         self.assertTrue(output, errors)
-        self.assertRegex(errors, "^direct mode, since the simulator cannot run here.* run many times")
+        self.assertRegex(errors, "^direct mode: your tests run many times")
         self.assertEqual(list(self.temporary.iterdir()), [])
         report: dict[str, Any] = json.loads(output)
         return report
@@ -100,6 +101,13 @@ class Project(unittest.TestCase):
         report = self.report(command, *options)
         self.assertEqual((ids(report), report["inconclusive"]), (set(expected.split()), None), report)
         self.assertEqual(report["coverage"]["lines_judged"], report["coverage"]["lines"], report)
+
+
+class Consent(Project):
+    def test_nothing_runs_unless_the_mode_is_asked_for(self) -> None:
+        squall = self.start("touch has-run", is_direct=False)
+        self.assertIn("--mode direct runs your tests", squall.communicate(timeout=SECONDS_MAX)[1])
+        self.assertEqual((squall.returncode, list(self.folder.iterdir())), (2, []))
 
 
 class Findings(Project):

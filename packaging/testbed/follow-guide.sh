@@ -19,6 +19,8 @@ cp "$1" "$package"
 commands=$work/commands.tgz
 [[ $1 != *.tgz ]] || cp "$(sed -E 's/-(linux|darwin)-[a-z0-9]+(-[^/]+)$/\2/' <<< "$1")" "$commands"
 shift
+# Only this platform has the simulator.
+[ "$(uname -sm)" = "Linux x86_64" ] || set -- --mode direct "$@"
 mkdir "$work/home" "$work/shop"
 cd "$work/shop"
 

@@ -34,6 +34,9 @@ then checks the data. It needs no running Redis.
     squall test -- pytest
     npx squall test -- vitest run
 
+The tests run in a simulator, which needs Linux on x86-64, ptrace and user namespaces. Elsewhere, give `--mode direct`:
+your tests then run many times with real files, SQL and network.
+
 `squall --help` lists the other commands. The package also has `squall-server`, a Redis-compatible server.
 """
 

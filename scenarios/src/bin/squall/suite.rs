@@ -51,11 +51,14 @@ Examples:
   squall test --only race:add_points -- pytest     # replays one finding, or checks its fix
   squall test --accept -- pytest                   # tolerates today's findings
   squall test --scenario services.toml -- pytest   # with PostgreSQL beside Redis
-  squall test --mode direct -- pytest              # without the simulator, as on macOS
+  squall test --mode direct -- pytest              # as on macOS: with real files, SQL and network
 
 Exit status: 0 no new findings, 1 new findings, 2 invalid options or files, 7 inconclusive (the suite
 fails without faults, or too little of it could be judged); 4 to 6 as for `squall run`.";
 
+const DIRECT_WARNING: &str = "direct mode: your tests run many times, with real files, SQL and network\n";
+const OFFER_OF_DIRECT: &str = "--mode direct runs your tests without the simulator. They then run many times with real \
+                               files, SQL and network, so leave out those that send mail or cost money.";
 const TIMING_DECIDES: &str = "without a plugin, only their timing links a write and its TTL. A pair that this computer \
                               has delayed was not judged.";
 const RUNS_REPEAT: &str = "In the direct mode, each run draws the same random IDs, and has another date than files and SQL \
@@ -67,9 +70,7 @@ const JOBS_SHARE: &str = "In the direct mode, jobs share files and ports, and dr
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Mode {
-    /// The simulator where it can run, and otherwise the direct mode.
-    Auto,
-    /// Isolated and exactly repeatable. It needs Linux on x86-64, ptrace and user namespaces.
+    /// Exactly repeatable, without a network, and what the tests write is thrown away. It needs Linux on x86-64, ptrace and user namespaces.
     Simulator,
     /// As ordinary processes. Your tests run many times with real files, SQL and network. Python and Node.js reach no real Redis.
     Direct,
@@ -112,7 +113,7 @@ pub struct TestArguments {
     repair: Option<String>,
 
     /// How the tests run. The faults and the rules are the same in each mode.
-    #[arg(long, value_enum, default_value_t = Mode::Auto, help_heading = "Surroundings")]
+    #[arg(long, value_enum, default_value_t = Mode::Simulator, help_heading = "Surroundings")]
     mode: Mode,
     /// Use this binary as the server, such as redis-server.
     #[arg(long, value_name = "BINARY", help_heading = "Surroundings")]
@@ -152,9 +153,14 @@ fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
     }
     let options = arguments.options()?;
     let begun = Instant::now();
-    let (mode, mut outcome) = arguments.run_in_some_mode(&options, &worlds, &accepted)?;
+    let mut outcome = match arguments.mode {
+        Mode::Simulator => run_campaign(&options, Arc::new(worlds.clone()), &accepted),
+        Mode::Direct => arguments.run_directly(&options, &worlds, &accepted)?,
+    };
     if outcome.halt == Some(HaltKind::CannotRun) {
-        return Err(outcome.inconclusive.unwrap_or_default());
+        let reason = outcome.inconclusive.unwrap_or_default();
+        let has_alternative = arguments.mode == Mode::Simulator && DirectWorlds::new(&worlds).is_ok();
+        return Err(if has_alternative { format!("{reason}\n{OFFER_OF_DIRECT}") } else { reason });
     }
     arguments.apply_accepted(&accepted, &mut outcome)?;
     let report = Report {
@@ -168,7 +174,7 @@ fn test(arguments: &TestArguments) -> Result<ExitCode, String> {
     };
     if arguments.json {
         let mut json = report.to_json();
-        json["mode"] = mode.name().into();
+        json["mode"] = arguments.mode.name().into();
         print_text(&format!("{json:#}\n"));
     } else {
         print_text(&report.to_text(has_colours()));
@@ -207,30 +213,17 @@ impl Mode {
 }
 
 impl TestArguments {
-    /// Also returns the mode that was used. Only an attempt tells whether this computer can run the simulator.
-    fn run_in_some_mode(
+    fn run_directly(
         &self,
         options: &Options,
         worlds: &SuiteWorlds,
         accepted: &Accepted,
-    ) -> Result<(Mode, Outcome), String> {
-        let direct = DirectWorlds::new(worlds);
-        let mut cause = "";
-        if self.mode != Mode::Direct {
-            let outcome = run_campaign(options, Arc::new(worlds.clone()), accepted);
-            // If the direct mode cannot run either, the simulator's reason is the one to report.
-            if self.mode == Mode::Simulator || outcome.halt != Some(HaltKind::CannotRun) || direct.is_err() {
-                return Ok((Mode::Simulator, outcome));
-            }
-            cause = ", since the simulator cannot run here (--mode simulator says why)";
-        }
-        let direct = direct.map_err(|reason| format!("--mode direct: {reason}"))?;
-        let warning =
-            format!("direct mode{cause}: your tests run many times, with real files, SQL and network\n");
+    ) -> Result<Outcome, String> {
+        let direct = DirectWorlds::new(worlds).map_err(|reason| format!("--mode direct: {reason}"))?;
         if self.json {
-            eprint!("{warning}");
+            eprint!("{DIRECT_WARNING}");
         } else {
-            print_text(&warning);
+            print_text(DIRECT_WARNING);
         }
         let has_several_jobs = options.jobs > 1;
         let mut outcome = run_campaign(options, Arc::new(direct), accepted);
@@ -243,7 +236,7 @@ impl TestArguments {
         if outcome.runner.is_none() && outcome.coverage.commands > 0 {
             outcome.notes.insert(TIMING_DECIDES.to_owned());
         }
-        Ok((Mode::Direct, outcome))
+        Ok(outcome)
     }
 
     fn worlds(&self) -> Result<SuiteWorlds, String> {
@@ -292,22 +285,21 @@ impl TestArguments {
 
     fn options_for_replay(&self) -> Vec<String> {
         let seed = (self.seed != DEFAULT_SEED).then(|| self.seed.to_string());
-        let mode = self.mode.name().filter(|_| self.mode != Mode::Auto);
-        let mut options = vec![
-            ("--mode", &mode),
-            ("--seed", &seed),
-            ("--server", &self.server),
-            ("--scenario", &self.scenario),
-            ("--repair", &self.repair),
+        let mode = self.mode.name().filter(|_| self.mode == Mode::Direct);
+        let single = [
+            ("--mode", mode),
+            ("--seed", seed),
+            ("--server", self.server.clone()),
+            ("--scenario", self.scenario.clone()),
+            ("--repair", self.repair.clone()),
         ];
-        let sources: Vec<Option<String>> = self.sources.iter().cloned().map(Some).collect();
-        options.extend(sources.iter().map(|source| ("--source", source)));
-        let ports: Vec<Option<String>> = self.ports.iter().map(|port| Some(port.to_string())).collect();
-        options.extend(ports.iter().map(|port| ("--port", port)));
-        options
+        single
             .into_iter()
-            .filter_map(|(name, value)| Some([name.to_owned(), value.clone()?]))
-            .flatten()
+            .filter_map(|(name, value)| Some((name, value?)))
+            .chain(self.sources.iter().map(|source| ("--source", source.clone())))
+            .chain(self.ports.iter().map(|port| ("--port", port.to_string())))
+            .chain(self.tests.iter().map(|text| ("--test", text.clone())))
+            .flat_map(|(name, value)| [name.to_owned(), value])
             .collect()
     }
 
