@@ -100,9 +100,11 @@ class Leftovers {
       if (!isForTool()) children.add(this);
       return spawn.apply(this, parameters);
     };
+    // `module.register` starts a thread through which all later imports pass.
+    const isForLoader = () => new Error().stack.includes('node:internal/modules/esm/');
     const init = (_id, type, _trigger, resource) => {
       if (type === 'Timeout') timers.add(resource);
-      if (type === 'WORKER' && sources.stack().length > 0 && !isForTool()) threads.add(resource);
+      if (type === 'WORKER' && sources.stack().length > 0 && !isForTool() && !isForLoader()) threads.add(resource);
     };
     asyncHooks.createHook({ init }).enable();
   }

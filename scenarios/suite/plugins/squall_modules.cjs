@@ -10,6 +10,7 @@ const path = require('path');
 const { pathToFileURL } = require('url');
 const { MessageChannel } = require('worker_threads');
 const { TOOL } = require('./squall_isolation.cjs');
+const { Loaders } = require('./squall_loaders.cjs');
 const { makeHooks } = require('./squall_module_hooks.cjs');
 
 const MODULE_SYNTAX = /^\s*(import\s*[\s{*'"]|export\s)/m;
@@ -33,8 +34,27 @@ class ModuleHooks {
     this.port = port1;
     const project = { folders: settings.sources, root: process.cwd(), testFiles };
     const data = { ...project, replacements, patches, generation: this.generation, port: port2 };
-    if (HAS_MAIN_THREAD_HOOKS) registerHooks(makeHooks(data));
-    else register(pathToFileURL(path.join(__dirname, 'squall_loader_thread.mjs')), { data, transferList: [port2] });
+    // The hooks that tests have registered since.
+    this.inner = new Set();
+    if (HAS_MAIN_THREAD_HOOKS) {
+      const own = makeHooks(data);
+      const around = (name) => (value, context, next) => own[name](value, context, this.chain(name, context, next));
+      registerHooks({ resolve: around('resolve'), load: around('load') });
+    } else {
+      register(pathToFileURL(path.join(__dirname, 'squall_loader_thread.mjs')), { data, transferList: [port2] });
+    }
+  }
+
+  /** Registers hooks as if that had happened before. They must not see instrumented code, or the generation in a URL. */
+  registerInside({ resolve, load }) {
+    const hooks = { resolve, load };
+    this.inner.add(hooks);
+    return { deregister: () => void this.inner.delete(hooks) };
+  }
+
+  chain(name, context, last) {
+    const link = (next, hook) => (value, changes) => hook(value, Object.assign(context, changes), next);
+    return [...this.inner].flatMap((hooks) => hooks[name] ?? []).reduce(link, last);
   }
 }
 
@@ -42,18 +62,16 @@ class Modules {
   constructor(sources) {
     this.sources = sources;
     this.hooks = undefined;
-    // What the compilers have made of each file, and the function that holds the code of each library's module.
-    this.compiled = new Map();
-    this.bodies = new Map();
+    this.loaders = new Loaders(sources, (hooks) =>
+      HAS_MAIN_THREAD_HOOKS && this.hooks ? this.hooks.registerInside(hooks) : registerHooks(hooks),
+    );
     this.entry = undefined;
     const modules = this;
     const { _compile: compile, load } = Module.prototype;
     Module.prototype._compile = function (code, file, ...rest) {
-      if (modules.isKept(file)) return compile.call(this, code, file, ...rest);
+      if (modules.isKept(file)) return modules.loaders.keepChangesOf(() => compile.call(this, code, file, ...rest));
       const changed = modules.sources.change(file, code);
-      if (!modules.isEsModule(code, file, rest[0])) {
-        return compile.call(this, modules.keepCompiled(this, code, changed, file), file, ...rest);
-      }
+      if (!modules.isEsModule(code, file, rest[0])) return compile.call(this, changed, file, ...rest);
       // An import is the better way for a file that the plugin loads itself, since it allows `await` at the top level.
       if (file === modules.entry) throw Object.assign(new Error(`${file} is an ES module`), { code: 'ERR_REQUIRE_ESM' });
       if (HAS_MAIN_THREAD_HOOKS && modules.hooks) return modules.requireAnew(this, file, compile);
@@ -68,20 +86,7 @@ class Modules {
       started.add(this);
       if (pendingRequest) requested.set(pendingRequest, file);
       pendingRequest = undefined;
-      if (!modules.compiled.has(file)) return load.call(this, file);
-      this.filename = file;
-      this.paths = Module._nodeModulePaths(path.dirname(file));
-      Module.prototype._compile.call(this, modules.compiled.get(file), file);
-      this.loaded = true;
-    };
-    // Looking for the same files again would be a good part of a run.
-    const resolved = new Map();
-    const resolve = Module._resolveFilename;
-    Module._resolveFilename = function (request, parent, isMain, options, ...rest) {
-      if (options || !parent?.filename) return resolve.call(this, request, parent, isMain, options, ...rest);
-      const key = `${parent.filename}\0${request}`;
-      if (!resolved.has(key)) resolved.set(key, resolve.call(this, request, parent, isMain, options, ...rest));
-      return resolved.get(key);
+      return load.call(this, file);
     };
     // An import puts the files that a CommonJS module exports again into the cache before they are evaluated. If Node.js
     // remembers the request from an earlier run, it takes that for a circular dependency. Without a parent it does not.
@@ -102,10 +107,7 @@ class Modules {
   useHooks(hooks) {
     this.hooks = hooks;
     this.sources.port = hooks.port;
-    // A setup file that registers its compiler in each run would pile them up.
-    Module.register = () => {};
-    if (HAS_MAIN_THREAD_HOOKS) Module.registerHooks = () => ({ deregister() {} });
-    Module.syncBuiltinESMExports();
+    this.loaders.save();
   }
 
   /** Native addons cannot be loaded twice. */
@@ -126,24 +128,13 @@ class Modules {
     module.exports = exportsForRequire(importer.exports.all);
   }
 
-  /** The code to compile for a module in CommonJS. */
-  keepCompiled(module, code, changed, file) {
-    const isLibrary = this.sources.roleOf(file) === 'library';
-    this.compiled.set(file, isLibrary ? '' : code);
-    if (!isLibrary) return changed;
-    // Compiling the libraries again would be most of a run, so each is compiled to a function that is kept.
-    Object.defineProperty(module, 'squallBodies', { value: this.bodies, configurable: true });
-    if (this.bodies.has(file)) return 'return module.squallBodies.get(__filename).apply(this, arguments);';
-    const body = `function (exports, require, module, __filename, __dirname) {${changed.replace(/^#!/, '//')}\n}`;
-    return `return module.squallBodies.set(__filename, ${body}).get(__filename).apply(this, arguments);`;
-  }
-
   /** From now on, each module is evaluated anew when it is loaded. */
   forget() {
     for (const [file, module] of Object.entries(Module._cache)) {
       if (this.isKept(file)) module.children = module.children?.filter((child) => this.isKept(child.filename ?? ''));
       else delete Module._cache[file];
     }
+    this.loaders.restore();
     Atomics.add(this.hooks.generation, 0, 1);
   }
 

@@ -172,16 +172,17 @@ class NodeTest {
     this.block = new AsyncLocalStorage();
     this.listings = new Map();
     const standIn = this.makeStandIn();
+    const source = `const all = __squall.nodeTest; export default all; export const { ${Object.keys(standIn)} } = all;`;
+    const hooks = new ModuleHooks(session.settings, { testFiles: files, replacements: { 'node:test': source } });
+    // The first mock of a module replaces `Module._load` for good, and would drop what the plugin has put there.
+    real.mock.module?.('node:os').restore();
     const load = Module._load;
     Module._load = function (request, ...rest) {
       return request === 'node:test' ? standIn : load.call(this, request, ...rest);
     };
     session.tracker.nodeTest = standIn;
-    const source = `const all = __squall.nodeTest; export default all; export const { ${Object.keys(standIn)} } = all;`;
     this.modules = new Modules(session.sources);
-    this.modules.useHooks(
-      new ModuleHooks(session.settings, { testFiles: files, replacements: { 'node:test': source } }),
-    );
+    this.modules.useHooks(hooks);
     this.globals = new Globals();
   }
 
