@@ -35,6 +35,10 @@ const RETRY_OPTION = /retry|retries|resend|offline|commandTimeout|max_attempts/i
 // Where ioredis, and node-redis before version 4, set and clear the timer after which they reconnect.
 const RECONNECTION_TIMER =
   /(?<=\.(?:reconnectTimeout|retry_timer) = )setTimeout(?=\()|clearTimeout(?=\(\w+\.(?:reconnectTimeout|retry_timer)\))/g;
+// Where node-redis since version 4 refuses a command before it has queued that.
+const REFUSING_MODULE = /\/client\/dist\/lib\/client\/index\.js$/;
+const REFUSAL = /new errors_1\.Client(?:Closed|Offline)Error\(\)/g;
+const NEVER_SENT = 'they never reach the server, since their client is not connected';
 // Tests may replace these with fakes, also in their module.
 const REAL_TIMERS = { ...timers, nextTick: process.nextTick };
 
@@ -46,6 +50,7 @@ function patchClient(file, original) {
     .replace(/\bprocess(?=\.nextTick\()/g, '(globalThis.__squall?.clients.timers ?? process)');
   const redirected = () =>
     code.replace(/require\(["'](?:node:)?(net|tls)["']\)/g, '(globalThis.__squall?.clients.$1 ?? $&)');
+  if (REFUSING_MODULE.test(file)) return code.replace(REFUSAL, '(globalThis.__squall?.clients.origin("node-redis"), $&)');
   if (CONNECTOR.test(file)) return redirected();
   if (CALLBACK_CLIENT.test(code)) return `${redirected()}\n;globalThis.__squall?.clients.patchCallbackClient(exports);`;
   const method = PATCHES.find(([pattern]) => pattern.test(file))?.[1];
@@ -84,6 +89,7 @@ class Clients {
     this.hasRedirected = false;
     this.stoppedServers = new Set();
     this.lastSubscription = undefined;
+    this.unsent = new Set();
     if (this.direct) this.direct.network.state.hasRefused = false;
     this.direct?.children.servers.clear();
   }
@@ -154,8 +160,10 @@ class Clients {
   }
 
   /** Where a command comes from that is being queued. Commands with the same `pipeline` form one request. */
-  origin(client, pipeline, options) {
+  origin(client, name, pipeline, options) {
     const origin = { client, ...this.tracker.origin() };
+    // A client sends nothing for a subscription that it already has.
+    if (origin.operation && !GREETING.test(name) && !/subscribe$/i.test(name)) this.unsent.add(origin);
     if (options) origin.retry_settings = retrySettings(options);
     if (this.hasFakeTimers()) origin.fake_timers = true;
     if (pipeline) {
@@ -163,6 +171,21 @@ class Clients {
       origin.pipeline = this.pipelines.get(pipeline);
     }
     return origin;
+  }
+
+  /** The marker for a command that is being written to its socket. */
+  marker(origin) {
+    this.unsent.delete(origin);
+    const text = JSON.stringify(origin);
+    return `${MARKER_START}$${Buffer.byteLength(text)}\r\n${text}\r\n`;
+  }
+
+  /** Code that goes on after an error passes its test although its client has refused a command. The proxy never sees that. */
+  noteUnsent() {
+    for (const { frames, caller } of this.unsent) {
+      const [, file, line] = frames.at(-1) ?? caller ?? ['', '', 0];
+      this.tracker.noteUnjudged(file, line, NEVER_SENT, 1);
+    }
   }
 
   // Each run loads the client libraries anew, and their modules then call the following with their exports.
@@ -174,12 +197,12 @@ class Clients {
     const { sendCommand } = prototype;
     prototype.sendCommand = function (command, stream, ...rest) {
       if (!command.squallOrigin) {
-        const origin = clients.origin('ioredis', stream, this.options);
+        const origin = clients.origin('ioredis', command.name, stream, this.options);
         const { toWritable } = command;
         command.squallOrigin = origin;
         command.toWritable = function (...parameters) {
           const bytes = toWritable.apply(this, parameters);
-          const text = marker(origin);
+          const text = clients.marker(origin);
           origin.resent = true;
           return typeof bytes === 'string' ? text + bytes : Buffer.concat([Buffer.from(text), bytes]);
         };
@@ -199,7 +222,7 @@ class Clients {
       // The ID of a chain is a symbol, which older versions of Node.js do not take as the key of a WeakMap.
       if (options?.chainId && !chains.has(options.chainId)) chains.set(options.chainId, {});
       const own = Object.assign([...words], words);
-      own.squallOrigin = clients.origin('node-redis', chains.get(options?.chainId));
+      own.squallOrigin = clients.origin('node-redis', words[0], chains.get(options?.chainId));
       return own;
     };
     prototype.addCommand = function (words, options, ...rest) {
@@ -217,7 +240,7 @@ class Clients {
     for (const name of ['subscribe', 'unsubscribe']) {
       const method = prototype[name];
       prototype[name] = function (...parameters) {
-        clients.lastSubscription = { ...clients.lastSubscription, [name]: clients.origin('node-redis') };
+        clients.lastSubscription = { ...clients.lastSubscription, [name]: clients.origin('node-redis', name) };
         return method.apply(this, parameters);
       };
     }
@@ -230,16 +253,17 @@ class Clients {
       const origin = words.squallOrigin ?? this.lastSubscription?.[kind] ?? { client: 'node-redis' };
       // The marker and the name of its command have to reach the socket in one piece.
       const [first, ...rest] = encode(words);
-      return [marker(origin) + first, ...rest];
+      return [this.marker(origin) + first, ...rest];
     };
   }
 
   /** node-redis before version 4. A command passes through here again when it leaves the offline queue, or is resent. */
   patchCallbackClient({ RedisClient: { prototype }, Multi }) {
+    const clients = this;
     const origins = new WeakMap();
     let pipeline;
-    const track = (client, callback) => {
-      const origin = this.origin('node-redis', pipeline, client.options);
+    const track = (client, command, callback) => {
+      const origin = this.origin('node-redis', command, pipeline, client.options);
       if (!callback) {
         // A callback of the plugin's own would keep the client from throwing or emitting the error.
         if (origin.operation) this.tracker.awaitReply(whenIdle(client));
@@ -261,9 +285,9 @@ class Clients {
     prototype[name] = function (command, words, callback, ...rest) {
       if (typeof command === 'object') {
         let origin = origins.get(command);
-        if (!origin) [origin, command.callback] = track(this, command.callback);
+        if (!origin) [origin, command.callback] = track(this, command.command, command.callback);
         origins.set(command, origin);
-        return withMarker(this, origin, () => send.call(this, command));
+        return withMarker(clients, this, origin, () => send.call(this, command));
       }
       // Older versions make an object for the command later, and pass its words and its callback again.
       const isValid = Array.isArray(words) && (!callback || typeof callback === 'function');
@@ -272,10 +296,10 @@ class Clients {
       const own = [...words];
       if (!origin) {
         if (!callback && typeof own.at(-1) === 'function') callback = own.pop();
-        [origin, callback] = track(this, callback);
+        [origin, callback] = track(this, command, callback);
       }
       origins.set(own, origin);
-      return withMarker(this, origin, () => send.call(this, command, own, callback, ...rest));
+      return withMarker(clients, this, origin, () => send.call(this, command, own, callback, ...rest));
     };
 
     for (const method of MULTI_METHODS.filter((it) => Multi.prototype[it])) {
@@ -315,14 +339,14 @@ function optionsOf(first, host) {
 }
 
 /** Calls `send`, and puts a marker before the first thing that it writes for a node-redis before version 4. */
-function withMarker(client, origin, send) {
+function withMarker(clients, client, origin, send) {
   // Since version 2, the client collects the writes of a pipeline before it passes them to the socket.
   const writer = client.write ? client : client.stream;
   const before = writer.write;
   // If the command is refused, its callback may send another one at once, which must not get both markers.
   const write = before.unmarked ?? before;
   const marking = (text, ...rest) => {
-    const marked = marker(origin) + text;
+    const marked = clients.marker(origin) + text;
     origin.resent = true;
     writer.write = write;
     return write.call(writer, marked, ...rest);
@@ -354,9 +378,4 @@ function rewriteCommands(socket, rewrite) {
   return socket;
 }
 
-function marker(origin) {
-  const text = JSON.stringify(origin);
-  return `${MARKER_START}$${Buffer.byteLength(text)}\r\n${text}\r\n`;
-}
-
-module.exports = { CLIENT_PACKAGE, Clients, patchClient };
+module.exports = { CLIENT_PACKAGE, Clients, patchClient, retrySettings };

@@ -18,7 +18,7 @@ from types import FrameType, ModuleType
 from typing import Any
 
 from squall_errors import contained
-from squall_fakes import Routes, is_fake, is_led, refuse_if_disconnected
+from squall_fakes import LOADING, Routes, is_fake, is_led
 from squall_imports import CLIENTS, SETTINGS_TEXT
 from squall_operations import TRACKER
 
@@ -36,6 +36,7 @@ ROUTE = "_squall_route"
 SERVED = "served"
 REDIRECTED = "redirected"
 FAKE = "they go to a fake, and not to a server"
+NEVER_SENT = "they never reach the server, since their client is not connected"
 # The synchronous connections that have been opened, by their identity.
 CONNECTIONS: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
 
@@ -50,6 +51,7 @@ def patch_connections(module: ModuleType) -> None:
     base = classes.get("AbstractConnection") or classes["Connection"]
     is_async = inspect.iscoroutinefunction(base.send_packed_command)
     (mark_async_requests if is_async else mark_requests)(base, client)
+    (watch_async_connecting if is_async else watch_connecting)(base)
     for connection_class in filter(None, map(classes.get, CONNECTION_CLASSES)):
         if "_connect" in vars(connection_class):
             (lead_async_connections if is_async else lead_connections)(connection_class)
@@ -107,12 +109,44 @@ def lead_async_connections(connection_class: Any) -> None:
     connection_class._connect = _connect
 
 
+def watch_connecting(connection_class: Any) -> None:
+    """Code that swallows errors passes its test although its client cannot connect, and the proxy sees nothing."""
+    original = connection_class.connect
+
+    def connect(connection: Any, *arguments: Any, **options: Any) -> Any:
+        try:
+            return original(connection, *arguments, **options)
+        except Exception:
+            note_unsent(sys._getframe(1))
+            raise
+
+    connection_class.connect = connect
+
+
+def watch_async_connecting(connection_class: Any) -> None:
+    original = connection_class.connect
+
+    async def connect(connection: Any, *arguments: Any, **options: Any) -> Any:
+        try:
+            return await original(connection, *arguments, **options)
+        except Exception:
+            note_unsent(sys._getframe(1))
+            raise
+
+    connection_class.connect = connect
+
+
+@contained
+def note_unsent(sender: FrameType) -> None:
+    TRACKER.note_unseen(sender, NEVER_SENT, 1)
+
+
 def mark_requests(connection_class: Any, client: str) -> None:
     original = connection_class.send_packed_command
 
     def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
         payload = joined(command)
-        refuse_if_disconnected(connection)
+        refuse_if_disconnected(connection, payload, sys._getframe(1))
         if not connection._sock:
             connection.connect()
         if turns_to_own_server(connection, payload):
@@ -129,7 +163,7 @@ def mark_async_requests(connection_class: Any, client: str) -> None:
 
     async def send_packed_command(connection: Any, command: Any, *arguments: Any, **options: Any) -> Any:
         payload = joined(command)
-        refuse_if_disconnected(connection)
+        refuse_if_disconnected(connection, payload, sys._getframe(1))
         if not connection.is_connected:
             await connection.connect()
         if turns_to_own_server(connection, payload):
@@ -139,6 +173,16 @@ def mark_async_requests(connection_class: Any, client: str) -> None:
         return await original(connection, [request], *arguments, **options)
 
     connection_class.send_packed_command = send_packed_command
+
+
+def refuse_if_disconnected(connection: Any, payload: bytes, sender: FrameType) -> None:
+    """A test imitates an outage by setting `connected` of its fake server to False."""
+    if is_fake(connection) and not getattr(connection._server, "connected", True):
+        # A greeting is counted as the failure of `connect`.
+        if count_commands(payload) > 0:
+            note_unsent(sender)
+        client = sys.modules[connection._squall_real_class.__module__.partition(".")[0]]
+        raise client.ConnectionError("FakeRedis is emulating a connection error.")
 
 
 def turns_to_own_server(connection: Any, payload: bytes) -> bool:
@@ -158,12 +202,17 @@ def marked(connection: Any, client: str, payload: bytes, sender: FrameType) -> b
     # A fake that is left alone replaces the method that would have chosen a route.
     route = FAKE if is_fake(connection) and not is_led(connection) else getattr(connection, ROUTE, FAKE)
     if route not in (SERVED, REDIRECTED):
-        commands = sum(name.upper() not in GREETINGS for name in COMMAND_NAME.findall(payload))
-        TRACKER.note_unseen(sender, route, commands)
+        TRACKER.note_unseen(sender, route, count_commands(payload))
         return payload
+    if not LOADING.is_over and is_fake(connection) and count_commands(payload) > 0:
+        LOADING.requests.append((connection, payload))
     origin = TRACKER.origin(client, sender, payload)
     text = json.dumps({**origin, "retry_settings": retry_settings(connection)}).encode()
     return b"*2\r\n$6\r\nSQUALL\r\n$%d\r\n%b\r\n%b" % (len(text), text, payload)
+
+
+def count_commands(payload: bytes) -> int:
+    return sum(name.upper() not in GREETINGS for name in COMMAND_NAME.findall(payload))
 
 
 def retry_settings(connection: Any) -> str:

@@ -7,7 +7,7 @@
 const fs = require('fs');
 const { createRequire } = require('module');
 const path = require('path');
-const { patchClient } = require('./squall_clients.cjs');
+const { patchClient, retrySettings } = require('./squall_clients.cjs');
 const { contain } = require('./squall_errors.cjs');
 
 // Tests may replace this with a mock.
@@ -72,6 +72,9 @@ class Fakes {
       constructor(...parameters) {
         super(...parameters);
         ignoreErrors(this);
+        // The settings are noted now, since `sendCommand` changes one of them for a moment.
+        retrySettings(this.options);
+        this.once('ready', () => Object.defineProperty(this, 'squallWasReady', { value: true }));
         for (const [key, value] of Object.entries(this.options.data ?? {})) store(this, key, value);
       }
 
@@ -81,6 +84,18 @@ class Fakes {
         options.db = fakes.databaseFor(`${options.host}:${options.port}`, options.db);
         // The fake knows no sentinels, and the server is none.
         options.sentinels = null;
+      }
+
+      /** The fake is connected at once, so commands wait for the first connection. Later, the client's own setting holds. */
+      sendCommand(...parameters) {
+        const { options } = this;
+        const { enableOfflineQueue } = options;
+        if (!this.squallWasReady && this.status !== 'wait') options.enableOfflineQueue = true;
+        try {
+          return super.sendCommand(...parameters);
+        } finally {
+          options.enableOfflineQueue = enableOfflineQueue;
+        }
       }
 
       /** Older versions of the fake have this for a second client of the same data. */
@@ -112,6 +127,10 @@ class Fakes {
       const client = real.createClient(...parameters);
       // The fake has one server for all addresses. The client selects its database once it has connected.
       client.selected_db = this.databaseFor('redis-mock', client.selected_db) || undefined;
+      // The fake is connected at once, so commands wait for the first connection.
+      const { enable_offline_queue: ownSetting } = client;
+      client.enable_offline_queue = true;
+      client.once('ready', () => (client.enable_offline_queue = ownSetting));
       return ignoreErrors(client);
     };
     this.clients.hasRedirected = true;

@@ -295,6 +295,7 @@ class Session {
     await run.endBody();
     run.skipper?.stop();
     await this.leftovers.close();
+    this.tracker.clients.noteUnsent();
     run.cleansUpOutside = this.tracker.repetitions.outside.endRun();
     for (let next; (next = threads.receiveMessageOnPort(this.fromThreads)); )
       this.tracker.noteUnjudged(...next.message);

@@ -24,7 +24,7 @@ from typing import Any, NoReturn
 from squall_clients import DIRECT, SETTINGS, close_connections
 from squall_entropy import ENTROPY, real_seed, system_urandom
 from squall_errors import ERRORS
-from squall_fakes import Routes
+from squall_fakes import LOADING, Routes
 from squall_operations import TRACKER
 from squall_repetitions import Repetitions
 from squall_sources import Sources
@@ -77,6 +77,7 @@ class Run:
         self.has_fixed_seed = False
         self.repetitions = Repetitions(order["keeps"], Control)
         Routes.redirects = order["redirects"]
+        LOADING.is_over = True
         TRACKER.target = order["target"]
         TRACKER.loops = set(order["loops"])
         TRACKER.report = self.report
@@ -93,6 +94,8 @@ class Run:
         os.write(2, f"{self.order['heading']}\n".encode())
         self.report("start")
         ERRORS.listener = lambda message: self.report("plugin-error", message=message)
+        if not Routes.redirects:
+            LOADING.give_back()
         self.renew_entropy("test")
         random.seed = self.seed
         try:

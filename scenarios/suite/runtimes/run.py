@@ -3,7 +3,8 @@
 
 Each test runner gets the project in the folder `python` or `node`. `squall test` has to find its races, also behind
 fakes, to show the output of a test that fails, and to name a test in which the plugin itself has failed. The files
-named `verdicts` need all rules, and show what the plugin tells them about fixtures, forks, generators and logs.
+named `verdicts` need all rules, and show what the plugin tells them about fixtures, forks, generators and logs. Those
+named `billing` show that a fake retries as the real client does.
 
 It installs the interpreters with micromamba, and the packages with pip and npm. No check depends on real time.
 """
@@ -24,6 +25,7 @@ PROJECTS = Path(__file__).resolve().parent
 PYTHON_RACES = "add add_after_thread add_after_pool add_in_coroutine add_around add_in_fake add_in_async_fake"
 NODE_RACES = "addWithIoredis addWithNodeRedis addWithIoredisMock addWithRedisMock"
 OBSTACLES = ("they go to a fake", "plugin has failed")
+UNSENT = "never reach the server"
 GAPS = ("only fixtures call", "a generator yields")
 
 
@@ -34,6 +36,8 @@ class Check:
     options: str = "--only race"
     # Parts of the reasons for which something is not judged. Each has to name exactly one place.
     not_judged: tuple[str, ...] = ()
+    # The functions in which the retries of a client library write twice, if they are checked.
+    affected: frozenset[str] = frozenset()
     # Parts of the notes.
     notes: tuple[str, ...] = ()
     # The file of a test that is meant to fail.
@@ -59,6 +63,13 @@ PYTHON_CHECKS = [
         options="",
         not_judged=GAPS,
         notes=("count_request logs an error", "a crash in publish leaves a key"),
+    ),
+    Check(
+        "python -m pytest billing_test.py",
+        found("doubled-write", "redis-py"),
+        options="--only doubled-write",
+        not_judged=("they go to a fake", UNSENT),
+        affected=frozenset({"charge", "charge_later"}),
     ),
 ]
 NODE_CHECKS = [
@@ -93,10 +104,13 @@ def mistakes_in(report: dict[str, Any], check: Check) -> list[str]:
     conditions = {f"the findings are {sorted(check.findings)}": findings == check.findings}
     steps = [step for finding in report["findings"] if finding["rule"] == "race" for step in finding["steps"]]
     conditions["races show the lines of their commands"] = all("db." in str(step.get("code", "db.")) for step in steps)
-    for words in OBSTACLES + GAPS:
+    for words in (*OBSTACLES, *GAPS, UNSENT):
         places = [place for entry in report["not_judged"] if words in entry["reason"] for place in entry["places"]]
         expected = int(words in check.not_judged)
         conditions[f"'{words}' names {expected} of the places"] = len(places) == expected
+    if check.affected:
+        affected = {function for finding in report["findings"] for function in finding["affects"]}
+        conditions[f"the retries affect {sorted(check.affected)}"] = affected == check.affected
     for words in check.notes:
         conditions[f"a note says '{words}'"] = any(words in note for note in report["notes"])
     if check.failing_file:

@@ -630,3 +630,90 @@ fn a_test_may_rely_on_a_client_having_connected_during_earlier_tests() {
         assert_findings(&result(folder, RACES, line), &["race:add"]);
     }
 }
+
+const FAILING_OPEN: &str = r"exports.count = async (db) => {
+  try { await db.set('used', Number(await db.get('used')) + 1); } catch {}
+};
+exports.early = (db) => db.incr('early').catch(() => {});
+exports.closed = (db) => db.incr('closed').catch(() => {});
+";
+const FAILING_OPEN_TEST: &str = r"const options = { enableOfflineQueue: false };
+it('has a fake', async () => {
+  const fake = new (require('ioredis-mock'))(options);
+  await app.count(fake);
+  require('assert').equal(fake.options.enableOfflineQueue, false);
+});
+it('does not wait for its client', () => app.early(new Redis(options)));
+it('does not connect', () => app.closed(require('redis').createClient()));
+";
+
+#[test]
+#[ignore = "needs ptrace and Node.js"]
+fn a_fake_is_connected_at_once_and_a_command_that_a_client_refuses_is_not_judged() {
+    require(PACKAGES);
+    let result = result(mocha_project(FAILING_OPEN, FAILING_OPEN_TEST), RACES, MOCHA);
+    assert_findings(&result, &["race:count"]);
+    assert_eq!(not_judged(&result, "never reach the server"), ["app.js:4", "app.js:5"], "{result:#}");
+}
+
+/// The ways in which libraries such as proxyquire, mock-require and esmock put a stub in the place of a module. Each
+/// loads `shop`, which has to get the stub of this very run.
+const STUBBINGS: [&str; 7] = [
+    r"const usual = require.extensions['.js'];
+      require.extensions['.js'] = (loaded, file) => usual(Object.assign(loaded, { require: () => stub }), file);
+      return require('./shop.js');",
+    r"const resolve = Module._resolveFilename;
+      require.cache.stub = { loaded: true, exports: stub, children: [] };
+      Module._resolveFilename = (name, ...rest) => (name === './payments.js' ? 'stub' : resolve(name, ...rest));
+      return require('./shop.js');",
+    r"Module.registerHooks({ load: (url, context, next) => (url.endsWith('/payments.js')
+        ? { format: 'commonjs', source: `exports.charge = () => ${stub.charge()}`, shortCircuit: true }
+        : next(url, context)) });
+      return import('./shop.mjs');",
+    r"const source = `export const charge = () => ${stub.charge()}`;
+      Module.registerHooks({ resolve: (name, context, next) => (name === './payments.js'
+        ? { url: `data:text/javascript,${source}`, shortCircuit: true }
+        : next(name, context)) });
+      return import('./shop.mjs');",
+    r"context.mock.module('./payments.js', { exports: stub });
+      return import('./shop.mjs');",
+    r"context.mock.module('./payments.js', { exports: stub });
+      return require('./shop.js');",
+    r"const hooks = `export const resolve = (name, context, next) => (name === './lasting.js'
+        ? { url: 'data:text/javascript,export const checkout = () => ${stub.charge()}', shortCircuit: true }
+        : next(name, context))`;
+      Module.register(`data:text/javascript,${encodeURIComponent(hooks)}`);
+      return import('./lasting.js');",
+];
+
+#[test]
+#[ignore = "slow, and needs ptrace and Node.js"]
+fn a_stub_is_used_in_each_run_of_its_test_and_in_no_other_file() {
+    require(PACKAGES);
+    let head =
+        "const { test } = require('node:test'), assert = require('assert'), Module = require('module');";
+    let real = format!(
+        "{head} test('is real', async () => assert.equal((await import('./shop.mjs')).checkout(), 'real'));
+        test('is required', () => assert.equal(require('./shop.js').checkout(), 'real'));"
+    );
+    let folder = project(&[
+        ("payments.js", "exports.charge = () => 'real';"),
+        ("shop.js", "const { charge } = require('./payments.js'); exports.checkout = () => charge();"),
+        ("shop.mjs", "import { charge } from './payments.js'; export const checkout = () => charge();"),
+        ("a.test.js", &real),
+        ("z.test.js", &real),
+    ]);
+    for (number, stubbing) in STUBBINGS.iter().enumerate() {
+        let test = format!(
+            "{head} const stub = {{ charge: () => {number} }};
+             function load(context) {{ {stubbing} }}
+             for (const name of ['first', 'second']) {{
+               test(name, async (context) => assert.equal((await load(context)).checkout(), {number}));
+             }}"
+        );
+        write(&folder, &format!("stub{number}.test.js"), &test);
+    }
+    let result = result(folder, RACES, "node --experimental-test-module-mocks --test");
+    assert_findings(&result, &[]);
+    assert_eq!(result["coverage"]["tests_recorded"], 18, "{result:#}");
+}
