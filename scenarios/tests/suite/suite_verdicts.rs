@@ -942,3 +942,51 @@ fn a_test_that_stumbles_over_the_files_of_its_last_run_is_judged() {
     let folder = project(&app, "def test_order():\n    app.order()\n");
     assert_eq!(ids(&result(folder, &["--only", "race"], "pytest")), ["race:add"]);
 }
+
+#[test]
+#[ignore = "needs ptrace and Python"]
+fn calls_of_one_line_that_change_different_data_each_get_their_faults() {
+    require(PYTEST);
+    let app = r#"
+db = redis.Redis()
+READ = """
+    redis.call('HSET', KEYS[1], 'seen', 1)
+    if redis.call('HEXISTS', KEYS[1], 'reads') == 1 then redis.call('HINCRBY', KEYS[1], 'reads', -1) end
+"""
+def read():
+    db.eval(READ, 1, 'secret')
+def take():
+    db.lpop('jobs')
+"#;
+    // Each harmless call is in the shorter test.
+    let tests = "def test_unlimited():\n    app.db.hset('secret', 'text', 'a')\n    app.read()\n\
+                 def test_limited():\n    app.db.hset('secret', 'text', 'a')\n    \
+                 app.db.hset('secret', 'reads', 3)\n    app.read()\n\
+                 def test_no_job():\n    app.take()\n\
+                 def test_jobs():\n    app.db.rpush('jobs', 'a', 'b')\n    app.take()\n";
+    let result = result(project(app, tests), &["--only", "doubled-write", "--test", "test_"], "pytest");
+    let retries = finding(&result, "doubled-write:redis-py");
+    assert_eq!(retries["affects"], serde_json::json!(["read", "take"]), "{result:#}");
+    assert_eq!(retries["replay"], "squall test --only doubled-write:redis-py --test test_ -- pytest");
+}
+
+#[test]
+#[ignore = "needs ptrace and Python"]
+fn a_race_with_the_creation_of_an_id_is_only_noted_unless_a_test_overwrites_that_id() {
+    require(PYTEST);
+    let app = r#"
+def create(task, owner):
+    db.pipeline().set(f'task:{task}', owner).sadd('tasks', task).execute()
+def get(task):
+    if db.get(f'task:{task}') is None:
+        db.srem('tasks', task)
+"#;
+    let tests = "def test_create():\n    app.create('task-1', 'ada')\n\
+                 def test_gone():\n    app.db.sadd('tasks', 'task-1')\n    app.get('task-1')\n";
+    let noted = result(project(app, tests), &["--only", "race"], "pytest");
+    assert_eq!(noted["status"], "passed", "{noted:#}");
+    assert!(noted["notes"].to_string().contains("get races with create"), "{noted:#}");
+    let overwrites = "def test_again():\n    app.create('task-1', 'ada')\n    app.create('task-1', 'bob')\n";
+    let accused = result(project(app, &[tests, overwrites].concat()), &["--only", "race"], "pytest");
+    assert_eq!(ids(&accused), ["race:get"], "{accused:#}");
+}

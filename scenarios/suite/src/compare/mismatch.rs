@@ -11,7 +11,7 @@ use super::place::VARIES;
 use super::{Fact, KeyDifference, Sides};
 use crate::data::{Entry, Key, Shape};
 use crate::document::Node;
-use crate::mask::one_line;
+use crate::mask::{masked, one_line};
 
 const CHARACTERS_SHOWN_MAX: usize = 80;
 /// So much of what two long texts have in common is shown before their first difference.
@@ -25,6 +25,14 @@ pub struct Mismatch {
     pub place: String,
     pub found: String,
     pub expected: String,
+}
+
+impl Mismatch {
+    /// Whether only a time or a random identifier differs. A fault shifts those too, so any other mismatch is the
+    /// better evidence.
+    pub(super) fn is_incidental(&self) -> bool {
+        masked(self.found.as_bytes()) == masked(self.expected.as_bytes())
+    }
 }
 
 /// A value with its masks, and without them.
@@ -122,16 +130,20 @@ impl<'a> Value<'a> {
     }
 }
 
-/// Follows two documents down to their first field that is wrong.
+/// Follows two documents down to a field that is wrong.
 fn innermost(place: String, found: Option<Value<'_>>, expected: Option<Value<'_>>) -> Mismatch {
     if let Some((found, expected)) = found.zip(expected)
         && let (Node::Map(_), Node::Map(_)) = (found.real, expected.real)
-        && let Some(name) = found
+        && let Some(mismatch) = found
             .names()
             .chain(expected.names())
-            .find(|name| found.masked.field(name) != expected.masked.field(name))
+            .filter(|name| found.masked.field(name) != expected.masked.field(name))
+            .map(|name| {
+                innermost(format!("{place}[{}]", real_text(name)), found.field(name), expected.field(name))
+            })
+            .min_by_key(Mismatch::is_incidental)
     {
-        return innermost(format!("{place}[{}]", real_text(name)), found.field(name), expected.field(name));
+        return mismatch;
     }
     let text = |value: Option<Value<'_>>| value.map_or(MISSING.to_owned(), |value| value.real.to_string());
     contrasted(place, &text(found), &text(expected))

@@ -325,8 +325,10 @@ impl Difference {
         }
     }
 
-    /// What is wrong, by key, with the real values.
+    /// What is wrong, with the real values. It is in the order of the keys, except that times and identifiers come last.
     pub fn mismatches(&self) -> Vec<Mismatch> {
-        self.wrong().flat_map(KeyDifference::mismatches).collect()
+        let mut mismatches: Vec<Mismatch> = self.wrong().flat_map(KeyDifference::mismatches).collect();
+        mismatches.sort_by_key(Mismatch::is_incidental);
+        mismatches
     }
 }

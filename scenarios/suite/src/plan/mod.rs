@@ -1,8 +1,8 @@
 //! Chooses the points that get faults.
 //!
 //! A *point* is a place in one recording at which one kind of fault can do harm. A suite passes the same lines thousands of
-//! times, so the plan keeps one *target* for each kind of fault, source line and list of command names. A target has a few
-//! *candidates*, which are its points in the shortest tests. They are tried until one can be judged.
+//! times, so the plan keeps one *target* for each kind of fault, source line, list of command names and effect on the data.
+//! A target has a few *candidates*, which are its points in the shortest tests. They are tried until one can be judged.
 //!
 //! A *rival* is another call of the suite that writes the same key, and plays the second client of a race. A
 //! *variant* is the same race in a call with other values.
@@ -11,6 +11,7 @@
 //! says what they are for each fault.
 
 mod consumers;
+mod effects;
 mod points;
 mod races;
 mod sites;
@@ -26,6 +27,7 @@ pub(crate) use sites::Sites;
 use crate::finding::{Rule, Selector};
 use crate::patterns::cache_fills;
 use crate::recording::{Companions, Frame, Recording, Request};
+use effects::effect_of;
 use points::Priority;
 use sites::lines_and_names;
 use variants::Variants;
@@ -70,7 +72,7 @@ enum Call {
     Refused,
 }
 
-/// What points must share to count as the same. The text has source lines and the names of commands.
+/// What points must share to count as the same. The text has source lines, the names of commands and their effects.
 type Identity = (Call, Priority, String);
 
 /// Where a candidate is: its test, its kind, its request and its neighbour, and the writer of a torn read.
@@ -273,7 +275,7 @@ fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) ->
     let with_client = |it: &Request| {
         format!("{}\n{} {}", identify(it, LINE_AND_CALLER), it.origin.client, it.origin.retry_settings)
     };
-    match candidate.point.kind {
+    let lines = match candidate.point.kind {
         // What an error does is often decided by the caller of the function that sends the command.
         Kind::Reset | Kind::LostReply => with_client(request),
         Kind::Consumer => with_client(neighbour),
@@ -288,6 +290,12 @@ fn place(candidate: &Candidate, identify: impl Fn(&Request, usize) -> String) ->
             let partner = partner.map(|it| lines_and_names(it, &it.origin.frames, OWN_LINE));
             [below_common(request), below_common(neighbour), partner.unwrap_or_default()].join("\n")
         }
+    };
+    match candidate.point.kind {
+        Kind::Reset | Kind::LostReply => [lines, effect_of(request)].join("\n"),
+        Kind::Crash => [lines, effect_of(request), effect_of(neighbour)].join("\n"),
+        // A race is tried with other data in its variants.
+        _ => lines,
     }
 }
 

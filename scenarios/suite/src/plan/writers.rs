@@ -12,9 +12,9 @@ use std::sync::Arc;
 use super::LINE_AND_CALLER;
 use super::sites::lines_and_names;
 use crate::command::Access;
-use crate::data::{Change, Data, Entry, Key};
+use crate::data::{Change, Data, Entry, Key, Shape};
 use crate::fault::Replay;
-use crate::mask::family;
+use crate::mask::{family, tokens};
 use crate::patterns::{statistics, transients};
 use crate::recording::{Operation, Recording, Request};
 
@@ -146,6 +146,8 @@ impl Writers {
                 }
             }
         }
+        // Only the first few writers of a line are tried, and one that creates a record cannot lead to a finding.
+        rivals.values_mut().for_each(|writers| writers.sort_by_key(|writer| writer.creates_a_record()));
         rivals
     }
 }
@@ -153,6 +155,30 @@ impl Writers {
 impl Writer {
     pub(crate) fn write(&self) -> &Request {
         &self.requests[self.write_position]
+    }
+
+    /// Whether the call only creates a record under an ID that it has been given. That is the last part of the key's
+    /// name, and the call also stores it, in the record or in an index. Tests use one such ID again and again, while
+    /// an application may never create it twice.
+    pub(crate) fn creates_a_record(&self) -> bool {
+        let last_part = self.key.name.rsplit(|byte| *byte == b':').next().unwrap_or_default();
+        let id: Vec<&[u8]> = tokens(last_part).collect();
+        let has_id = |word: &[u8]| Vec::from_iter(tokens(word)).windows(id.len()).any(|part| part == id);
+        let stores_id = |request: &Request| {
+            words_of(request).any(|word| request.keys().all(|key| key.name != *word) && has_id(word))
+        };
+        let only_adds = |request: &Request| {
+            request.keys_read().next().is_none()
+                && request
+                    .changes
+                    .iter()
+                    .all(|change| !change.deletes() && change.removed_members().is_empty())
+        };
+        self.before.is_none()
+            && self.after.as_ref().is_some_and(|entry| entry.shape != Shape::Members)
+            && self.requests.iter().all(only_adds)
+            && !id.is_empty()
+            && self.requests.iter().any(stores_id)
     }
 
     /// Whether this call can be replayed inside `operation`, whose own effect on the raced key is `change`.

@@ -43,7 +43,14 @@ impl Trial<'_> {
             test: &writer.test,
             as_second: None,
         };
-        self.race_against(&rival, key).await
+        Ok(match self.race_against(&rival, key).await? {
+            Verdict::Alarm(finding) if writer.creates_a_record() => Verdict::Remark(format!(
+                "{} races with {}, but only if that creates an ID which is already in use.",
+                finding.cause.function,
+                operation_name(writer.write())
+            )),
+            verdict => verdict,
+        })
     }
 
     /// The rival is the test's next call of the same function, so the earlier call writes last. That is how a lower score

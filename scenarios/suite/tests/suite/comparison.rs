@@ -150,6 +150,21 @@ fn long_values_are_shown_where_they_differ() {
     );
 }
 
+#[test]
+fn a_time_that_has_shifted_is_shown_after_the_data_that_is_wrong() {
+    let fields =
+        |created, reads| data("key", entry(Shape::Fields, &[("created", created), ("reads", reads)]));
+    let document = |created, reads| string(format!(r#"{{"created": {created}, "reads": {reads}}}"#));
+    let shown_first = |found: Data, expected: Data| {
+        let mut noise = Noise::default();
+        noise.learn(&expected, &expected);
+        mismatches(&noise, &found, &expected).remove(0)
+    };
+    let (time, shifted) = ("1767229205250", "1767229205251");
+    assert_eq!(shown_first(fields(shifted, "1"), fields(time, "2")), "key[reads]: 1, not 2");
+    assert_eq!(shown_first(document(shifted, "1"), document(time, "2")), "key[reads]: 1, not 2");
+}
+
 proptest! {
     /// Values are the user's, and may begin like any format.
     #[test]
