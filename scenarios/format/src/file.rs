@@ -197,13 +197,14 @@ pub struct NodeSpec {
 }
 
 /// A cluster. Its primaries are called `a1` to `aN`, the first replica of each `b1` to `bN`, the next `c1` to `cN`,
-/// and so on. Shard n is the one that serves the middle of the n-th of N equal parts of the slots.
+/// and so on. Shard n is the one that serves the middle of the n-th of N equal parts of the slots. A cluster has at most
+/// 200 nodes, with its replicas and spares.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSpec {
     /// The number of shards.
     pub primaries: u16,
-    /// Replicas of each primary.
+    /// Replicas of each primary, up to 22.
     #[serde(default)]
     pub replicas: u16,
     /// Nodes `x1`, `x2` and so on that run in cluster mode, but have not joined the cluster.
@@ -256,7 +257,7 @@ pub struct ClientGroup {
     /// The machines of the group are named after it: `w1`, `w2`, ... Default: `c`, or `client` where that is taken.
     #[serde(default)]
     pub name: String,
-    /// The number of clients.
+    /// The number of clients, up to 10,000.
     #[serde(default = "one")]
     pub count: u32,
     /// What each client does.

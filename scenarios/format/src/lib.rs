@@ -39,6 +39,7 @@ pub mod access;
 pub mod amount;
 pub mod backups;
 mod check;
+pub mod clients;
 mod compatible;
 mod date;
 mod expectation;

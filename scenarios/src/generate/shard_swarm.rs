@@ -135,8 +135,13 @@ fn cluster(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
         ("appendonly", "yes"),
         ("appendfsync", "always"),
     ]);
-    let wait =
-        WriteConfirmation { replicas: 1, within: Span::from_millis(300), on_disks: true, in_script: false };
+    let wait = WriteConfirmation {
+        replicas: 1,
+        within: Span::from_millis(300),
+        on_disks: true,
+        in_script: false,
+        pipelined: false,
+    };
     // A shard without its replica confirms no write, and one that fails over may lose those that it has not confirmed.
     let wait = chance(rng, 0.5).then_some(wait);
     let expected = match wait {

@@ -376,7 +376,7 @@ pub(super) fn maybe_wait_for_replicas(rng: &mut ChaCha8Rng, work: &mut Workload)
         WorkloadKind::Sets,
     ];
     if wants && writes.contains(&work.kind) {
-        work.wait = Some(WriteConfirmation { replicas, within, on_disks, in_script });
+        work.wait = Some(WriteConfirmation { replicas, within, on_disks, in_script, pipelined: false });
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+pub use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::ClusterSpec;
 use squall_scenario_format::roles::{GROUP, Role, RoleKind};
 use squall_sim::RoleResolver;
@@ -42,12 +43,6 @@ impl Drop for Registration {
             running.remove(&self.node);
         }
     }
-}
-
-/// The first and last slot of the n-th part, counted from 1.
-pub fn slots_of_shard(primaries: u16, shard: u16) -> (u16, u16) {
-    let bound = |number: u16| u32::from(number) * SLOT_COUNT / u32::from(primaries);
-    (bound(shard - 1) as u16, (bound(shard) - 1) as u16)
 }
 
 impl RoleDirectory {

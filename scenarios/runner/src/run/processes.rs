@@ -152,27 +152,23 @@ pub(crate) fn start_clients<W: Testbed>(
     history: &History,
     pool: &ClientPool,
 ) {
-    let mut number = 0;
-    for group in &scenario.clients {
-        for name in group.get_ref().machine_names() {
-            let machine = world.machine_by_name(&name).expect("the machines have been added");
-            let (work, history, pool) = (group.get_ref().work.clone(), history.clone(), pool.clone());
-            pool.running.set(pool.running.get() + 1);
-            let program = move |host: W::Host| {
-                let client = WorkloadClient::new(&host, number, &work, &history);
-                let (pool, drain_time) = (pool.clone(), work.drain_time());
-                Box::pin(async move {
-                    let stopped = Rc::clone(&pool.stopped);
-                    client.run(move || stopped.get()).await;
-                    pool.running.set(pool.running.get() - 1);
-                    if let Some(time) = drain_time {
-                        host.sleep_until(host.now().mono + time).await;
-                    }
-                }) as Process
-            };
-            world.start(machine, Rc::new(program));
-            number += 1;
-        }
+    for (name, work, assignment) in scenario.client_assignments() {
+        let machine = world.machine_by_name(&name).expect("the machines have been added");
+        let (work, history, pool) = (work.clone(), history.clone(), pool.clone());
+        pool.running.set(pool.running.get() + 1);
+        let program = move |host: W::Host| {
+            let client = WorkloadClient::new(&host, &assignment, &work, &history);
+            let (pool, drain_time) = (pool.clone(), work.drain_time());
+            Box::pin(async move {
+                let stopped = Rc::clone(&pool.stopped);
+                client.run(move || stopped.get()).await;
+                pool.running.set(pool.running.get() - 1);
+                if let Some(time) = drain_time {
+                    host.sleep_until(host.now().mono + time).await;
+                }
+            }) as Process
+        };
+        world.start(machine, Rc::new(program));
     }
 }
 

@@ -258,7 +258,13 @@ fn confirmed(rng: &mut ChaCha8Rng, names: &[String], on_disks: bool) -> Vec<Clie
     // WAIT ends 100 ms before the client would give up, so that the client still gets its count.
     let within = Span::from_millis(timeout - 100);
     let asking = |in_script| {
-        let wait = WriteConfirmation { replicas: names.len() as u64 - 1, within, on_disks, in_script };
+        let wait = WriteConfirmation {
+            replicas: names.len() as u64 - 1,
+            within,
+            on_disks,
+            in_script,
+            pipelined: false,
+        };
         Workload { wait: Some(wait), ..appending_clients(names, 15.0, timeout) }
     };
     vec![

@@ -113,7 +113,7 @@ pub(super) fn of_memory() -> Vec<Calibration> {
         // The paused replica's window of 256 kB has left the primary, which frees memory in blocks.
         lasting(6)
             .with_replica()
-            .line("server.repl-backlog-size = '64kb'")
+            .line("server.repl-backlog-size = '64kb'\nlinks.window = '256kb'")
             .fault(500, 4_000, "pause", "node = 'b'")
             .script(1_000, "a", &set(4))
             .within("peak-buffers", 4 * MB - MB / 4..=4 * MB + MB / 8),

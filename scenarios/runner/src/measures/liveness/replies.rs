@@ -87,7 +87,10 @@ pub(super) fn judge(
         let connection = (&operation.client, owner, is_reader, &operation.node);
         let connection = connections.entry(connection).or_default();
         let tried_at = connection.add(start..end, operation.is_served());
-        let queueing = links.wait_at_proxy(workload, connection.enqueue(start..end));
+        let ahead = connection.enqueue(start..end);
+        // Each WAIT that is ahead on the connection may block it for as long as the client has asked for.
+        let blocked = workload.wait.map_or(0, |wait| wait.within.0.0.saturating_mul(ahead));
+        let queueing = links.wait_at_proxy(workload, ahead) + Nanos(blocked);
         if disturbances.all.touches(tried_at..end) || blocking_clients.contains(&operation.client) {
             found.unjudged_replies += 1;
             continue;
