@@ -31,17 +31,22 @@ pub fn check_deliveries(history: &[Operation], final_data: &FinalData) -> Delive
     let mut report = DeliveryReport::default();
     let deliveries = count_deliveries(history, &mut report);
     let mut pops_without_reply = unanswered_pops(history);
+    let queued = elements_of(&final_data.undelivered);
+    let streams = final_data.appended.iter().filter(|(key, _)| final_data.undelivered.contains_key(*key));
+    let in_streams = elements_of(streams);
     for put in history.iter().filter(|operation| is_put(operation)) {
         let times = deliveries.get(&put.id.0).copied().unwrap_or(0);
         // Append-only workloads have no consumers, so they are skipped.
-        let Some(waiting) = final_data.undelivered.get(&put.key) else { continue };
-        let is_queued = waiting.contains(&put.id.0);
+        if !final_data.undelivered.contains_key(&put.key) {
+            continue;
+        }
+        let element = (put.key.as_str(), put.id.0);
+        let is_queued = queued.contains(&element);
         if matches!(put.outcome, Outcome::Refused(_)) && (times > 0 || is_queued) {
             report.resurrected.push(put.id);
         }
         // An entry that the stream has lost is a lost write, not a missing delivery.
-        let is_in_stream =
-            final_data.appended.get(&put.key).is_some_and(|entries| entries.contains(&put.id.0));
+        let is_in_stream = in_streams.contains(&element);
         let must_be_delivered = put.is_acknowledged() && (put.action == Action::Put || is_in_stream);
         if must_be_delivered && times == 0 && !is_queued {
             // Nobody knows which element an unanswered pop took, so each excuses any one of its queue.
@@ -52,6 +57,12 @@ pub fn check_deliveries(history: &[Operation], final_data: &FinalData) -> Delive
         }
     }
     report
+}
+
+/// All elements with their keys. A search of the lists for each put would take quadratic time.
+fn elements_of<'a>(lists: impl IntoIterator<Item = (&'a String, &'a Vec<u64>)>) -> BTreeSet<(&'a str, u64)> {
+    let lists = lists.into_iter();
+    lists.flat_map(|(key, elements)| elements.iter().map(|element| (key.as_str(), *element))).collect()
 }
 
 /// Counts the deliveries of each element, and records those that were popped too often or never put.
