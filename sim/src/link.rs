@@ -19,7 +19,9 @@ pub struct LinkSettings {
     pub latency: Latency,
     /// Shared by all connections in this direction; unlimited if missing.
     pub bandwidth: Option<Rate>,
-    /// The window of each connection: bytes that were written, but not yet read by the peer's process.
+    /// The window of each connection: bytes that were written, but not yet read by the peer's process. A connection
+    /// carries at most one window in each round trip. The default is the limit of Linux. With a `bandwidth`, a connection
+    /// uses at most what that carries in two round trips, or 256 kB if that is more.
     pub window: Size,
     /// The share of segments that are lost and must be retransmitted.
     pub loss: f64,
@@ -186,12 +188,12 @@ impl fmt::Display for LinkChange {
 }
 
 impl Default for LinkSettings {
-    /// A local network: 250 µs each way, no loss, a window of 256 KiB.
+    /// A local network: 250 µs each way, no loss, and a window of 4 MiB, up to which Linux lets a socket's send buffer grow.
     fn default() -> LinkSettings {
         LinkSettings {
             latency: Latency::Fixed(Span::from_micros(250)),
             bandwidth: None,
-            window: Size(256 << 10),
+            window: Size(4 << 20),
             loss: 0.0,
             short: 0.0,
         }

@@ -12,6 +12,8 @@ use crate::random::{below, chance, seeded_rng};
 
 /// Latency from a machine to itself.
 const LOOPBACK_LATENCY: Nanos = Nanos::from_micros(10);
+/// A limited bandwidth does not shrink a connection's window below this.
+const NARROW_WINDOW_BYTES: u64 = 256 << 10;
 
 /// The paths between all pairs of machines.
 pub struct NetworkPaths {
@@ -116,6 +118,17 @@ impl NetworkPaths {
         self.rows[from.index()][to.index()].cuts == 0
     }
 
+    /// The window of a connection. Linux grows a send buffer only as far as the path can use it, to about twice the
+    /// product of bandwidth and round-trip time. A larger one would queue seconds of data at a narrow link, and delay all
+    /// other connections by as much.
+    pub fn window(&self, now: Mono, from: MachineId, to: MachineId) -> usize {
+        let settings = self.settings(from, to);
+        let Some(rate) = settings.bandwidth else { return settings.window.0 as usize };
+        let round_trip = settings.latency.typical(now) + self.settings(to, from).latency.typical(now);
+        let usable = (2.0 * rate.bytes_per_second as f64 * round_trip.0 as f64 / 1e9) as u64;
+        settings.window.0.min(usable.max(NARROW_WINDOW_BYTES)) as usize
+    }
+
     /// When `bytes` sent at `now` arrive; `None` if the path is cut or the segment is lost.
     pub fn arrival_time(&mut self, now: Mono, from: MachineId, to: MachineId, bytes: usize) -> Option<Mono> {
         if from == to {
@@ -190,6 +203,17 @@ mod tests {
         assert_eq!(paths.arrival_time(Mono(0), B, A, 1_000), Some(Mono(1_100_000)), "the other way is free");
         let later = Mono(5_000_000_000);
         assert_eq!(paths.arrival_time(later, A, B, 0), Some(later + Nanos::from_micros(100)));
+    }
+
+    #[test]
+    fn a_window_grows_only_as_far_as_its_path_can_use_it() {
+        let window = |bytes_per_second: Option<u64>| {
+            let latency = Some(Latency::Fixed(Span::from_millis(50)));
+            let bandwidth = bytes_per_second.map(|bytes_per_second| Rate { bytes_per_second });
+            two_machines(LinkChange { latency, bandwidth, ..Default::default() }).window(Mono(0), A, B)
+        };
+        let rates = [Some(50_000), Some(10_000_000), Some(1_000_000_000), None];
+        assert_eq!(rates.map(window), [256 << 10, 2_000_000, 4 << 20, 4 << 20]);
     }
 
     /// Both changes end completely, whichever ends first.

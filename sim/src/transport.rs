@@ -49,7 +49,7 @@ impl WorldState {
             EndState::Failed(kind) => return Poll::Ready(Err(kind.into())),
             _ => return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
         }
-        let window = paths.settings(from, to).window.0 as usize;
+        let window = paths.window(*now, from, to);
         let pipe = connection.pipe(side);
         let room = pipe.available_window(*now, window);
         if room == 0 {
@@ -74,7 +74,7 @@ impl WorldState {
     pub(crate) fn write_whole(&mut self, id: ConnectionId, side: Side, data: &[u8]) {
         let Some(connection) = self.connections.get_mut(id) else { return };
         let (from, to) = ends(connection, side);
-        let window = self.paths.settings(from, to).window.0 as usize;
+        let window = self.paths.window(self.now, from, to);
         let is_open = connection.end(side).state == EndState::Open;
         let pipe = connection.pipe(side);
         let has_room = pipe.available_window(self.now, window) >= data.len();

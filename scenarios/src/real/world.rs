@@ -187,7 +187,8 @@ impl RealWorld {
     }
 
     pub(super) fn window(&self, from: MachineId, to: MachineId) -> usize {
-        self.state().paths.settings(from, to).window.0 as usize
+        let now = self.now();
+        self.state().paths.window(now, from, to)
     }
 
     pub(super) fn record_message(&self, message: Message) {
