@@ -1,4 +1,5 @@
-//! The client of a workload: either a list of nodes, or a cluster client that knows the owners of slots.
+//! The client of a workload: one with a list of nodes, a cluster client that knows the owners of slots, or one that asks
+//! sentinels.
 
 use std::rc::Rc;
 
@@ -9,20 +10,25 @@ use squall_resp::Value;
 use crate::client::{CallError, Client};
 use crate::cluster_client::ClusterClient;
 use crate::host::SimHost;
+use crate::sentinel_client::SentinelClient;
 use crate::session::Session;
 use crate::testbed::{Testbed, TestbedHost};
 use crate::workload::Workload;
 
-/// A client that talks to a list of nodes or to a cluster.
+/// A client that talks to a list of nodes, to a cluster, or to the servers that sentinels name.
 pub enum AnyClient<H: Host = SimHost> {
     /// A client with a list of nodes.
     NodeList(Client<H>),
     /// A cluster client.
     Cluster(ClusterClient<H>),
+    /// A client that asks sentinels.
+    Sentinel(SentinelClient<H>),
 }
 
 /// Attempts for one operation with a cluster client, which also follows redirects itself.
 const CLUSTER_ATTEMPTS_MAX: usize = 4;
+/// Attempts for one operation with a client that asks sentinels: one at the server that it knows, and one after asking.
+const SENTINEL_ATTEMPTS_MAX: usize = 2;
 
 impl<H: TestbedHost> AnyClient<H> {
     /// The client that a workload asks for. `nodes` are the addresses that it knows at first.
@@ -54,6 +60,7 @@ impl<H: TestbedHost> AnyClient<H> {
         match self {
             AnyClient::NodeList(client) => client.session.as_deref(),
             AnyClient::Cluster(client) => client.session.as_deref(),
+            AnyClient::Sentinel(client) => client.session.as_deref(),
         }
     }
 
@@ -62,22 +69,25 @@ impl<H: TestbedHost> AnyClient<H> {
         match self {
             AnyClient::NodeList(client) => client.session = Some(Rc::new(session)),
             AnyClient::Cluster(client) => client.session = Some(Rc::new(session)),
+            AnyClient::Sentinel(client) => client.session = Some(Rc::new(session)),
         }
     }
 
-    /// The node of the next request, or of the last one for a cluster client.
+    /// The node of the next request, or of the last one for a client that finds its nodes itself.
     pub fn current_node(&self) -> String {
         match self {
             AnyClient::NodeList(client) => client.current_node(),
             AnyClient::Cluster(client) => client.current_node(),
+            AnyClient::Sentinel(client) => client.current_node(),
         }
     }
 
-    /// The node that answered the last request, if the client follows redirects.
+    /// The node that answered the last request, if the client finds its nodes itself.
     pub fn redirected_to(&self) -> Option<String> {
         match self {
             AnyClient::NodeList(_) => None,
             AnyClient::Cluster(client) => Some(client.current_node()),
+            AnyClient::Sentinel(client) => Some(client.current_node()),
         }
     }
 
@@ -86,6 +96,7 @@ impl<H: TestbedHost> AnyClient<H> {
         match self {
             AnyClient::NodeList(client) => client.switch_node(),
             AnyClient::Cluster(client) => client.switch_node(),
+            AnyClient::Sentinel(client) => client.switch_node(),
         }
     }
 
@@ -94,6 +105,7 @@ impl<H: TestbedHost> AnyClient<H> {
         match self {
             AnyClient::NodeList(client) => client.connection_number(),
             AnyClient::Cluster(client) => client.connection_number(),
+            AnyClient::Sentinel(client) => client.connection_number(),
         }
     }
 
@@ -102,6 +114,7 @@ impl<H: TestbedHost> AnyClient<H> {
         match self {
             AnyClient::NodeList(_) => listed,
             AnyClient::Cluster(_) => CLUSTER_ATTEMPTS_MAX,
+            AnyClient::Sentinel(_) => SENTINEL_ATTEMPTS_MAX,
         }
     }
 
@@ -112,17 +125,18 @@ impl<H: TestbedHost> AnyClient<H> {
         requests: &[&[&[u8]]],
         at_replicas: bool,
     ) -> Result<Vec<Value>, CallError> {
-        match self {
-            AnyClient::NodeList(client) if at_replicas => {
-                let readonly: &[&[u8]] = &[b"READONLY"];
-                let all: Vec<&[&[u8]]> = [readonly].into_iter().chain(requests.iter().copied()).collect();
-                let mut replies = client.send_operation(key, &all).await?;
-                replies.remove(0);
-                Ok(replies)
-            }
-            AnyClient::NodeList(client) => client.send_operation(key, requests).await,
-            AnyClient::Cluster(client) => client.pipeline(key, requests, at_replicas).await,
+        let client = match self {
+            AnyClient::NodeList(client) => client,
+            AnyClient::Sentinel(client) => client.server().await?,
+            AnyClient::Cluster(client) => return client.pipeline(key, requests, at_replicas).await,
+        };
+        if !at_replicas {
+            return client.send_operation(key, requests).await;
         }
+        let readonly: &[&[u8]] = &[b"READONLY"];
+        let mut replies = client.send_operation(key, &[&[readonly], requests].concat()).await?;
+        replies.remove(0);
+        Ok(replies)
     }
 
     /// Sends a request over the connection of the previous one.
@@ -130,6 +144,7 @@ impl<H: TestbedHost> AnyClient<H> {
         match self {
             AnyClient::NodeList(client) => client.call(request).await,
             AnyClient::Cluster(client) => client.call_same_connection(request).await,
+            AnyClient::Sentinel(client) => client.last_server()?.call(request).await,
         }
     }
 }

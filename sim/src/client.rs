@@ -111,6 +111,14 @@ impl<H: Host> Client<H> {
         self.stream.as_ref().map(|_| self.connections_opened)
     }
 
+    /// Whether the next request can use an open connection, which may be one that the client's sessions share.
+    pub(crate) fn is_connected(&self) -> bool {
+        match self.session.as_ref().and_then(|session| session.multiplexer.as_ref()) {
+            Some(multiplexer) => multiplexer.is_connected(&self.nodes[self.current]),
+            None => self.stream.is_some(),
+        }
+    }
+
     /// Sends a request over the open connection, without waiting for a reply.
     pub async fn send(&mut self, request: &[&[u8]]) -> Result<(), CallError> {
         self.output.clear();

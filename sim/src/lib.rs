@@ -84,6 +84,7 @@ pub mod page;
 mod quantity;
 #[doc(hidden)]
 pub mod random;
+mod sentinel_client;
 mod session;
 mod stream;
 mod testbed;
@@ -126,11 +127,12 @@ pub use {
     fault::{FaultInjector, InjectedFault, RoleResolver, UndoFault, is_role},
     held_output::HeldOutput,
     network_paths::NetworkPaths,
+    sentinel_client::{SentinelClient, SentinelService},
     stream::AcceptorTap,
     testbed::{Testbed, TestbedHost},
     workload::{
-        BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT, PROXY_PORT,
-        WRONG_RESULT, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, claimed_list_key,
-        database_of, is_denial, pair_key, parse_appended,
+        Arrivals, Assignment, BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT,
+        PROXY_PORT, WRONG_RESULT, Workload, WorkloadClient, WorkloadKind, WriteConfirmation,
+        claimed_list_key, database_of, is_denial, pair_key, parse_appended,
     },
 };

@@ -120,6 +120,10 @@ impl Multiplexer {
         Err(if place.is_some() { CallError::Unanswered(reason) } else { CallError::NotSent(reason) })
     }
 
+    pub(crate) fn is_connected(&self, address: &Address) -> bool {
+        self.connections.borrow().get(address).is_some_and(|known| known.borrow().takes_calls())
+    }
+
     fn connection_to(&self, address: &Address) -> SharedConnection {
         let mut connections = self.connections.borrow_mut();
         if let Some(connection) = connections.get(address).filter(|known| known.borrow().takes_calls()) {

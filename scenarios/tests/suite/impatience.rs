@@ -139,7 +139,8 @@ fn settings_that_do_not_fit_together_are_refused() {
         ("batch = 5", "batch is 5"),
         ("pool = true", "pool needs in_flight"),
         ("kind = 'locks', in_flight = 2", "do not work with locks"),
-        ("half_close = true, wait = { replicas = 0, within = '1ms' }", "do not work with wait"),
+        ("half_close = true, wait = { replicas = 0, within = '1ms' }", "does not work with wait"),
+        ("in_flight = 2, wait = { replicas = 0, within = '1ms' }", "a wait that is not pipelined"),
         ("backoff = { first = '1s', max = '2s' }", "retries must be at least 1"),
         ("from = '2s', until = '1s'", "until must be later"),
     ];

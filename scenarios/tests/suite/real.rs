@@ -227,6 +227,30 @@ fn clusters_of_real_servers_elect_and_move_slots() {
 }
 
 #[test]
+#[ignore = "needs redis-server"]
+fn clients_follow_real_sentinels_and_pipeline_wait() {
+    let place = Place::with(
+        "node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }, { name = 'c', replica_of = 'a' }]
+         server.repl-diskless-sync-delay = 0
+         sentinel = [{ config.down-after-milliseconds = 1000 }]
+         fault = [{ at = '1s', for = '5s', fault = 'crash', node = 'a' }]
+         faults.duration = '6s'
+         expect = [{ measure = 'promotions', at_least = 1 }, { measure = 'acknowledged-writes', at_least = 10 }]
+         [[clients]]
+         [clients.work]
+         kind = 'counters'
+         reads = 0.5
+         arrivals = 'random'
+         in_flight = 10
+         sentinel = true
+         replica_reads = true
+         wait = { replicas = 1, within = '500ms', pipelined = true }",
+    );
+    let run = place.run(&["--server", "redis-server"]);
+    assert_eq!(run.status.code(), Some(0), "{}{}", text(&run.stdout), text(&run.stderr));
+}
+
+#[test]
 fn unsupported_faults_are_reported_before_anything_starts() {
     let impossible = SHORT.replace("fault = \"crash\"", "fault = \"power-loss\"").replace(
         "[faults]",

@@ -8,6 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 
+use super::arrivals::Gaps;
 use super::items::ItemClient;
 use super::keys::Keys;
 use super::open_loop::{self, sleep_unless_stopped};
@@ -16,7 +17,7 @@ use super::replies::{interpret, taken_element};
 use super::requests::OperationSpec;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
-use super::{Workload, WorkloadKind, WriteConfirmation};
+use super::{Assignment, Workload, WorkloadKind, WriteConfirmation};
 use super::{
     cross_slot, list_append, members, merged_values, merging, mixed_commands, namesakes, successors, user,
 };
@@ -26,6 +27,7 @@ use crate::client::{CallError, Client};
 use crate::history::{Action, Answer, Dispatch, History, LIMIT_MARK, ListAccess, OpId, Outcome};
 use crate::host::SimHost;
 use crate::random::{below, chance, seeded_rng};
+use crate::sentinel_client::{SentinelClient, Wanted};
 use crate::session::Session;
 use crate::testbed::{Testbed, TestbedHost};
 
@@ -38,7 +40,7 @@ const RECONNECT_SHARE: f64 = 0.5;
 pub struct WorkloadClient<H: TestbedHost = SimHost> {
     host: H,
     name: String,
-    number: u64,
+    assignment: Rc<Assignment>,
     /// With `in_flight`, there is one of these structs for each session of a client.
     session: u32,
     /// With `in_flight`: when the current operation was due.
@@ -70,33 +72,46 @@ enum AttemptResult {
 }
 
 impl<H: TestbedHost> WorkloadClient<H> {
-    /// Creates the client with this number.
-    pub fn new(host: &H, number: u64, workload: &Workload, history: &History) -> WorkloadClient<H> {
-        WorkloadClient::beside(None, host, number, workload, history)
+    /// Creates a client.
+    pub fn new(
+        host: &H,
+        assignment: &Assignment,
+        workload: &Workload,
+        history: &History,
+    ) -> WorkloadClient<H> {
+        WorkloadClient::beside(None, host, Rc::new(assignment.clone()), workload, history)
     }
 
     /// Creates a further session of this client, with random numbers of its own.
     pub(super) fn sibling(&self, session: u32) -> WorkloadClient<H> {
         let seed = self.host.world().seed();
-        let stream = (u64::from(session) << 32) | self.number;
+        let stream = (u64::from(session) << 32) | self.assignment.number;
+        let assignment = Rc::clone(&self.assignment);
         WorkloadClient {
             session,
             rng: seeded_rng(seed, "worker", stream),
             letters: seeded_rng(seed, "letters", stream),
-            ..WorkloadClient::beside(Some(self), &self.host, self.number, &self.workload, &self.history)
+            ..WorkloadClient::beside(Some(self), &self.host, assignment, &self.workload, &self.history)
         }
     }
 
     fn beside(
         sibling: Option<&WorkloadClient<H>>,
         host: &H,
-        number: u64,
+        assignment: Rc<Assignment>,
         workload: &Workload,
         history: &History,
     ) -> WorkloadClient<H> {
         let seed = host.world().seed();
-        let client = |names: &[String], sibling: Option<&AnyClient<H>>| {
-            let mut client = AnyClient::for_workload(host, names, workload);
+        let number = assignment.number;
+        let client = |names: &[String], wanted: Wanted, sibling: Option<&AnyClient<H>>| {
+            let mut client = match (sibling, &assignment.sentinels) {
+                (Some(AnyClient::Sentinel(sibling)), _) => AnyClient::Sentinel(sibling.sibling()),
+                (_, Some(service)) => {
+                    AnyClient::Sentinel(SentinelClient::new(host, number, service, wanted, workload))
+                }
+                (_, None) => AnyClient::for_workload(host, names, workload),
+            };
             if workload.is_impatient() {
                 client.set_session(Session::new(
                     host,
@@ -107,11 +122,12 @@ impl<H: TestbedHost> WorkloadClient<H> {
             }
             client
         };
-        let reader = (!workload.read_from.is_empty()).then(|| {
+        let has_reader = !workload.read_from.is_empty() || workload.sentinel && workload.replica_reads;
+        let reader = has_reader.then(|| {
             // Clients start at different nodes, so reads are spread.
             let mut names = workload.read_from.clone();
-            names.rotate_left(number as usize % workload.read_from.len());
-            client(&names, sibling.and_then(|sibling| sibling.reader.as_ref()))
+            names.rotate_left(number as usize % workload.read_from.len().max(1));
+            client(&names, Wanted::Replica, sibling.and_then(|sibling| sibling.reader.as_ref()))
         });
         let mut write_to = workload.write_to.clone();
         if workload.proxy {
@@ -119,29 +135,29 @@ impl<H: TestbedHost> WorkloadClient<H> {
         }
         WorkloadClient {
             name: host.name(),
-            number,
             session: 0,
             due: None,
             workload: workload.clone(),
             history: history.clone(),
             rng: seeded_rng(seed, "worker", number),
             letters: seeded_rng(seed, "letters", number),
-            writer: client(&write_to, sibling.map(|sibling| &sibling.writer)),
+            writer: client(&write_to, Wanted::Primary, sibling.map(|sibling| &sibling.writer)),
             reader,
             items: (workload.kind == WorkloadKind::CompareAndSwap)
                 .then(|| ItemClient::new(host, &write_to, workload)),
-            keys: sibling.map_or_else(|| Keys::new(workload), |sibling| sibling.keys.clone()),
+            keys: sibling.map_or_else(|| Keys::new(workload, &assignment), |sibling| sibling.keys.clone()),
             queries: (workload.kind == WorkloadKind::Queries).then(|| Queries::new(host.name())),
             transaction: Vec::new(),
             claimed: None,
             host: host.clone(),
+            assignment,
         }
     }
 
     /// Runs operations until `stop` returns true.
     pub async fn run(mut self, stop: impl Fn() -> bool + Clone + 'static) {
         if self.workload.kind.is_pubsub() {
-            let listener = Subscriber::new(&self.host, self.number, &self.workload, &self.history);
+            let listener = Subscriber::new(&self.host, &self.assignment, &self.workload, &self.history);
             self.host.spawn(listener.run(stop.clone()));
         }
         let has_new_user = Rc::new(Cell::new(false));
@@ -149,22 +165,26 @@ impl<H: TestbedHost> WorkloadClient<H> {
             let nodes = self.workload.addresses_of(&self.host, &self.workload.write_to);
             self.host.spawn(user::share(self.host.clone(), nodes, Rc::clone(&has_new_user)));
         }
-        let period = Nanos((1e9 / self.workload.rate) as u64);
+        let seed = self.host.world().seed();
+        let mut gaps = Gaps::new(&self.workload, self.workload.batch, seed, self.assignment.number);
         let begin = self.host.now().mono;
         let start = begin + self.workload.from.unwrap_or_default().0;
         let end = self.workload.until.map_or(Mono(u64::MAX), |until| begin + until.0);
         sleep_unless_stopped(&self.host, start, &stop).await;
-        // A random start keeps the clients from running in lockstep.
-        let mut due = self.host.now().mono + Nanos(below(&mut self.rng, period.0));
+        let mut due = self.host.now().mono + gaps.draw_first(&self.workload, &mut self.rng);
         if self.workload.in_flight > 1 {
             // Otherwise each operation of the first batch would ask for the slot map.
             if let AnyClient::Cluster(client) = &mut self.writer {
                 client.reload_map().await;
             }
-            return open_loop::run(&self.host, &self.workload, &self, due..end, stop).await;
+            return open_loop::run(&self.host, &self.workload, &self, due..end, gaps, stop).await;
         }
         while due < end {
-            self.host.sleep_until(due).await;
+            // A random gap may be many times as long as the mean.
+            match self.workload.arrivals.is_regular() {
+                true => self.host.sleep_until(due).await,
+                false => sleep_unless_stopped(&self.host, due, &stop).await,
+            }
             if stop() {
                 return;
             }
@@ -177,7 +197,8 @@ impl<H: TestbedHost> WorkloadClient<H> {
             }
             let since = if self.workload.open { due } else { self.host.now().mono };
             self.run_operation(since).await;
-            due = if self.workload.open { due + period } else { (due + period).max(self.host.now().mono) };
+            let next = due + gaps.draw();
+            due = if self.workload.open { next } else { next.max(self.host.now().mono) };
         }
     }
 
@@ -204,11 +225,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
     async fn run_operation(&mut self, since: Mono) {
         let reads = chance(&mut self.rng, self.workload.reads);
         let action = self.workload.kind.action(reads);
-        let number = match self.workload.kind {
-            kind if kind.is_append_only() => self.number,
-            _ => self.keys.draw(&mut self.rng),
-        };
-        let mut key = self.keys.name(number);
+        let mut key = self.keys.choose(&mut self.rng);
         if let Some(items) = &mut self.items {
             let ((action, key), node) = (items.next_operation(key), items.current_node());
             let id = self.invoke(&node, &key, action, since);
@@ -281,7 +298,8 @@ impl<H: TestbedHost> WorkloadClient<H> {
     async fn execute(&mut self, action: Action, key: &str, since: Mono) -> (OpId, Outcome) {
         let node = self.client(action).current_node();
         let id = self.invoke(&node, key, action, since);
-        let requests = self.requests(action, key, id);
+        let mut requests = self.requests(action, key, id);
+        requests.extend(self.pipelined_wait(action).map(WriteConfirmation::request));
         let mut dispatch =
             Dispatch { due: self.due.unwrap_or(since), session: self.session, ..Dispatch::default() };
         self.record_dispatch(id, action, dispatch);
@@ -457,7 +475,8 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let requests: Vec<Vec<&[u8]>> =
             requests.iter().map(|request| request.iter().map(Vec::as_slice).collect()).collect();
         let requests: Vec<&[&[u8]]> = requests.iter().map(Vec::as_slice).collect();
-        let replies = client.pipeline(key.as_bytes(), &requests, at_replicas).await;
+        let mut replies = client.pipeline(key.as_bytes(), &requests, at_replicas).await;
+        let confirmation = self.pipelined_wait(action).and_then(|_| replies.as_mut().ok()?.pop());
         if kind == WorkloadKind::ListAppend && replies.as_deref().is_ok_and(list_append::ran_without_multi) {
             return AttemptResult::Completed(Outcome::Unknown("the commands ran without MULTI".to_owned()));
         }
@@ -503,7 +522,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
                 };
                 match outcome {
                     Outcome::Done(answer) if action != Action::Read => {
-                        self.wait_for_replicas(action, answer).await
+                        self.wait_for_replicas(action, answer, confirmation).await
                     }
                     outcome => AttemptResult::Completed(outcome),
                 }
@@ -523,16 +542,26 @@ impl<H: TestbedHost> WorkloadClient<H> {
         }
     }
 
-    /// Asks over the same connection how many replicas have the write.
-    async fn wait_for_replicas(&mut self, action: Action, answer: Answer) -> AttemptResult {
+    /// The WAIT that is sent together with an operation's own requests.
+    fn pipelined_wait(&self, action: Action) -> Option<WriteConfirmation> {
+        self.workload.wait.filter(|wait| wait.pipelined && action != Action::Read)
+    }
+
+    /// Asks over the same connection how many replicas have the write, unless the reply to a pipelined WAIT says so.
+    async fn wait_for_replicas(
+        &mut self,
+        action: Action,
+        answer: Answer,
+        reply: Option<Value>,
+    ) -> AttemptResult {
         let Some(wait) = self.workload.wait else { return AttemptResult::Completed(Outcome::Done(answer)) };
-        let (wanted, timeout) = wait.arguments();
-        let request: &[&[u8]] = match wait.on_disks {
-            true => &[b"WAITAOF", b"1", wanted.as_bytes(), timeout.as_bytes()],
-            false => &[b"WAIT", wanted.as_bytes(), timeout.as_bytes()],
-        };
+        if let Some(reply) = reply {
+            return AttemptResult::Completed(wait.outcome(reply, answer));
+        }
+        let request = wait.request();
+        let request: Vec<&[u8]> = request.iter().map(Vec::as_slice).collect();
         let client = self.client(action);
-        match client.call_same_connection(request).await {
+        match client.call_same_connection(&request).await {
             Ok(reply) => AttemptResult::Completed(wait.outcome(reply, answer)),
             Err(error) => {
                 client.switch_node();
@@ -554,47 +583,6 @@ impl<H: TestbedHost> WorkloadClient<H> {
             (_, Action::Confirm) => 1,
             (Some(reader), Action::Read) => reader.attempts_max(self.workload.read_from.len()),
             _ => self.writer.attempts_max(self.workload.write_to.len()),
-        }
-    }
-}
-
-impl Workload {
-    /// The WAIT that a writing script runs itself, if the workload asks for it.
-    fn script_wait(&self) -> Option<WriteConfirmation> {
-        self.wait.filter(|wait| wait.in_script)
-    }
-}
-
-impl WriteConfirmation {
-    /// The number of replicas, and the timeout in milliseconds.
-    fn arguments(self) -> (String, String) {
-        (self.replicas.to_string(), self.within.0.as_millis().to_string())
-    }
-
-    /// A script that appends and then runs WAIT.
-    fn script(self, key: &[u8], value: &[u8]) -> Vec<Vec<u8>> {
-        let question = if self.on_disks { "'WAITAOF', 1," } else { "'WAIT'," };
-        let script =
-            format!("redis.call('APPEND', KEYS[1], ARGV[1]) return redis.call({question} ARGV[2], ARGV[3])");
-        let (wanted, timeout) = self.arguments();
-        let words: [&[u8]; 7] =
-            [b"EVAL", script.as_bytes(), b"1", key, value, wanted.as_bytes(), timeout.as_bytes()];
-        words.map(<[u8]>::to_vec).to_vec()
-    }
-
-    /// The outcome of a write with reply `answer`, given the reply of WAIT or WAITAOF.
-    fn outcome(self, reply: Value, answer: Answer) -> Outcome {
-        let (local, count) = match reply {
-            Value::Integer(count) if !self.on_disks => (true, count as u64),
-            Value::Array(counts) if self.on_disks => match counts.as_slice() {
-                [Value::Integer(local), Value::Integer(count)] => (*local > 0, *count as u64),
-                other => return Outcome::Unknown(format!("WAITAOF was answered {other:?}")),
-            },
-            other => return Outcome::Unknown(format!("WAIT was answered {other:?}")),
-        };
-        match local && count >= self.replicas {
-            true => Outcome::Done(answer),
-            false => Outcome::Unknown(format!("{count} replicas have it in time")),
         }
     }
 }

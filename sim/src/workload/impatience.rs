@@ -54,7 +54,8 @@ impl Workload {
             kind if kind.is_consumed() => self.reads == 0.0,
             kind => kind.is_append_only() || kind.is_pubsub(),
         };
-        is_independent && self.wait.is_none() && !self.own_user
+        // A WAIT of its own could travel over a later connection than its write, and would then confirm nothing.
+        is_independent && self.wait.is_none_or(|wait| wait.pipelined) && !self.own_user
     }
 
     /// Whether the workload has any of the settings with which clients can overload or hurry a server.
@@ -85,9 +86,15 @@ impl Workload {
         if self.pool && self.in_flight == 1 {
             return Err("pool needs in_flight above 1, which is the size of the pool".to_owned());
         }
+        if self.half_close && self.wait.is_some() {
+            return Err(
+                "half_close does not work with wait, since a server drops a blocked client that closes"
+                    .to_owned(),
+            );
+        }
         if (self.in_flight > 1 || self.half_close) && !self.can_overlap() {
             let obstacle = match self.kind {
-                _ if self.wait.is_some() => "wait",
+                _ if self.wait.is_some_and(|wait| !wait.pipelined) => "a wait that is not pipelined",
                 _ if self.own_user => "own_user",
                 kind if kind.is_consumed() => "reads that wait for an element",
                 kind => kind.name_and_meaning().0,

@@ -1,14 +1,14 @@
-//! Chooses the key of an operation, with equal or Zipf-distributed probabilities, and its name. In a cluster, the
-//! name may have to be in certain slots.
+//! Chooses the key of an operation, with equal or Zipf-distributed probabilities, and its name. In a cluster, a
+//! hash tag puts the name into the slots that the workload asks for, or into the shard whose turn it is.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::rc::Rc;
 
 use rand_chacha::ChaCha8Rng;
 
-use super::Workload;
+use super::{Assignment, Workload};
 use crate::cluster_client::slot_of;
 use crate::random::{below, unit_interval};
 
@@ -18,49 +18,75 @@ pub(super) struct Keys {
     prefix: &'static str,
     database: u32,
     slots: Option<[u16; 2]>,
+    /// The slots of the shards that the keys have to reach, unless `slots` says where they are.
+    shards: Rc<[[u16; 2]]>,
     count: u64,
+    /// For an append-only workload: the client's number, which is that of its keys.
+    owner: Option<u64>,
+    /// How often the client has used its own keys, which take turns.
+    turns: Rc<Cell<usize>>,
     /// For unequal probabilities: the cumulative weights.
     weights: Rc<[f64]>,
     /// Hash tags found so far. If only a few slots are allowed, each tag takes long to find.
-    tags: Rc<RefCell<BTreeMap<u64, String>>>,
+    tags: Rc<RefCell<Tags>>,
 }
 
+/// Hash tags by their range of slots and their number.
+type Tags = BTreeMap<([u16; 2], u64), String>;
+
 impl Keys {
-    pub(super) fn new(workload: &Workload) -> Keys {
+    pub(super) fn new(workload: &Workload, assignment: &Assignment) -> Keys {
         let Workload { kind, slots, database, keys, .. } = *workload;
         Keys {
             prefix: kind.key_prefix(),
             database,
             slots,
+            shards: assignment.shards.as_slice().into(),
             count: keys,
+            owner: kind.is_append_only().then_some(assignment.number),
+            turns: Rc::default(),
             weights: weights_of(workload).into(),
             tags: Rc::default(),
         }
     }
 
+    /// The name of the key for the next operation.
+    pub(super) fn choose(&self, rng: &mut ChaCha8Rng) -> String {
+        let Some(owner) = self.owner else { return self.name(self.draw(rng)) };
+        let turn = self.turns.replace(self.turns.get() + 1);
+        self.name_in(owner, turn.checked_rem(self.shards.len()).map(|shard| self.shards[shard]))
+    }
+
+    /// The name of the shared key `which`. Each shard gets one of the first keys, and the others fall where they may.
+    pub(super) fn name(&self, which: u64) -> String {
+        self.name_in(which, self.shards.get(which as usize).copied())
+    }
+
     /// The name of key `which`, with a hash tag if its slot is restricted. It tells its database, so that a history
     /// keeps equal numbers of several databases apart.
-    pub(super) fn name(&mut self, which: u64) -> String {
+    fn name_in(&self, which: u64, shard: Option<[u16; 2]>) -> String {
+        let slots = self.slots.or(shard);
         let prefix = self.prefix;
-        if self.database == 0 && self.slots.is_none() {
+        if self.database == 0 && slots.is_none() {
             return [prefix, ":", itoa::Buffer::new().format(which)].concat();
         }
         let number = match self.database {
             0 => which.to_string(),
             database => format!("{DATABASE_MARK}{database}:{which}"),
         };
-        match self.slots {
+        match slots {
             None => format!("{prefix}:{number}"),
             Some([first, last]) => {
                 let which = which % u64::from(last - first + 1);
                 let mut tags = self.tags.borrow_mut();
-                let tag = tags.entry(which).or_insert_with(|| tag_within([first, last], which));
+                let tag =
+                    tags.entry(([first, last], which)).or_insert_with(|| tag_within([first, last], which));
                 format!("{prefix}:{{{tag}}}:{number}")
             }
         }
     }
 
-    pub(super) fn draw(&self, rng: &mut ChaCha8Rng) -> u64 {
+    fn draw(&self, rng: &mut ChaCha8Rng) -> u64 {
         match self.weights.last() {
             None => below(rng, self.count),
             Some(sum) => {
@@ -116,7 +142,7 @@ mod tests {
     fn keys_are_in_the_required_slots() {
         let work =
             Workload { slots: Some([100, 103]), ..Workload::on_nodes(WorkloadKind::Sets, Vec::new(), 1) };
-        let mut keys = Keys::new(&work);
+        let keys = Keys::new(&work, &Assignment::default());
         let names: std::collections::BTreeSet<String> = (0..50).map(|number| keys.name(number)).collect();
         assert_eq!(names.len(), 50);
         assert!((0..50).all(|number| names.contains(&keys.name(number))), "a key keeps its name");
@@ -128,7 +154,7 @@ mod tests {
         for (database, slots) in [(0, None), (3, None), (12, Some([7, 9]))] {
             let work =
                 Workload { database, slots, ..Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 1) };
-            assert_eq!(database_of(&Keys::new(&work).name(5)), database);
+            assert_eq!(database_of(&Keys::new(&work, &Assignment::default()).name(5)), database);
         }
     }
 
@@ -139,7 +165,7 @@ mod tests {
         let share_of_first = |skew| {
             let work =
                 Workload { keys: 100, skew, ..Workload::on_nodes(WorkloadKind::Registers, Vec::new(), 1) };
-            let (keys, mut rng) = (Keys::new(&work), ChaCha8Rng::seed_from_u64(1));
+            let (keys, mut rng) = (Keys::new(&work, &Assignment::default()), ChaCha8Rng::seed_from_u64(1));
             (0..10_000).filter(|_| keys.draw(&mut rng) == 0).count()
         };
         assert!((50..150).contains(&share_of_first(0.0)));

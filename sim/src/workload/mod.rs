@@ -3,10 +3,13 @@
 //! Every written value is unique (the number of its operation), so the history shows which write a read returned.
 //! This file has the settings of a workload and its [`WorkloadKind`]; [`client`] runs the operations, [`requests`]
 //! encodes them, [`replies`] interprets their replies, and [`subscriber`] receives messages of channels.
-//! [`user`] gives a client an ACL user.
+//! [`user`] gives a client an ACL user, [`arrivals`] says when its operations are due, and [`confirmation`] has its WAIT.
 //! [`impatience`] has the settings of clients that do not wait, and [`open_loop`] their schedule.
 
+mod arrivals;
+mod assignment;
 mod client;
+mod confirmation;
 mod cross_slot;
 mod impatience;
 mod items;
@@ -36,8 +39,10 @@ use crate::history::Action;
 use crate::quantity::{Size, Span};
 use crate::testbed::{Testbed, TestbedHost};
 
+pub use arrivals::Arrivals;
+pub use assignment::Assignment;
 pub use client::WorkloadClient;
-
+pub use confirmation::WriteConfirmation;
 pub use impatience::Backoff;
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
@@ -60,6 +65,10 @@ pub struct Workload {
     /// Operations per second of each client. A client runs one operation at a time, unless it has `in_flight`.
     #[serde(default = "twenty")]
     pub rate: f64,
+    /// With `"random"`, operations (or batches) are due at random times, as a Poisson process with the mean `rate`. Without
+    /// `open` or `in_flight`, an operation that is due while its client is busy postpones the later ones.
+    #[serde(default, skip_serializing_if = "Arrivals::is_regular")]
+    pub arrivals: Arrivals,
     /// The nodes for writes, in this order: if a node does not serve, the client turns to the next. With a cluster
     /// client, the nodes that it knows at first. Default: all nodes.
     #[serde(default)]
@@ -70,6 +79,10 @@ pub struct Workload {
     /// Whether the clients are cluster clients, which keep a slot map and follow redirects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<bool>,
+    /// The clients ask the sentinels, or the members of a group, for the primary, and check its ROLE. They ask again after
+    /// an error or a lost connection, as Sentinel-aware libraries do. Subscribers still use their list of nodes.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub sentinel: bool,
     /// The clients are plain ones at `proxy-port`, which the nodes then open. Each begins at another node.
     #[serde(default, skip_serializing_if = "is_false")]
     pub proxy: bool,
@@ -81,7 +94,8 @@ pub struct Workload {
     #[serde(default, skip_serializing_if = "is_false")]
     pub subscribers_publish: bool,
     /// Reads are sent with READONLY, so that replicas of a cluster or group serve them. In a cluster they go to replicas
-    /// only, otherwise to `read_from`.
+    /// only. With `sentinel` they go to a replica that the sentinels name, or to the primary if none is up. Otherwise they
+    /// go to `read_from`.
     #[serde(default, skip_serializing_if = "is_false")]
     pub replica_reads: bool,
     /// In a cluster: all keys are in this range of slots, given by its first and last slot.
@@ -93,7 +107,9 @@ pub struct Workload {
     /// The database that the clients select. In a cluster, `cluster-databases` says how many there are.
     #[serde(default, skip_serializing_if = "is_first_database")]
     pub database: u32,
-    /// The number of keys or channels. Append-only workloads have one key per client instead.
+    /// The number of keys or channels. In a cluster without `slots`, the first key is in shard 1, the second in shard 2, and
+    /// so on, and the default is the number of shards. Append-only workloads have keys for each client instead: one, or
+    /// as many as their group needs to reach every shard.
     #[serde(default = "one")]
     pub keys: u64,
     /// Zipf exponent of the keys' popularity: 0 makes all keys equally likely, 1 is typical of the web.
@@ -113,7 +129,7 @@ pub struct Workload {
     /// How often a write of unknown outcome is sent again. Each attempt may be applied.
     #[serde(default)]
     pub retries: u32,
-    /// The length of a written value.
+    /// The length of a written value, up to 64 MB.
     #[serde(default)]
     pub value: Size,
     /// Counts a write as acknowledged only if WAIT or WAITAOF confirms it.
@@ -148,22 +164,6 @@ pub struct Workload {
     /// the operation's key. The command must not change the keys of any workload.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preceded_by: Vec<String>,
-}
-
-/// The WAIT after a write. If fewer replicas confirm the write, its outcome is unknown.
-#[derive(Clone, Copy, PartialEq, Debug, JsonSchema, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, expecting = "a table such as { replicas = 1, within = \"500ms\" }")]
-pub struct WriteConfirmation {
-    /// The number of replicas that must have the write.
-    pub replicas: u64,
-    /// The timeout of WAIT.
-    pub within: Span,
-    /// The write must be on the disks of the primary and the replicas; uses WAITAOF.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub on_disks: bool,
-    /// A script appends and runs WAIT itself.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub in_script: bool,
 }
 
 /// The kinds of workloads; see [`WorkloadKind::name_and_meaning`].
@@ -235,6 +235,10 @@ pub enum WorkloadKind {
 
 /// A larger table of weights would dominate the memory of a run.
 const SKEWED_KEYS_MAX: u64 = 1_000_000;
+/// A run holds each value many times: in requests, in the data of each node, in backlogs and in files.
+const VALUE_MAX: Size = Size(64 << 20);
+/// A longer time is probably a typo.
+const TIME_MAX: Span = Span::from_secs(30 * 24 * 3_600);
 
 fn twenty() -> f64 {
     20.0
@@ -302,9 +306,11 @@ impl Workload {
         Workload {
             kind,
             rate: 20.0,
+            arrivals: Arrivals::Regular,
             write_to: nodes,
             read_from: Vec::new(),
             cluster: None,
+            sentinel: false,
             proxy: false,
             own_user: false,
             subscribers_publish: false,
@@ -354,12 +360,24 @@ impl Workload {
         if self.slots.is_some_and(|[first, last]| first > last || last >= SLOT_COUNT) {
             return Err("slots are the first and the last of a range, within 0 to 16383".to_owned());
         }
-        if self.wait.is_some_and(|wait| wait.within >= self.timeout) {
-            return Err("wait needs a time below the timeout of the client".to_owned());
+        if self.value > VALUE_MAX {
+            return Err(format!("value is {}; a value has at most {VALUE_MAX}", self.value));
         }
-        if self.wait.is_some_and(|wait| wait.in_script) && self.kind != WorkloadKind::Appends {
-            return Err("in_script needs the workload appends".to_owned());
+        let times = [
+            ("timeout", Some(self.timeout)),
+            ("lease", Some(self.lease)),
+            ("from", self.from),
+            ("until", self.until),
+            ("backoff", self.backoff.map(|backoff| backoff.max)),
+        ];
+        if let Some((field, Some(time))) = times.into_iter().find(|(_, time)| *time > Some(TIME_MAX)) {
+            return Err(format!("{field} is {time}; the maximum is 30 days"));
         }
+        if self.timeout.0 == Nanos::ZERO {
+            return Err("timeout is 0, in which no reply can arrive".to_owned());
+        }
+        self.check_confirmation()?;
+        self.check_sentinel()?;
         if self.proxy && self.replica_reads {
             return Err("at proxy-port the primary serves all reads; replica_reads must be false".to_owned());
         }
@@ -414,6 +432,19 @@ impl Workload {
             return Err(format!("lease is {}; it must be at least 2 ms", self.lease));
         }
         self.check_impatience()
+    }
+
+    fn check_sentinel(&self) -> Result<(), String> {
+        let obstacle = match self.kind {
+            _ if !self.sentinel => return Ok(()),
+            _ if self.cluster == Some(true) => "cluster clients, which have a slot map",
+            _ if self.proxy => "proxy, where every node serves",
+            _ if self.half_close => "half_close, which leaves no connection on which to check ROLE",
+            _ if !self.read_from.is_empty() => "read_from; with replica_reads, the sentinels name a replica",
+            WorkloadKind::CompareAndSwap => "compare-and-swap, since sentinels name no memcached-port",
+            _ => return Ok(()),
+        };
+        Err(format!("sentinel does not work with {obstacle}"))
     }
 }
 
@@ -548,7 +579,7 @@ impl WorkloadKind {
             ),
             WorkloadKind::CompareAndSwap => (
                 "compare-and-swap",
-                "Memcached's gets and cas increment the keys of `counters`, at `memcached-port` 11211: linearizability",
+                "Memcached's gets and cas increment the keys of `counters`, at `memcached-port` 11211, which the nodes open: linearizability",
             ),
             WorkloadKind::MixedCommands => (
                 "mixed-commands",

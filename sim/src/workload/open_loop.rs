@@ -8,6 +8,7 @@ use std::task::{Poll, Waker};
 use squall_clock::{Mono, Nanos};
 
 use super::Workload;
+use super::arrivals::Gaps;
 use super::client::WorkloadClient;
 use crate::testbed::TestbedHost;
 
@@ -25,10 +26,10 @@ pub(super) async fn run<H: TestbedHost>(
     workload: &Workload,
     client: &WorkloadClient<H>,
     schedule: std::ops::Range<Mono>,
+    mut gaps: Gaps,
     stop: impl Fn() -> bool,
 ) {
     let sessions = Rc::new(RefCell::new(Sessions { idle: Vec::new(), busy: 0, scheduler: None }));
-    let period = Nanos((1e9 * f64::from(workload.batch) / workload.rate) as u64);
     let mut due = schedule.start;
     'schedule: while due < schedule.end {
         sleep_unless_stopped(host, due, &stop).await;
@@ -44,7 +45,7 @@ pub(super) async fn run<H: TestbedHost>(
                 sessions.borrow_mut().give_back(session);
             });
         }
-        due = due + period;
+        due = due + gaps.draw();
     }
     wait_for_fewer_than(&sessions, 1).await;
 }

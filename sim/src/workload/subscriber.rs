@@ -6,11 +6,12 @@
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 
+use super::arrivals::Gaps;
 use super::keys::Keys;
 use super::replies::interpret;
 use super::requests::parse_event_key;
 use super::values::leading_number;
-use super::{Workload, WorkloadKind};
+use super::{Assignment, Workload, WorkloadKind};
 use crate::checkers::{ReceivedMessage, Subscription};
 use crate::client::Client;
 use crate::history::{Action, History, OpId, Outcome};
@@ -28,6 +29,7 @@ pub(super) struct Subscriber<H: TestbedHost> {
     /// With `subscribers_publish`: its publication that has no reply yet, and when the next one is due.
     publication: Option<OpId>,
     next_publication: Mono,
+    gaps: Gaps,
 }
 
 /// The largest number of channels per subscriber.
@@ -36,14 +38,20 @@ const CHANNELS_MAX: u64 = 1_000;
 const SWITCH_NODE_DELAY: Nanos = Nanos::from_millis(20);
 
 impl<H: TestbedHost> Subscriber<H> {
-    /// The subscriber of client `number`. Subscribers start at different nodes.
-    pub(super) fn new(host: &H, number: u64, work: &Workload, history: &History) -> Subscriber<H> {
+    /// The subscriber of a client. Subscribers start at different nodes.
+    pub(super) fn new(
+        host: &H,
+        assignment: &Assignment,
+        work: &Workload,
+        history: &History,
+    ) -> Subscriber<H> {
+        let number = assignment.number;
         let mut nodes =
             if work.read_from.is_empty() { work.write_to.clone() } else { work.read_from.clone() };
         let first = number as usize % nodes.len();
         nodes.rotate_left(first);
         let nodes = work.addresses_of(host, &nodes);
-        let (sharded, mut keys) = (work.kind == WorkloadKind::ShardChannels, Keys::new(work));
+        let (sharded, keys) = (work.kind == WorkloadKind::ShardChannels, Keys::new(work, assignment));
         // Channels of different shards are not available at one node.
         let received =
             if sharded { vec![number % work.keys] } else { (0..work.keys.min(CHANNELS_MAX)).collect() };
@@ -57,6 +65,8 @@ impl<H: TestbedHost> Subscriber<H> {
             subscribed_at: Mono(0),
             publication: None,
             next_publication: Mono(0),
+            // No client has this number, so the subscriber's arrivals are independent of its client's.
+            gaps: Gaps::new(work, 1, host.world().seed(), u64::MAX - number),
         }
     }
 
@@ -181,7 +191,7 @@ impl<H: TestbedHost> Subscriber<H> {
         if self.publication.is_some() || now < self.next_publication {
             return true;
         }
-        self.next_publication = now + Nanos((1e9 / self.work.rate) as u64);
+        self.next_publication = now + self.gaps.draw();
         let (node, channel) = (self.client.current_node(), &self.channels[0]);
         let id = self.history.invoke(&self.name, &node, channel, Action::Publish, now);
         self.host.world().trace(&self.name, format_args!("op {} Publish {channel} at {node}", id.0));

@@ -11,9 +11,9 @@ use squall_resp::{Limits, Output, Parsed, Protocol, Reply, RequestParser, Value}
 use squall_sim::checkers::{Linearizability, linearizable_keys, lost_writes, stale_reads};
 use squall_sim::experiment::Experiment;
 use squall_sim::{
-    Client, Fault, FaultInjector, FaultPlan, FaultStep, FinalData, History, Operation, Outcome, Process,
-    RandomPlanOptions, Run, SimHost, SimStream, Size, Span, Workload, WorkloadClient, WorkloadKind, World,
-    WorldOptions, parse_appended, run,
+    Assignment, Client, Fault, FaultInjector, FaultPlan, FaultStep, FinalData, History, Operation, Outcome,
+    Process, RandomPlanOptions, Run, SimHost, SimStream, Size, Span, Workload, WorkloadClient, WorkloadKind,
+    World, WorldOptions, parse_appended, run,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -89,7 +89,8 @@ fn work_through(seed: u64, kind: WorkloadKind, plan: FaultPlan) -> Run<(Vec<Oper
             let machine = world.add_machine(&format!("c{number}"));
             let (history, stop, working) = (history.clone(), Rc::clone(&stop), Rc::clone(&working));
             let program = move |host: SimHost| {
-                let worker = WorkloadClient::new(&host, number, &workload(kind), &history);
+                let assignment = Assignment { number, ..Assignment::default() };
+                let worker = WorkloadClient::new(&host, &assignment, &workload(kind), &history);
                 let (stop, working) = (Rc::clone(&stop), Rc::clone(&working));
                 Box::pin(async move {
                     worker.run(move || stop.get()).await;
