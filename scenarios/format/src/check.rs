@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use squall_clock::Nanos;
 use squall_net::Address;
 use squall_sim::is_role;
-use squall_sim::{PROXY_PORT, WorkloadKind};
+use squall_sim::{MEMCACHED_PORT, PROXY_PORT, WorkloadKind};
 use toml::Spanned;
 
 use crate::backups::{BackupJob, BackupStep};
@@ -26,9 +27,13 @@ const NO_PERSISTENCE: &str = "save \"\"\n";
 const FAULT_SECONDS_MAX: u64 = 24 * 3600;
 // These limits keep a mistyped number from exhausting the memory or the time of a run.
 const CLIENTS_MAX: u32 = 10_000;
-const CLUSTER_NODES_MAX: u32 = 200;
+const CLUSTER_NODES_MAX: u64 = 200;
+const DATABASES_MAX: u64 = 10_000;
+const SAMPLE_INTERVAL_MIN: Nanos = Nanos::from_millis(1);
 const SENTINELS_MAX: u32 = 100;
 const FIRST_KEYS_MAX: u32 = 1_000_000;
+/// The replicas of a cluster are named with the letters from `b` to `w`.
+const CLUSTER_REPLICAS_MAX: u16 = 22;
 
 impl Scenario {
     /// Parses and validates `text`; `file` is the name for error messages.
@@ -39,12 +44,16 @@ impl Scenario {
             let checker = Checker { file, text, scenario: &scenario, rules };
             return Err(checker.error_at(checker.find_text("system"), message, None));
         }
+        // The generated nodes and their members' lists would exhaust the memory before a later check.
+        Checker { file, text, scenario: &scenario, rules }.check_counts()?;
+        scenario.title = printable(&scenario.title);
         let intervals: Intervals = toml::from_str(text).unwrap_or_default();
         if let Some(cluster) = &mut scenario.cluster {
             cluster.groups |= scenario.group;
         }
         scenario.add_cluster_nodes();
         scenario.form_sites();
+        scenario.default_keys(&toml::from_str(text).unwrap_or_default());
         scenario.add_system_load();
         scenario.name_clients();
         scenario.complete_loads();
@@ -80,8 +89,12 @@ impl Scenario {
         if !self.has_squalls_defaults(&node.name) {
             text.push_str(NO_PERSISTENCE);
         }
-        if self.clients.iter().any(|group| group.get_ref().work.kind == WorkloadKind::KeyspaceEvents) {
+        let has_work = |kind| self.clients.iter().any(|group| group.get_ref().work.kind == kind);
+        if has_work(WorkloadKind::KeyspaceEvents) {
             text.push_str("notify-keyspace-events KA\n");
+        }
+        if has_work(WorkloadKind::CompareAndSwap) && self.directive(&node.name, "memcached-port").is_none() {
+            text.push_str(&format!("memcached-port {MEMCACHED_PORT}\n"));
         }
         text.push_str(&self.management_config(node));
         for (name, setting) in self.server.iter().chain(&node.config) {
@@ -139,7 +152,6 @@ struct Checker<'a> {
 impl Checker<'_> {
     fn check(&self) -> Result<(), ScenarioError> {
         self.check_compatible()?;
-        self.check_cluster()?;
         if let Some(message) = self.scenario.site_fault() {
             return Err(self.error_at(self.find_text("[[site]]"), message, None));
         }
@@ -194,14 +206,31 @@ impl Checker<'_> {
         Ok(())
     }
 
-    fn check_cluster(&self) -> Result<(), ScenarioError> {
+    /// Checks the numbers from which machines are generated.
+    fn check_counts(&self) -> Result<(), ScenarioError> {
+        let clients =
+            self.scenario.clients.iter().map(|it| (it.span(), it.get_ref().count, CLIENTS_MAX, "clients"));
+        let sentinels = self.scenario.sentinels.iter();
+        let sentinels = sentinels.map(|it| (it.span(), it.get_ref().count, SENTINELS_MAX, "sentinels"));
+        for (place, count, max, members) in clients.chain(sentinels) {
+            if !(1..=max).contains(&count) {
+                return Err(
+                    self.field_error(place, format!("count is {count}; a group has 1 to {max} {members}"))
+                );
+            }
+        }
         let Some(spec) = self.scenario.cluster else { return Ok(()) };
-        let nodes = u32::from(spec.primaries) * (u32::from(spec.replicas) + 1) + u32::from(spec.spares);
+        let nodes = u64::from(spec.primaries) * (u64::from(spec.replicas) + 1) + u64::from(spec.spares);
         if spec.primaries == 0 || nodes > CLUSTER_NODES_MAX {
             let message = format!(
                 "a cluster has {nodes} nodes; it needs a primary, and at most {CLUSTER_NODES_MAX} nodes"
             );
             return Err(self.error_at(self.find_text("[cluster]"), message, None));
+        }
+        if spec.replicas > CLUSTER_REPLICAS_MAX {
+            let message =
+                format!("replicas is {}; a primary has at most {CLUSTER_REPLICAS_MAX}", spec.replicas);
+            return Err(self.field_error(0..self.text.len(), message));
         }
         Ok(())
     }
@@ -210,6 +239,9 @@ impl Checker<'_> {
         let names = self.scenario.machine_names();
         if let Some((word, message)) = self.scenario.lack_of_nodes() {
             return Err(self.error_at(self.find_text(word), message, None));
+        }
+        if let Some(name) = names.iter().find(|name| name.contains(char::is_control)) {
+            return Err(self.error_at(0..0, format!("the name `{name}` has a control character"), None));
         }
         let mut seen = BTreeSet::new();
         if let Some(twice) = names.iter().find(|name| !seen.insert(*name)) {
@@ -237,10 +269,6 @@ impl Checker<'_> {
             if self.scenario.cluster.is_some() {
                 let message = "a cluster replaces its primaries itself, without a [[sentinel]]".to_owned();
                 return Err(self.error_at(group.span(), message, None));
-            }
-            if !(1..=SENTINELS_MAX).contains(&spec.count) {
-                let message = format!("count is {}; a group has 1 to {SENTINELS_MAX} sentinels", spec.count);
-                return Err(self.field_error(group.span(), message));
             }
             if let Some(primary) = &spec.watch {
                 self.check_node_name(group.span(), primary)?;
@@ -304,8 +332,16 @@ impl Checker<'_> {
     }
 
     fn check_config(&self, place: Range<usize>, spec: &NodeSpec) -> Result<(), ScenarioError> {
-        let checked = self.rules.check_node_config(&spec.name, &self.scenario.config_text(spec));
-        let Err(error) = checked else { return Ok(()) };
+        let config = self.scenario.config_text(spec);
+        // A server takes any number, and allocates each database at its start.
+        for (name, value) in config.lines().filter_map(|line| line.split_once(' ')) {
+            let is_count = ["databases", "cluster-databases"].iter().any(|it| name.eq_ignore_ascii_case(it));
+            if is_count && value.trim().parse().is_ok_and(|count: u64| count > DATABASES_MAX) {
+                let message = format!("{name} is {value}; a node of a scenario has at most {DATABASES_MAX}");
+                return Err(self.field_error(0..self.text.len(), message));
+            }
+        }
+        let Err(error) = self.rules.check_node_config(&spec.name, &config) else { return Ok(()) };
         let directive = error.line.split(' ').next().unwrap_or_default();
         let named = self.locate_key(0..self.text.len(), directive);
         // If the directive is not found in the file, the error points at the table of the node or order.
@@ -322,13 +358,11 @@ impl Checker<'_> {
             if work.write_to.is_empty() {
                 return Err(self.error_at(group.span(), "write_to names no node".to_owned(), None));
             }
-            if !(1..=CLIENTS_MAX).contains(&group.get_ref().count) {
-                let message =
-                    format!("count is {}; a group has 1 to {CLIENTS_MAX} clients", group.get_ref().count);
-                return Err(self.field_error(group.span(), message));
-            }
             for node in work.write_to.iter().chain(&work.read_from) {
                 self.check_node_name(group.span(), node)?;
+            }
+            if let Some(message) = self.scenario.workload_fault(work) {
+                return Err(self.field_error(group.span(), message));
             }
         }
         let fault = self.scenario.shared_keys_fault();
@@ -346,6 +380,11 @@ impl Checker<'_> {
                 format!("the faults last {}; the maximum is a day", self.scenario.fault_phase.duration);
             return Err(self.error_at(self.find_text("duration"), message, None));
         }
+        let within = self.scenario.recovery.within;
+        if within.0.as_secs() > FAULT_SECONDS_MAX {
+            let message = format!("within is {within}; the nodes get at most a day to recover");
+            return Err(self.field_error(self.find_text("recovery"), message));
+        }
         let node_speeds = self.scenario.nodes.iter().filter_map(|node| node.get_ref().cpu_speed);
         let mut speeds = self.scenario.cpu_speed.into_iter().chain(node_speeds);
         if let Some(speed) = speeds.find(|speed| !(0.0001..=1000.0).contains(speed)) {
@@ -358,8 +397,8 @@ impl Checker<'_> {
             return Err(self.error_at(self.find_text("min_judged"), message, None));
         }
         let observe = &self.scenario.observe;
-        if observe.every.0.0 == 0 || observe.digest_every.0.0 == 0 || observe.lag_step.0.0 == 0 {
-            let message = "[observe] needs times above zero".to_owned();
+        if observe.every.min(observe.digest_every).min(observe.lag_step).0 < SAMPLE_INTERVAL_MIN {
+            let message = "[observe] needs times of at least 1 ms".to_owned();
             return Err(self.error_at(self.find_text("observe"), message, None));
         }
         match &observe.lag_of {
@@ -581,7 +620,7 @@ impl Checker<'_> {
     fn error_at(&self, place: Range<usize>, message: String, suggestion: Option<String>) -> ScenarioError {
         // The range `0..0` marks what is not in the file, such as a generated node. Line 1 would mislead.
         let line = if place.end == 0 { 0 } else { line_number(self.text, place.start) };
-        ScenarioError { file: self.file.to_owned(), line, message, suggestion }
+        ScenarioError { file: self.file.to_owned(), line, message: printable(&message), suggestion }
     }
 
     /// Returns an error at the field whose name begins the message, if the table has it.
@@ -630,6 +669,18 @@ impl Checker<'_> {
     fn find_text(&self, word: &str) -> Range<usize> {
         self.text.find(word).map_or(0..0, |start| start..start + word.len())
     }
+}
+
+/// Writes out the control characters that a terminal would obey, such as those of escape codes.
+fn printable(text: &str) -> String {
+    let mut shown = String::new();
+    for letter in text.chars() {
+        match letter.is_control() && !matches!(letter, '\n' | '\t') {
+            true => shown.extend(letter.escape_default()),
+            false => shown.push(letter),
+        }
+    }
+    shown
 }
 
 fn node_name(node: &Spanned<NodeSpec>) -> String {

@@ -4,11 +4,13 @@ use std::fmt;
 
 use squall_sim::Fault;
 
-use crate::file::{Observe, Scenario};
+use crate::file::{ClientGroup, Observe, Scenario};
 use crate::scenario_error::line_number;
 
 /// From this many keys on, the digests of the data take most of the time of a run.
 const SLOW_DIGEST_KEYS: u32 = 50_000;
+/// A run keeps every operation for its checkers, and needs up to about a kilobyte for each.
+const MANY_OPERATIONS: f64 = 2e6;
 
 /// A remark about a line of a scenario file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,9 +60,29 @@ impl Scenario {
                 ),
             });
         }
+        found.extend(self.many_operations(text));
         // A short form becomes several faults with one line, which would repeat the warning.
         found.dedup();
         found
+    }
+
+    fn many_operations(&self, text: &str) -> Option<Warning> {
+        let duration = self.fault_phase.duration;
+        let planned = |group: &ClientGroup| {
+            let end = group.work.until.map_or(duration, |until| until.min(duration));
+            let nanos = end.0.0.saturating_sub(group.work.from.unwrap_or_default().0.0);
+            f64::from(group.count) * group.work.rate * nanos as f64 / 1e9
+        };
+        let total: f64 = self.clients.iter().map(|group| planned(group.get_ref())).sum();
+        let first = self.clients.first().filter(|_| total >= MANY_OPERATIONS)?;
+        Some(Warning {
+            line: line_number(text, first.span().start),
+            text: format!(
+                "the clients plan {:.0} million operations, and a run keeps them all, which may take {:.0} GB of memory",
+                total / 1e6,
+                total / 1e6
+            ),
+        })
     }
 }
 

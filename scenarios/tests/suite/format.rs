@@ -121,3 +121,71 @@ fn many_keys_get_a_hint_unless_the_interval_of_digests_is_set() {
     assert!(warnings(many)[0].text.contains("digest_every"));
     assert_eq!(warnings(&format!("{many}\nobserve.digest_every = '60s'")), []);
 }
+
+const PAIR: &str = "node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }]";
+
+fn assert_refused(text: &str, complaint: &str) {
+    let error = Scenario::read("wrong.toml", text, &SquallRules).expect_err(text);
+    assert!(error.message.contains(complaint), "{text}\n{error}");
+}
+
+#[test]
+fn numbers_that_would_exhaust_a_run_are_refused() {
+    for (line, complaint) in [
+        ("clients = [{ work.value = '10gb' }]", "value is 10gb; a value has at most 64mb"),
+        ("clients = [{ work.timeout = '5000000h' }]", "the maximum is 30 days"),
+        ("clients = [{ count = 4000000000 }]", "a group has 1 to 10000 clients"),
+        ("sentinel = [{ count = 4000000000 }]", "a group has 1 to 100 sentinels"),
+        ("server.databases = 100000000", "databases is 100000000"),
+        (
+            "operator = [{ at = '1s', do = 'restart', node = 'a', config.databases = 99999 }]",
+            "databases is 99999",
+        ),
+        ("observe.every = '1ns'", "at least 1 ms"),
+        ("recovery.within = '5000000h'", "at most a day"),
+    ] {
+        assert_refused(&format!("{PAIR}\n{line}"), complaint);
+    }
+    assert_refused("cluster = { primaries = 65535, replicas = 65535, groups = true }", "at most 200 nodes");
+    assert_refused("cluster = { primaries = 1, replicas = 30 }", "a primary has at most 22");
+}
+
+#[test]
+fn work_that_the_setup_cannot_serve_is_refused() {
+    for (work, complaint) in [
+        ("sentinel = true, write_to = ['a']", "write_to lacks `b`"),
+        ("sentinel = true, read_from = ['b']", "sentinel does not work with read_from"),
+        ("sentinel = true, proxy = true", "sentinel does not work with proxy"),
+        ("sentinel = true, half_close = true", "sentinel does not work with half_close"),
+        ("arrivals = 'poisson'", "there are `regular`, `random`"),
+        ("kind = 'compare-and-swap'", "needs memcached-port 11211, not 11212"),
+        (
+            "wait = { replicas = 1, within = '1ms', pipelined = true, in_script = true }",
+            "in_script must be false",
+        ),
+        (
+            "kind = 'queues', reads = 0.5, wait = { replicas = 1, within = '600ms', pipelined = true }",
+            "half of",
+        ),
+    ] {
+        let setup = format!("{PAIR}\nsentinel = [{{}}]\nserver.memcached-port = 11212");
+        assert_refused(&format!("{setup}\nclients = [{{ work = {{ {work} }} }}]"), complaint);
+    }
+    assert_refused(&format!("{PAIR}\nclients = [{{ work.sentinel = true }}]"), "needs a [[sentinel]]");
+    assert_refused("cluster.primaries = 3\nclients = [{ work.sentinel = true }]", "cluster clients");
+}
+
+#[test]
+fn millions_of_operations_get_a_warning() {
+    let text = format!("{PAIR}\nclients = [{{ count = 10, work.rate = 1000 }}]\nfaults.duration = '10m'");
+    let warnings = Scenario::read("long.toml", &text, &SquallRules).expect("it is valid").warnings(&text);
+    assert!(warnings[0].text.contains("6 million operations"), "{warnings:?}");
+}
+
+#[test]
+fn escape_codes_of_a_file_stay_text() {
+    let text = format!("title = \"größer \\u001b[2J\"\n{PAIR}");
+    let scenario = Scenario::read("title.toml", &text, &SquallRules).expect("it is valid");
+    assert_eq!(scenario.title, r"größer \u{1b}[2J");
+    assert_refused(r#"node = [{ name = "a\u001b[2J" }]"#, r"`a\u{1b}[2J` has a control character");
+}
