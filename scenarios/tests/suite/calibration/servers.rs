@@ -124,7 +124,7 @@ pub(super) fn of_memory() -> Vec<Calibration> {
             .script(1_000, "a", &set(2))
             .within("peak-backlog", 2 * MB..=2 * MB + 200),
         lasting(6)
-            .line("cluster.primaries = 3")
+            .line("cluster.primaries = 3\nlinks.window = '256kb'")
             .fault(500, 4_000, "pause", "node = 'a2'")
             .script(1_000, "a1", &format!("redis.call('PUBLISH', 'channel', string.rep('x', {}))", 4 * MB))
             .within("peak-bus-link", 4 * MB - MB / 4..=4 * MB + MB / 8),
