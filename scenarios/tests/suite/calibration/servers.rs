@@ -133,7 +133,7 @@ pub(super) fn of_memory() -> Vec<Calibration> {
         // The paused replica's window of 256 kB has left the primary, which frees memory in blocks.
         lasting(6)
             .with_replica()
-            .line("server.repl-backlog-size = '64kb'")
+            .line("server.repl-backlog-size = '64kb'\nlinks.window = '256kb'")
             .fault(500, 4_000, "pause", "node = 'b'")
             .script(1_000, "a", &set(4))
             .within("peak-buffers", 4 * MB - MB / 4..=4 * MB + MB / 8),
@@ -144,7 +144,7 @@ pub(super) fn of_memory() -> Vec<Calibration> {
             .script(1_000, "a", &set(2))
             .within("peak-backlog", 2 * MB..=2 * MB + 200),
         lasting(6)
-            .line("cluster.primaries = 3")
+            .line("cluster.primaries = 3\nlinks.window = '256kb'")
             .fault(500, 4_000, "pause", "node = 'a2'")
             .script(1_000, "a1", &format!("redis.call('PUBLISH', 'channel', string.rep('x', {}))", 4 * MB))
             .within("peak-bus-link", 4 * MB - MB / 4..=4 * MB + MB / 8),
