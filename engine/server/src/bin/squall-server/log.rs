@@ -220,9 +220,16 @@ impl Line<'_> {
     }
 }
 
-/// A message can quote a client, which must not add lines to the log.
+/// A message can quote a client, which must neither add lines to the log nor control the terminal that shows it.
 fn one_line(message: &str) -> String {
-    message.replace('\n', "\\n").replace('\r', "\\r")
+    let mut text = String::with_capacity(message.len());
+    for character in message.chars() {
+        match character.is_control() && character != '\t' {
+            true => text.extend(character.escape_default()),
+            false => text.push(character),
+        }
+    }
+    text
 }
 
 /// Escaped as a JSON string, which readers of logfmt understand as well.
@@ -296,6 +303,11 @@ fn log_file(path: &str) -> io::Result<File> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn control_codes_in_a_message_are_written_as_text() {
+        assert_eq!(one_line("é\x1b[2J\r\n\u{9b}"), r"é\u{1b}[2J\r\n\u{9b}");
+    }
 
     #[test]
     fn a_line_in_each_form() {
