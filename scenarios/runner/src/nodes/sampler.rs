@@ -136,7 +136,11 @@ pub async fn sample_periodically<H: TestbedHost>(
         if let Some(state) = for_digest {
             let held = inspector.memory().await;
             let held = held.map(|held| MemorySample { at, node: node.clone(), ..held });
+            let dataset_bytes = held.as_ref().map_or(0, |held| held.dataset);
             held.into_iter().for_each(|held| samples.add_memory(with_role_limits(held, &state)));
+            if !takes_digest(at.0 / samples.digest_interval.0, dataset_bytes) {
+                continue;
+            }
             // The offset is zero until the first replica connects, so data could not be compared by it.
             let data = inspector.dataset(&node).await;
             // Shards with the same writes may have different slots.
@@ -153,6 +157,16 @@ pub async fn sample_periodically<H: TestbedHost>(
                 .extend(data.filter(|sample| sample.offset > 0).into_iter().chain(by_writes));
         }
     }
+}
+
+/// Whether a node's data is digested in this round. A digest reads all data, so the cost of a run whose data keeps
+/// growing would be quadratic in its length. Late in such a run, only every second, fourth or eighth round has a digest.
+/// Powers of two make the digests of different nodes coincide.
+fn takes_digest(round: u64, dataset_bytes: u64) -> bool {
+    const FULL_ROUNDS: u64 = 64;
+    const BYTES_PER_ROUND: u64 = 64 << 10;
+    let stride = round.div_ceil(FULL_ROUNDS).min(dataset_bytes / BYTES_PER_ROUND);
+    round.is_multiple_of(stride.next_power_of_two())
 }
 
 /// Adjusts the limits to the node's role.
