@@ -497,8 +497,11 @@ impl<H: TestbedHost> WorkloadClient<H> {
             Ok(Value::Error(message))
                 if kind == WorkloadKind::CrossSlotTransactions && cross_slot::rejects_keys(&message) =>
             {
-                // After a resend, `GiveUp` would make the outcome unknown, and so hide the broken promise.
-                AttemptResult::Completed(Outcome::Refused(format!("{}: {message}", merging::BROKEN_PROMISE)))
+                // After a resend, `GiveUp` would make the outcome unknown, and so hide the error.
+                AttemptResult::Completed(Outcome::Refused(format!(
+                    "{}: {message}",
+                    cross_slot::UNEXPECTED_ERROR
+                )))
             }
             Ok(Value::Error(message)) => {
                 client.switch_node();

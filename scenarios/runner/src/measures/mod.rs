@@ -31,7 +31,7 @@ use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::measure_table::MeasureRules;
 use squall_sim::checkers::{Linearizability, TransactionAnomaly};
-use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, WRONG_RESULT};
+use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, UNEXPECTED_ERROR, WRONG_RESULT};
 
 use self::availability::availability;
 use self::definition::{measure, of_programs};
@@ -720,6 +720,12 @@ pub const MEASURES: &[Measure] = &[
     .must_be_zero("clients saw a state that no merging of their writes explains")
     .with_proof(|run| run.ids(has_found_broken_promise))
     .taken_from(basis::operations),
+    measure("unexpected-errors", "transactions across slots that a server refused for their keys", |run| {
+        run.operations(has_unexpected_error)
+    })
+    .of(Subject::CROSS_SLOT_TRANSACTIONS)
+    .must_be_zero("operations got an error that their workload rules out")
+    .with_proof(|run| run.ids(has_unexpected_error)),
     measure(
         "wrong-query-results",
         "queries whose result lacked an acknowledged write, or had a key twice",
@@ -838,6 +844,10 @@ fn time_or_never(time: Option<Nanos>) -> Amount {
 
 fn has_found_broken_promise(operation: &Operation) -> bool {
     matches!(&operation.outcome, Outcome::Refused(reason) if reason.starts_with(BROKEN_PROMISE))
+}
+
+fn has_unexpected_error(operation: &Operation) -> bool {
+    matches!(&operation.outcome, Outcome::Refused(reason) if reason.starts_with(UNEXPECTED_ERROR))
 }
 
 fn has_wrong_result(operation: &Operation) -> bool {

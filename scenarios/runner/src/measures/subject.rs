@@ -66,6 +66,7 @@ impl Subject {
                 | CrossSlotTransactions
         )
     });
+    pub(crate) const CROSS_SLOT_TRANSACTIONS: Subject = Subject::Work(|kind| kind == CrossSlotTransactions);
     pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkloadKind::Queries);
     pub(crate) const LOCKS: Subject = Subject::Work(WorkloadKind::is_locking);
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
