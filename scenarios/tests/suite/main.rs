@@ -27,6 +27,7 @@ mod guest_servers;
 mod guests;
 mod hunting;
 mod hunting_setups;
+mod imitated_servers;
 mod imitation;
 mod impatience;
 mod importing;

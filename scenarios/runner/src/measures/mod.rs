@@ -612,7 +612,10 @@ pub const MEASURES: &[Measure] = &[
     measure(
         "peak-buffers",
         "the most memory of a node's buffers for replicas and clients in any sample",
-        |run| Amount::Bytes(run.memory().peak_buffers),
+        |run| match run.changes().full {
+            0 => Amount::Bytes(run.memory().peak_buffers),
+            _ => Amount::Bytes(run.scenario.buffers_in_full_sync(run.memory().peak_buffers)),
+        },
     )
     .in_bytes()
     .taken_from(basis::samples_of_memory),

@@ -78,6 +78,9 @@ struct ServerArguments {
     /// The certificates to trust for rediss://. Default: those of this computer.
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
+    /// The name in the server's certificate. Default: the host of the URL.
+    #[arg(long, value_name = "NAME")]
+    sni: Option<String>,
     /// A certificate to show to the server.
     #[arg(long, value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
@@ -92,12 +95,14 @@ impl ServerArguments {
         if interval < Duration::from_secs(1) {
             return Err("--for is at least 1s".to_owned());
         }
-        let tls = TlsFiles { cacert: self.cacert.clone(), cert: self.cert.clone(), key: self.key.clone() };
+        let tls = TlsFiles {
+            cacert: self.cacert.clone(),
+            cert: self.cert.clone(),
+            key: self.key.clone(),
+            sni: self.sni.clone(),
+        };
         let options = SystemOptions { interval, bandwidth: self.bandwidth, snapshot: self.snapshot, tls };
-        import_system(sources, &options, |interval| {
-            eprintln!("Watching the load for {} s.", interval.as_secs_f64());
-            std::thread::sleep(interval);
-        })
+        import_system(sources, &options, || eprintln!("Watching the load for {} s.", interval.as_secs_f64()))
     }
 }
 
