@@ -222,6 +222,18 @@ impl Keyspace {
         (std::iter::from_fn(next).collect(), state)
     }
 
+    /// Continues the snapshot by its smallest step, and returns all its bytes so far, even if they fill no piece.
+    pub fn take_smallest_snapshot_slice(&mut self) -> (Vec<Bytes>, SnapshotState) {
+        let state = self.snapshot_step(1);
+        let next = || Some(self.take_snapshot_bytes()).filter(|piece| !piece.is_empty());
+        (std::iter::from_fn(next).collect(), state)
+    }
+
+    /// About how many keys the running snapshot has written.
+    pub fn snapshot_written_keys(&self) -> u64 {
+        self.snapshot.as_ref().map_or(0, |snapshot| snapshot.written_keys)
+    }
+
     /// Whether a snapshot has begun, and its last byte has not been taken.
     pub fn snapshot_running(&self) -> bool {
         self.snapshot.is_some()

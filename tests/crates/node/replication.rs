@@ -79,6 +79,23 @@ fn a_full_synchronisation_takes_as_long_as_is_wished() {
     }
 }
 
+/// The replica would start over if the primary were silent for the whole delay.
+#[test]
+fn a_delayed_synchronisation_may_take_longer_than_the_timeout() {
+    let settings =
+        ["--rdb-key-save-delay", "20000", "--repl-timeout", "5", "--repl-ping-replica-period", "1"];
+    let mut mesh = Mesh::of(2, &[&settings[..], &["--repl-diskless-sync-delay", "0"]].concat());
+    for number in 0..1_000 {
+        mesh.call(A, &["SET", &format!("key:{number}"), "1"]);
+    }
+    mesh.replica_of(B, A);
+    mesh.run(seconds(19));
+    assert_eq!(mesh.info(B, "master_sync_in_progress"), "1");
+    mesh.run(seconds(3));
+    assert_in_step(&mut mesh, &[A, B]);
+    assert_eq!(mesh.info(A, "sync_full"), "1");
+}
+
 #[test]
 fn wait_counts_only_who_has_applied() {
     let mut mesh = pair(&[]);

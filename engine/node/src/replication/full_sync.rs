@@ -43,7 +43,12 @@ enum Source {
 impl FullSync {
     /// The earliest time of the next slice. Tests slow a transfer down with `rdb-key-save-delay`.
     fn not_before(&self, engine: &Engine) -> Mono {
-        test_delays::not_before(self.started, self.keys, engine.config.rdb_key_save_delay_us)
+        let keys = match self.source {
+            // Newlines cannot keep this connection alive, so its replica would give up during one long wait.
+            Source::Cursor => engine.data.keyspace.snapshot_written_keys(),
+            Source::File(_) | Source::EmptyKeyspace(_) => self.keys,
+        };
+        test_delays::not_before(self.started, keys, engine.config.rdb_key_save_delay_us)
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
@@ -95,7 +100,10 @@ impl Replication {
                     Source::EmptyKeyspace(keyspace) => &mut **keyspace,
                     _ => &mut engine.data.keyspace,
                 };
-                let (pieces, state) = keyspace.take_snapshot_slice(slice::BYTES);
+                let (pieces, state) = match engine.config.rdb_key_save_delay_us {
+                    0 => keyspace.take_snapshot_slice(slice::BYTES),
+                    _ => keyspace.take_smallest_snapshot_slice(),
+                };
                 if reads_keys && self.abort_unreadable_transfer(engine, format) {
                     self.abort_full_sync(engine, effects);
                 } else {

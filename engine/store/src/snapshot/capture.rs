@@ -32,6 +32,8 @@ pub(crate) struct Capture {
     pub options: SnapshotOptions,
     /// Entries in RDB format.
     pub(super) encoded: Encoded,
+    /// About how many entries `encoded` has.
+    pub(super) encoded_keys: u64,
     /// Entries whose values still have to be encoded.
     pub(super) deferred: Vec<DeferredEntry>,
     pub loans: Loans,
@@ -74,6 +76,7 @@ impl Capture {
             epoch,
             options,
             encoded,
+            encoded_keys: 0,
             deferred,
             unreadable: None,
             loans: Loans::default(),
@@ -142,6 +145,7 @@ impl Capture {
                 let tail = self.encoded.tail();
                 put_entry_head(tail, entry, access_clock, dialect);
                 put_value(tail, entry, compress, dialect);
+                self.encoded_keys += 1;
                 return;
             }
         };

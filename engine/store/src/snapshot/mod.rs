@@ -88,6 +88,8 @@ pub(crate) struct Snapshot {
     flushed: VecDeque<Flushed>,
     /// A key that the reader cannot load, from when it is about to be written until somebody takes it.
     pub unreadable: Option<UnreadableKey>,
+    /// About how many keys have entered the stream. A large value counts from its beginning.
+    pub written_keys: u64,
     done: bool,
 }
 
@@ -117,6 +119,7 @@ impl Snapshot {
             written_collections: LazyFreeQueue::default(),
             flushed: VecDeque::new(),
             unreadable: None,
+            written_keys: 0,
             done: false,
         }
     }
@@ -235,12 +238,18 @@ impl Snapshot {
         self.unreadable = self.unreadable.take().or(capture.unreadable.take());
         self.select(capture);
         if !capture.encoded.is_empty() {
+            let encoded_len = capture.encoded.len();
             let chunk = capture.encoded.first();
             let len = chunk.len();
             self.stream.push_gathered(chunk);
             capture.encoded.forget_first();
+            // The chunks do not count their entries, so each one is taken to have its share of them.
+            let keys = (capture.encoded_keys * len as u64 / encoded_len as u64).min(capture.encoded_keys);
+            capture.encoded_keys -= keys;
+            self.written_keys += keys;
             return len;
         }
+        self.written_keys += 1;
         let DeferredEntry { head, value } =
             capture.deferred.pop().expect("nothing is encoded, so a value is deferred");
         let tail = self.stream.tail();
