@@ -6,7 +6,6 @@ use squall_base::invariants::{Checked, ensure};
 use squall_clock::{Mono, Nanos};
 
 use crate::cluster::TICK;
-use crate::election::ELECTION_DELAY_MIN;
 use crate::member::Vote;
 use crate::slots::SLOT_COUNT;
 use crate::wire::MessageKind;
@@ -227,7 +226,7 @@ fn check_election(cluster: &Cluster, before: &Snapshot, after: &Snapshot) -> Che
         is_rival && node.offset_reported_at.is_some_and(|at| at < failed)
     };
     ensure(
-        after.now.since(failed) >= ELECTION_DELAY_MIN
+        after.now.since(failed) >= cluster.election_delay_min()
             || !members.replicas_of(election.primary).any(is_unheard),
         "a replica stands early only if it knows the last offsets of the others",
     )

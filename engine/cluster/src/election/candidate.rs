@@ -8,6 +8,9 @@
 //! Where all voters are Squall nodes, most of that wait is unnecessary: the candidate sends FAIL together
 //! with its vote request, and the replicas tell one another their offsets. The best one starts as soon as it
 //! knows that it is the best; the others follow in their order.
+//!
+//! The log of Valkey 9.1 shows that its best replica starts early too, and that all its delays shrink with a node timeout
+//! below 15 s. An imitation of Valkey does both.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +25,11 @@ use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
 use crate::{Epoch, NodeId};
 
-pub(crate) const ELECTION_DELAY_MIN: Nanos = Nanos::from_millis(500);
+const ELECTION_DELAY_MIN: Nanos = Nanos::from_millis(500);
+/// In Valkey, the shortest delay is the node timeout divided by this number, if that is less.
+const VALKEY_DELAY_DIVISOR: u64 = 30;
 const ELECTION_JITTER_MS: u64 = 500;
+/// What each rank adds to the turn of a shard in a partial mesh.
 const DELAY_PER_RANK: Nanos = Nanos::from_secs(1);
 /// Delay between the elections of different shards among Squall nodes, so that each of them can get all
 /// votes.
@@ -172,17 +178,32 @@ impl Cluster {
         self.members.tally().healthy_voters + usize::from(self.leads_group()) >= self.members.quorum()
     }
 
+    /// The fixed part of an election's delay. The random part is up to as long, and each rank adds twice as much.
+    pub(crate) fn election_delay_min(&self) -> Nanos {
+        if !self.options.imitates_valkey {
+            return ELECTION_DELAY_MIN;
+        }
+        Nanos(self.options.node_timeout.0 / VALKEY_DELAY_DIVISOR)
+            .clamp(Nanos::from_millis(1), ELECTION_DELAY_MIN)
+    }
+
+    fn delay_for_ranks(&self, ranks: usize) -> Nanos {
+        Nanos(2 * self.election_delay_min().0 * ranks as u64)
+    }
+
+    /// Whether no two replicas have one rank, and the best one starts as soon as it knows that it is the best.
+    fn has_early_elections(&self) -> bool {
+        self.is_quick_failover || self.options.imitates_valkey
+    }
+
     fn schedule_election(&mut self, primary: NodeId, is_manual: bool, timeouts: u32, splits: u32) {
         let now = self.now.mono;
         let rank = self.my_rank(primary);
-        let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
+        let delay_min = self.election_delay_min();
+        let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % delay_min.as_millis());
         let jitter = self.options.election_delay.unwrap_or(jitter);
         let is_immediate = is_manual || self.leads_group();
-        let delay = if is_immediate {
-            Nanos::ZERO
-        } else {
-            ELECTION_DELAY_MIN + jitter + Nanos(DELAY_PER_RANK.0 * rank as u64)
-        };
+        let delay = if is_immediate { Nanos::ZERO } else { delay_min + jitter + self.delay_for_ranks(rank) };
         self.election = Some(Election {
             primary,
             starts_at: now + delay,
@@ -212,11 +233,11 @@ impl Cluster {
         let mut starts_at = election.starts_at;
         // A better replica has become known, and has to get its head start.
         if rank > election.rank {
-            starts_at = starts_at + Nanos(DELAY_PER_RANK.0 * (rank - election.rank) as u64);
+            starts_at = starts_at + self.delay_for_ranks(rank - election.rank);
         }
         // The best replica need not wait once it knows the final offsets of the others.
         let is_ready = rank == 0 && !self.may_be_catching_up(election.primary);
-        if self.is_quick_failover && is_ready && self.members.have_siblings_reported(election.primary) {
+        if self.has_early_elections() && is_ready && self.members.have_siblings_reported(election.primary) {
             let turn = if self.members.is_partial_mesh() {
                 self.now.mono
             } else {
@@ -241,14 +262,14 @@ impl Cluster {
         }
     }
 
-    /// How many replicas of the primary go before this one: those with a higher offset and, where all voters
-    /// are Squall's, those with the same offset and a smaller id.
+    /// How many replicas of the primary go before this one: those with a higher offset and, with early
+    /// elections, those with the same offset and a smaller id.
     pub(super) fn my_rank(&self, primary: NodeId) -> usize {
         let myself = self.my_id();
         let offset = self.replication.offset;
         let goes_first = |node: &&Member| {
             let has_priority = node.repl_offset > offset
-                || (self.is_quick_failover && node.repl_offset == offset && node.id < myself);
+                || (self.has_early_elections() && node.repl_offset == offset && node.id < myself);
             node.id != myself && !node.no_failover && !node.is_failed() && has_priority
         };
         self.members.replicas_of(primary).filter(goes_first).count()

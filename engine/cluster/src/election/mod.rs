@@ -33,7 +33,7 @@ mod manual_failover_replica;
 mod restarted_primary;
 mod voter;
 
-pub(crate) use candidate::{ELECTION_DELAY_MIN, Election};
+pub(crate) use candidate::Election;
 pub(crate) use eligibility::Recency;
 pub(crate) use manual_failover_primary::FailoverPause;
 pub use manual_failover_replica::FailoverKind;

@@ -2,6 +2,7 @@
 
 use squall_clock::Nanos;
 use squall_commands::config::Config;
+use squall_commands::config::imitation::Imitated;
 use squall_replication::{OutputLimit, PrimaryOptions, ReplicaOptions};
 use squall_store::rdb::VALKEY_RELEASE;
 
@@ -46,6 +47,7 @@ fn ordinary_primary_options(config: &Config) -> PrimaryOptions {
         throttles_writes: config.repl_throttle_writes,
         throttles_bursts: config.client_output_buffer_limit.replica.is_none() && config.imitated.is_none(),
         exempts_oversized_writes: config.imitated.is_none(),
+        raises_soft_limit: config.imitated != Some(Imitated::Redis8_10),
         imitates_sync_channel: config.imitates_sync_channel(),
         diskless: config.repl_diskless_sync,
         diskless_delay: Nanos::from_secs(diskless_delay),

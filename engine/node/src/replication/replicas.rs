@@ -313,8 +313,9 @@ impl Replication {
         self.decide_on_writes(engine);
         self.note_write_delay(engine, effects);
         self.mark_journal(engine);
+        let stream_bytes = self.primary.backlog().map_or(0, Backlog::memory_bytes);
         engine.node_status.replication_buffers = ReplicationBuffers {
-            stream_bytes: self.primary.backlog().map_or(0, Backlog::memory_bytes),
+            stream_bytes: stream_bytes.saturating_sub(self.primary.stream_in_imitated_buffers()),
             backlog_bytes_max: engine.config.repl_backlog_bytes_max,
         };
         self.count_good_replicas(engine);

@@ -62,6 +62,8 @@ pub struct PrimaryOptions {
     pub throttles_bursts: bool,
     /// Whether one write that is longer than the backlog may exceed the output limit.
     pub exempts_oversized_writes: bool,
+    /// Whether a soft output limit below the backlog's size is raised to it, as the hard one is. Redis does not do that.
+    pub raises_soft_limit: bool,
     /// Whether the output limits apply as if a full sync had a separate channel: see `sync_channel`.
     pub imitates_sync_channel: bool,
     /// `repl-diskless-sync`.

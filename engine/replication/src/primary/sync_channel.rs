@@ -6,6 +6,7 @@
 //! that it would have, and the primary does not count that much of the stream. Both ways end a sync at the same load. In
 //! either, the link has to carry the dataset and one buffer of the stream before the counted output stops growing.
 
+use super::Primary;
 use super::attached_replica::AttachedReplica;
 use crate::ReplOffset;
 
@@ -15,6 +16,20 @@ pub(crate) const STREAM_BUFFER_CAPABILITY: &str = "stream-buffer:";
 /// The size that a capability announces, if it is that of the buffer.
 pub(super) fn parse_stream_buffer(capability: &[u8]) -> Option<u64> {
     std::str::from_utf8(capability).ok()?.strip_prefix(STREAM_BUFFER_CAPABILITY)?.parse().ok()
+}
+
+impl Primary {
+    /// How many bytes of the stream this server keeps only because its replicas lack the buffers that they imitate.
+    #[inline]
+    pub fn stream_in_imitated_buffers(&self) -> u64 {
+        if !self.options.imitates_sync_channel {
+            return 0;
+        }
+        let end = self.history.offset;
+        let kept = self.replicas.values().map(|replica| replica.pending(end)).max().unwrap_or(0);
+        let counted = self.replicas.values().map(|replica| replica.counted_output(end));
+        kept.saturating_sub(counted.fold(self.options.backlog_bytes, u64::max))
+    }
 }
 
 impl AttachedReplica {

@@ -79,7 +79,10 @@ impl Primary {
     /// that a replica has yet to read, so one that reads nothing would fill this server's memory.
     pub(super) fn enforce_output_limits(&mut self, now: Mono) {
         let hard = self.effective_limit(self.options.output_limit.hard_bytes);
-        let soft = self.effective_limit(self.options.output_limit.soft_bytes);
+        let soft = match self.options.output_limit.soft_bytes {
+            bytes @ 1.. if !self.options.raises_soft_limit => bytes,
+            bytes => self.effective_limit(bytes),
+        };
         self.throttle_bursts();
         for key in self.stalled_replicas(now) {
             self.detach(key, "it takes next to nothing, and clients' writes wait for it");

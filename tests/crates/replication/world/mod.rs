@@ -79,6 +79,7 @@ pub fn options() -> PrimaryOptions {
         throttles_writes: true,
         throttles_bursts: false,
         exempts_oversized_writes: true,
+        raises_soft_limit: true,
         imitates_sync_channel: false,
         diskless: true,
         diskless_delay: Nanos::ZERO,
