@@ -1,5 +1,7 @@
 //! `compatible`: the settings with which Squall's servers do what a release of Redis or Valkey does, where they would do better.
 
+use std::fmt;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +20,65 @@ pub enum Compatible {
     Valkey,
 }
 
+/// A release of Redis or Valkey, written as `redis-7.2`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Serialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Release {
+    /// The imitation that comes closest.
+    pub(crate) imitation: Compatible,
+    major: u16,
+    minor: u16,
+}
+
+impl Release {
+    /// Says that this is not the imitated release, unless it is.
+    pub fn caveat(self) -> Option<String> {
+        let imitated = self.imitation.release().filter(|imitated| *imitated != self.to_string())?;
+        Some(format!("{self} was never compared with the simulated servers, which imitate {imitated}"))
+    }
+
+    pub fn is_redis_since(self, major: u16, minor: u16) -> bool {
+        self.imitation == Compatible::Redis && (self.major, self.minor) >= (major, minor)
+    }
+
+    /// Whether this is Redis 6 or older. That has no diskless syncs by default, and copies what a replica has missed from the
+    /// backlog into the replica's buffer, whose limit it does not raise.
+    pub fn is_before_redis_7(self) -> bool {
+        self.imitation == Compatible::Redis && self.major < 7
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let product = if self.imitation == Compatible::Valkey { "Valkey" } else { "Redis" };
+        write!(f, "{product} {}.{}", self.major, self.minor)
+    }
+}
+
+impl TryFrom<String> for Release {
+    type Error = String;
+
+    /// A third number, as in `redis-7.2.4`, is passed over.
+    fn try_from(name: String) -> Result<Release, String> {
+        let read = || {
+            let (imitation, version) = match name.split_once('-')? {
+                ("redis", version) => (Compatible::Redis, version),
+                ("valkey", version) => (Compatible::Valkey, version),
+                _ => return None,
+            };
+            let mut numbers = version.split('.').map(|number| number.parse().ok());
+            Some(Release { imitation, major: numbers.next()??, minor: numbers.next()?? })
+        };
+        read().ok_or_else(|| format!("`{name}` is no release such as redis-7.2 or valkey-8.1"))
+    }
+}
+
+impl From<Release> for String {
+    fn from(release: Release) -> String {
+        release.to_string().to_lowercase().replace(' ', "-")
+    }
+}
+
 /// The lines of redis.conf that turn Squall's improvements off, followed by those of one release.
 macro_rules! imitation {
     ($($line:literal),*) => {
@@ -29,6 +90,11 @@ macro_rules! imitation {
             "repl-throttle-writes no\n",
             "replica-keep-dataset no\n",
             "stop-writes-when-cut-off no\n",
+            "activedefrag no\n",
+            "active-defrag-cycle-max 25\n",
+            "active-defrag-ignore-bytes 100mb\n",
+            "active-defrag-threshold-lower 10\n",
+            "active-defrag-threshold-upper 100\n",
             $($line, "\n"),*
         )
     };
@@ -47,9 +113,18 @@ impl Compatible {
                 "lazyfree-lazy-expire yes",
                 "lazyfree-lazy-server-del yes",
                 "lazyfree-lazy-user-del yes",
-                "replica-lazy-flush yes"
+                "lazyfree-lazy-user-flush yes",
+                "replica-lazy-flush yes",
+                "repl-backlog-size 10mb",
+                "hide-user-data-from-log yes",
+                "syslog-ident valkey"
             ),
         }
+    }
+
+    /// Returns the release's default of a parameter, unless that is also Squall's.
+    pub(crate) fn default_of(self, parameter: &str) -> Option<&'static str> {
+        self.server_config().lines().find_map(|line| line.strip_prefix(parameter)?.strip_prefix(' '))
     }
 
     /// Returns the lines of sentinel.conf for a monitored primary.

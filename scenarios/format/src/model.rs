@@ -15,7 +15,7 @@ use toml::Spanned;
 
 use crate::amount::Amount;
 use crate::file::{ClientGroup, Compatible, NodeSpec, Scenario, Setting};
-use crate::system::{LOAD_GROUP, SystemSpec, seconds_of};
+use crate::system::{LOAD_GROUP, Release, SystemSpec, seconds_of};
 
 const OPERATIONS_PER_SECOND_MAX: f64 = 100.0;
 const STREAM_BYTES_PER_SECOND_MAX: f64 = 200_000.0;
@@ -44,6 +44,7 @@ const VALKEY_BLOCK_BYTES: u64 = 16 << 10;
 /// `replica_full_sync_buffer_size` and `slave_repl_offset` in the INFO of such a replica.
 const REDIS_REFILL: f64 = 1.0 / 3.0;
 const UNLIMITED_BYTES: u64 = 1 << 50;
+const BACKLOG: &str = "repl-backlog-size";
 const DEFAULT_BACKLOG_BYTES: u64 = 1 << 20;
 const DEFAULT_LIMIT: OutputLimit = OutputLimit { hard: 256 << 20, soft: 64 << 20, soft_seconds: 60 };
 const COUNTS_OF_OPERATIONS: [&str; 6] = [
@@ -85,7 +86,8 @@ impl SystemSpec {
     /// The model's link must not need longer for its snapshot than the real transfer takes.
     fn model_snapshot_bytes(&self) -> f64 {
         let seconds = self.transfer_seconds();
-        let wanted = SNAPSHOT_BYTES.max(SNAPSHOT_BYTES_PER_SECOND_MIN * seconds);
+        let wanted =
+            SNAPSHOT_BYTES.max(SNAPSHOT_BYTES_PER_SECOND_MIN * seconds.max(seconds_of(self.load_time)));
         self.model_bandwidth().map_or(wanted, |rate| wanted.min(rate.bytes_per_second as f64 * seconds))
     }
 
@@ -145,7 +147,8 @@ impl Scenario {
         };
         let scale = system.scale();
         let mut model = self.clone();
-        model.system = Some(SystemSpec { is_scaled: true, ..system.clone() });
+        let replica_buffer_bytes = scale.size(self.stream_kept_beyond_primary(&self.first_primary().name));
+        model.system = Some(SystemSpec { is_scaled: true, replica_buffer_bytes, ..system.clone() });
         for node in model.nodes.iter_mut().map(Spanned::get_mut) {
             let settings = self.model_settings(system, &node.name);
             node.config.extend(settings.map(|(name, value)| (name.to_owned(), Setting::Text(value))));
@@ -174,23 +177,27 @@ impl Scenario {
 
     fn model_settings(&self, system: &SystemSpec, node: &str) -> [(&'static str, String); 4] {
         let scale = system.scale();
-        let backlog = self.backlog_bytes(node);
+        let backlog = self.usable_backlog_bytes(node);
         let limit = self.output_limit(node);
         let elsewhere = self.stream_kept_beyond_primary(node);
         let seconds = self.sync_seconds_beside(system, node, elsewhere);
         let relief = self.relief_of_primary(system, node, seconds);
         // Zero stays zero and nothing else becomes it, since it means "no limit".
         let relieved = |bytes: u64| if bytes == 0 { 0 } else { bytes.saturating_add_signed(relief).max(1) };
-        // A server raises a hard limit that is below its backlog.
-        let hard = if limit.hard == 0 { 0 } else { relieved(limit.hard.max(backlog)) };
-        let soft = relieved(limit.soft);
+        // A server raises a limit that is below its backlog, but Redis only the hard one.
+        let raised = |bytes: u64| if bytes == 0 { 0 } else { bytes.max(backlog) };
+        let hard = relieved(raised(limit.hard));
+        let is_redis = self.compatible == Some(Compatible::Redis);
+        let soft = relieved(if is_redis { limit.soft } else { raised(limit.soft) });
         let limits = format!("replica {} {} {}", scale.size(hard), scale.size(soft), limit.soft_seconds);
-        // The whole delay passes before the snapshot enters the link, so the link's time is taken off it.
-        let bandwidth = system.model_bandwidth().map(|rate| rate.bytes_per_second as f64);
+        // A snapshot that goes through a file enters the link only after the whole delay, so the link's time is taken off that.
+        let has_file = self.directive(node, "repl-diskless-sync").is_some_and(|value| value == "no");
+        let bandwidth =
+            system.model_bandwidth().filter(|_| has_file).map(|rate| rate.bytes_per_second as f64);
         let on_link = bandwidth.map_or(0.0, |bandwidth| system.model_snapshot_bytes() / bandwidth);
         let delay = (seconds - on_link).max(0.0);
         [
-            ("repl-backlog-size", scale.size(backlog).to_string()),
+            (BACKLOG, scale.size(backlog).to_string()),
             ("client-output-buffer-limit", limits),
             ("rdbcompression", "no".to_owned()),
             ("rdb-key-save-delay", format!("{:.0}", delay * 1e6 / f64::from(SNAPSHOT_KEYS))),
@@ -237,6 +244,7 @@ impl Scenario {
             Compatible::Squall => None,
             _ if is("repl-diskless-sync", "no") => None,
             _ if is(VALKEY_CHANNEL, "yes") => Some(VALKEY_BLOCK_BYTES),
+            _ if self.measured_release().is_some_and(Release::is_before_redis_7) => None,
             compatible => {
                 (compatible == Compatible::Redis && !is(REDIS_CHANNEL, "no")).then_some(REDIS_BLOCK_BYTES)
             }
@@ -247,8 +255,7 @@ impl Scenario {
     /// the replica's own buffer, and then the window of the connection.
     fn stream_kept_beyond_primary(&self, node: &str) -> u64 {
         let Some(block) = self.replica_block_bytes(node) else { return 0 };
-        let own_limit = self.memory_setting(node, REPLICA_LIMIT).filter(|bytes| *bytes > 0);
-        let limit = own_limit.unwrap_or(self.output_limit(node).hard);
+        let limit = self.own_buffer_limit(node).unwrap_or(self.output_limit(node).hard);
         // Without any limit, the replica takes all that comes.
         let blocks = if limit == 0 { UNLIMITED_BYTES } else { limit }.div_ceil(block);
         blocks.saturating_mul(block).saturating_add(self.links.window.0)
@@ -256,7 +263,34 @@ impl Scenario {
 
     /// Returns the `repl-backlog-size` of a node.
     pub fn backlog_bytes(&self, node: &str) -> u64 {
-        self.memory_setting(node, "repl-backlog-size").unwrap_or(DEFAULT_BACKLOG_BYTES)
+        let of_release = self.compatible.unwrap_or_default().default_of(BACKLOG).and_then(parse_memory);
+        self.memory_setting(node, BACKLOG).or(of_release).unwrap_or(DEFAULT_BACKLOG_BYTES)
+    }
+
+    /// Returns how much a replica can miss without a full sync. Before Redis 7, that also has to fit into its buffer.
+    pub fn usable_backlog_bytes(&self, node: &str) -> u64 {
+        let is_copied = self.measured_release().is_some_and(Release::is_before_redis_7);
+        match self.output_limit(node).hard {
+            limit @ 1.. if is_copied => self.backlog_bytes(node).min(limit),
+            _ => self.backlog_bytes(node),
+        }
+    }
+
+    /// Returns the release that `[system]` names, if `compatible` imitates that product.
+    pub fn measured_release(&self) -> Option<Release> {
+        self.system.as_ref()?.release.filter(|release| Some(release.imitation) == self.compatible)
+    }
+
+    /// Returns the `replica-full-sync-buffer-limit` of a node, if it has one.
+    pub fn own_buffer_limit(&self, node: &str) -> Option<u64> {
+        self.memory_setting(node, REPLICA_LIMIT).filter(|bytes| *bytes > 0)
+    }
+
+    /// Returns how much of the model's buffers the real primary has during a full sync. The rest is at its replica.
+    pub fn buffers_in_full_sync(&self, bytes: u64) -> u64 {
+        let Some(system) = &self.system else { return bytes };
+        let backlog = self.backlog_bytes(&self.first_primary().name);
+        bytes.saturating_sub(system.replica_buffer_bytes).max(bytes.min(backlog))
     }
 
     /// Returns the limit of a node's buffer for each of its replicas.

@@ -6,13 +6,20 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall_sim::{Rate, Size, Span};
 
+pub use crate::compatible::Release;
+
 /// The name of the group of clients that stands for the load of `[system]`.
 pub const LOAD_GROUP: &str = "load";
+/// A longer sync is probably a typo, and its model would not fit into the memory of a run.
+pub const SYNC_SECONDS_MAX: f64 = 3_600.0;
 
 /// The data and the load of a real primary.
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct SystemSpec {
+    /// The release of the real server, such as `redis-7.2`. Results say if it is not the one that `compatible` imitates.
+    #[schemars(with = "Option<String>")]
+    pub release: Option<Release>,
     /// The length of a snapshot, as of `dump.rdb`.
     pub snapshot: Size,
     /// How long the primary takes to produce a snapshot, if the link does not slow it down.
@@ -38,6 +45,14 @@ pub struct SystemSpec {
     /// The other commands, in the same form. They only take the primary's time.
     #[serde(default)]
     pub reads: BTreeMap<String, CommandLoad>,
+    /// The most that the stream grows in any stretch of a length: `1s = "16mb"`. `squall size` sizes for these bursts, while
+    /// a run has an even load.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(with = "BTreeMap<String, Size>")]
+    pub peaks: BTreeMap<Span, Size>,
+    /// In the model: how much of the primary's buffer stands for that of a replica with a separate channel.
+    #[serde(skip)]
+    pub(crate) replica_buffer_bytes: u64,
     /// The settings of the scenario are those of the model already, and must not be scaled again.
     #[serde(skip)]
     pub(crate) is_scaled: bool,
@@ -72,6 +87,29 @@ impl SystemSpec {
     /// Returns the bytes by which the replication stream grows in a second.
     pub fn stream_rate(&self) -> f64 {
         self.write_rate() * self.bytes_per_write.0 as f64
+    }
+
+    /// Returns the seconds in which the even load writes as much as the worst stretch of `seconds`.
+    pub fn even_seconds(&self, seconds: f64) -> f64 {
+        let longer = self.even_peaks().filter(|(length, _)| *length >= seconds).map(|(_, even)| even);
+        longer.fold(seconds + self.burst_seconds(), f64::min).max(seconds)
+    }
+
+    /// Returns the longest time whose worst stretch has no more than `even_seconds` of the even load.
+    pub fn worst_seconds(&self, even_seconds: f64) -> f64 {
+        let fitting = self.even_peaks().filter(|(_, even)| *even <= even_seconds).map(|(length, _)| length);
+        fitting.fold(even_seconds - self.burst_seconds(), f64::max).clamp(0.0, even_seconds)
+    }
+
+    /// Returns by how many seconds the bursts get ahead of the even load, at most.
+    pub fn burst_seconds(&self) -> f64 {
+        self.even_peaks().map(|(length, even)| even - length).fold(0.0, f64::max)
+    }
+
+    /// The length of each peak, and the seconds in which the even load writes as much.
+    fn even_peaks(&self) -> impl Iterator<Item = (f64, f64)> {
+        let rate = self.stream_rate() / self.load;
+        self.peaks.iter().map(move |(length, bytes)| (seconds_of(*length), bytes.0 as f64 / rate))
     }
 
     /// Returns the share of a core that the primary needs.

@@ -3,13 +3,12 @@
 use squall_sim::Size;
 
 use crate::file::Scenario;
+use crate::system::SYNC_SECONDS_MAX;
 
 /// No server executes more commands in a second.
 const RATE_MAX: f64 = 1e9;
 const WRITE_BYTES_MAX: u64 = 1 << 30;
 const LOAD_FACTOR_MAX: f64 = 10_000.0;
-/// A longer sync is probably a typo, and its model would not fit into the memory of a run.
-const SYNC_SECONDS_MAX: f64 = 3_600.0;
 /// The settings that would act on the model's small snapshot, each with the field that describes the real one.
 const REPLACED_SETTINGS: [(&str, &str); 3] =
     [("rdbcompression", "snapshot"), ("rdb-key-save-delay", "save_time"), ("key-load-delay", "load_time")];

@@ -12,6 +12,7 @@ use squall_runner::comparison::Difference;
 use squall_runner::nodes::sampler::StateSample;
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::file::{Compatible, ConfigFile, Order, Scenario};
+use squall_scenario_format::system::Release;
 use squall_sim::{Fault, InjectedFault};
 
 /// A kind of difference.
@@ -219,7 +220,9 @@ pub(super) fn met_in(scenario: &Scenario, record: &RunRecord) -> Vec<Difference>
         text: format!("{}; {release} {}", kind.situation, kind.there),
         measures: kind.measures,
     };
-    KINDS.iter().filter(|kind| (kind.is_met)(&run)).map(describe).collect()
+    let caveat = scenario.measured_release().and_then(Release::caveat);
+    let of_release = caveat.map(|text| Difference { name: "other-release", text, measures: &[] });
+    of_release.into_iter().chain(KINDS.iter().filter(|kind| (kind.is_met)(&run)).map(describe)).collect()
 }
 
 pub(super) fn to_json(difference: &Difference) -> Value {

@@ -1,12 +1,14 @@
 //! Plays the experiments of each question, and puts their results into words.
 
+use std::cell::Cell;
+
 use serde_json::Value;
 use squall_scenario_format::file::Compatible;
-use squall_scenario_format::system::seconds_of;
+use squall_scenario_format::system::{Release, seconds_of};
 use squall_sim::{Size, Span};
 use toml::Table;
 
-use super::experiments::{Experiments, LAG_MAX, LATENCY_MAX, OVERLOAD_TIME};
+use super::experiments::{BURST_FACTOR_MIN, Experiments, LAG_MAX, LATENCY_MAX, OVERLOAD_TIME};
 use super::{Answer, change, remove_overrides};
 use crate::study::search::{Extreme, SearchRange, Trial, Trials, Verdict};
 
@@ -28,6 +30,8 @@ pub(super) struct Inquiry<'a> {
     pub(super) experiments: Experiments<'a>,
     pub(super) interruption: Span,
     pub(super) trials: &'a Trials<'a>,
+    /// What a replica misses in the interruption, once the first answer has found it.
+    pub(super) missed_bytes: Cell<f64>,
 }
 
 /// Why a question has no answer.
@@ -129,17 +133,41 @@ impl<'a> Inquiry<'a> {
         )))
     }
 
+    /// The interruption in which a replica misses as much of the even load as it would in the worst stretch.
+    fn even_interruption(&self) -> Span {
+        let seconds = self.experiments.system.even_seconds(seconds_of(self.interruption));
+        Span::from_millis((seconds * 1e3).round() as u64)
+    }
+
+    fn describe_bursts(&self, seconds: f64, even_seconds: f64) -> String {
+        let rate = self.experiments.system.stream_rate();
+        format!(
+            "The load comes in bursts, so this holds for the worst {seconds:.1} s, which have up to {} instead of {}.",
+            bytes(rate * even_seconds),
+            bytes(rate * seconds)
+        )
+    }
+
     fn backlog(&self, answer: &mut Answer) -> Result<(), Obstacle> {
         self.check_link()?;
         let Experiments { scenario, primary, .. } = self.experiments;
-        let mut file = self.experiments.interruption(self.interruption);
+        let mut file = self.experiments.interruption(self.even_interruption());
         // A full sync is what fails here. One that never ends would only take longer to play.
         change(&mut file, "server.client-output-buffer-limit", "replica 0 0 0");
+        let usable = scenario.usable_backlog_bytes(primary);
+        if usable < scenario.backlog_bytes(primary) {
+            change(&mut file, "server.repl-backlog-size", &usable.to_string());
+            answer.details.push(format!(
+                "Before Redis 7, a replica can use only the {} of it that fit into its buffer.",
+                bytes(usable as f64)
+            ));
+        }
         self.covered_time(answer, &file)?;
 
         // The search is for the size, and no size helps once the primary has freed its backlog.
         change(&mut file, "server.repl-backlog-ttl", "0");
         let (smallest, bound) = self.smallest_backlog(answer, &file)?;
+        self.missed_bytes.set(smallest);
         answer.figure("smallest_backlog_bytes", smallest);
         answer.figure("smallest_backlog_is_upper_bound", !bound.is_empty());
         let seconds = seconds_of(self.interruption);
@@ -147,6 +175,10 @@ impl<'a> Inquiry<'a> {
             "An interruption of {seconds} s needs {bound}{} to avoid a full sync.",
             bytes(smallest)
         ));
+        let even_seconds = seconds_of(self.even_interruption());
+        if even_seconds >= BURST_FACTOR_MIN * seconds {
+            answer.details.push(self.describe_bursts(seconds, even_seconds));
+        }
 
         let replicas = (scenario.nodes.len() - 1) as f64;
         if self.experiments.number("min-replicas-to-write").is_some_and(|needed| needed >= replicas) {
@@ -161,14 +193,20 @@ impl<'a> Inquiry<'a> {
             answer.details.push(format!("The primary frees its backlog after {lifetime} s without a replica, so `repl-backlog-ttl` has to rise."));
             answer.settings.push(format!("repl-backlog-ttl {:.0}", MARGIN * seconds));
         }
-        answer.recommend("repl-backlog-size {}", smallest, MARGIN, scenario.backlog_bytes(primary) as f64);
+        if scenario.backlog_bytes(primary) as f64 >= MARGIN * smallest {
+            answer
+                .details
+                .push(format!("`repl-backlog-size` is at least {MARGIN} times that, and can stay."));
+        } else {
+            answer.recommend(MARGIN, format!("repl-backlog-size {}", megabytes(MARGIN * smallest)));
+        }
         Ok(())
     }
 
     /// Searches the longest interruption that today's backlog covers.
     fn covered_time(&self, answer: &mut Answer, file: &Table) -> Result<(), Obstacle> {
         let Experiments { scenario, system, primary, .. } = self.experiments;
-        let backlog = scenario.backlog_bytes(primary) as f64;
+        let backlog = scenario.usable_backlog_bytes(primary) as f64;
         let mut filling = (backlog + self.resolution()) / system.stream_rate();
         if let Some(lifetime) = self.experiments.number("repl-backlog-ttl").filter(|it| *it > 0.0) {
             filling = filling.min(lifetime);
@@ -180,16 +218,22 @@ impl<'a> Inquiry<'a> {
         };
         let mut threshold = search(shortest, longest)?;
         // The primary may write less than usual meanwhile.
-        let asked = seconds_of(self.interruption);
+        let asked = seconds_of(self.even_interruption());
         if matches!(threshold, Threshold::Beyond(_)) && asked > longest + 0.001 {
             threshold = search(longest, asked)?;
         }
-        let (covered, seconds) = match threshold {
-            Threshold::At(nanos) => (format!("{:.2} s", nanos / 1e9), nanos / 1e9),
-            Threshold::Beyond(nanos) => (format!("at least {:.0} s", nanos / 1e9), nanos / 1e9),
-            Threshold::Missing(_) => (format!("less than {shortest:.2} s"), 0.0),
+        let seconds = match threshold {
+            Threshold::At(nanos) | Threshold::Beyond(nanos) => system.worst_seconds(nanos / 1e9),
+            Threshold::Missing(_) => 0.0,
         };
-        answer.headline = format!("The backlog of {} covers {covered}.", bytes(backlog));
+        let covered = match threshold {
+            Threshold::Missing(_) => format!("less than {shortest:.2} s"),
+            _ if seconds == 0.0 => "less than one burst".to_owned(),
+            Threshold::At(_) => format!("{seconds:.2} s"),
+            Threshold::Beyond(_) => format!("at least {seconds:.0} s"),
+        };
+        let size = bytes(scenario.backlog_bytes(primary) as f64);
+        answer.headline = format!("The backlog of {size} covers {covered}.");
         answer.figure("covered_seconds", seconds);
         answer.figure("covered_is_lower_bound", matches!(threshold, Threshold::Beyond(_)));
         if system.bytes_per_write.0 as f64 >= backlog {
@@ -203,7 +247,7 @@ impl<'a> Inquiry<'a> {
     /// Returns the size, and words to put before it if even smaller ones may do.
     fn smallest_backlog(&self, answer: &mut Answer, file: &Table) -> Result<(f64, &'static str), Obstacle> {
         let stream_rate = self.experiments.system.stream_rate();
-        let missed = stream_rate * seconds_of(self.interruption);
+        let missed = stream_rate * seconds_of(self.even_interruption());
         let mut search = |low: f64, high: f64| {
             self.search(
                 answer,
@@ -226,21 +270,28 @@ impl<'a> Inquiry<'a> {
 
     fn full_sync(&self, answer: &mut Answer) -> Result<(), Obstacle> {
         self.check_link()?;
-        let Experiments { scenario, system, primary, .. } = self.experiments;
-        let limit = scenario.output_limit(primary);
-        let backlog = scenario.backlog_bytes(primary) as f64;
+        let Experiments { scenario, system, .. } = self.experiments;
         let is_squall = scenario.compatible.unwrap_or_default() == Compatible::Squall;
         let throttles =
             self.experiments.setting("repl-throttle-writes").map_or(is_squall, |value| value == "yes");
 
-        let today = self.play(&self.experiments.full_sync(), "a full sync")?;
+        let stretch = self.experiments.stretch_of_sync();
+        let today = self.play(&self.experiments.full_sync(stretch), "a full sync")?;
         let ends = today.verdict == Verdict::Passed;
         answer.figure("full_sync_ends", ends);
         let mut is_unhindered = ends;
         answer.headline = if ends {
             let wait = highest(&today, "latency-p99-after")?;
             is_unhindered = !throttles || wait <= seconds_of(LATENCY_MAX);
-            let seconds = highest(&today, "recovery")?;
+            // The stretched sync has the bytes of the real one, but not its duration.
+            let seconds = if stretch > 1.0 {
+                highest(
+                    &self.play(&self.experiments.full_sync(1.0), "a full sync without bursts")?,
+                    "recovery",
+                )?
+            } else {
+                highest(&today, "recovery")?
+            };
             answer.figure("full_sync_seconds", seconds);
             let price =
                 if is_unhindered { String::new() } else { format!(", but writes wait for {wait:.1} s") };
@@ -254,39 +305,81 @@ impl<'a> Inquiry<'a> {
             }
         };
 
-        // A server raises a limit that is below its backlog.
-        let lowest = backlog.max(self.resolution());
-        let range = sizes(lowest, 2.0 * lowest + 4.0 * system.stream_rate() * (system.sync_seconds() + 2.0));
+        if stretch > 1.0 {
+            let seconds = system.sync_seconds();
+            answer.details.push(self.describe_bursts(seconds, stretch * seconds));
+        }
+        self.size_buffer(answer, stretch, throttles, is_unhindered)
+    }
+
+    /// Searches the smallest buffer with which a full sync ends, and plays whether today's has the margin.
+    fn size_buffer(
+        &self,
+        answer: &mut Answer,
+        stretch: f64,
+        throttles: bool,
+        is_unhindered: bool,
+    ) -> Result<(), Obstacle> {
+        let Experiments { scenario, system, primary, .. } = self.experiments;
+        let limit = scenario.output_limit(primary);
+        let is_old = scenario.measured_release().is_some_and(Release::is_before_redis_7);
+        // Newer servers raise a limit that is below their backlog.
+        let lowest = self.resolution().max(if is_old { 0.0 } else { scenario.backlog_bytes(primary) as f64 });
+        let written = system.stream_rate() * (stretch * system.sync_seconds() + 2.0);
+        let range = sizes(lowest, 2.0 * lowest + 4.0 * written);
         let range = format!("server.client-output-buffer-limit=replica {range} 0 0");
         // With throttling a sync ends at any limit, so only a run without it shows what the buffer has to hold.
-        let mut unthrottled = self.experiments.full_sync();
-        change(&mut unthrottled, "server.repl-throttle-writes", "no");
-        match self.search(answer, &unthrottled, &range, Extreme::Smallest)? {
-            Threshold::At(smallest) | Threshold::Beyond(smallest) => {
-                let is_upper_bound = smallest <= lowest + 1_024.0;
-                let bound = if is_upper_bound { "at most " } else { "" };
-                answer.figure("smallest_buffer_bytes", smallest);
-                answer.figure("smallest_buffer_is_upper_bound", is_upper_bound);
-                answer.details.push(format!("One full sync needs a replica buffer of {bound}{}.", bytes(smallest)));
-                // A margin on a figure that only repeats the backlog's size would ask for memory that nothing needs.
-                if is_upper_bound && is_unhindered {
-                    let text = "A limit below the backlog's size is raised to it, so `client-output-buffer-limit` can stay.";
-                    answer.details.push(text.to_owned());
-                    return Ok(());
-                }
-                if throttles {
-                    let text = "With less, the primary throttles writes. It begins to at a quarter of its limit.";
-                    answer.details.push(text.to_owned());
-                }
-                let margin = if throttles { THROTTLING_MARGIN } else { MARGIN };
-                let present = if limit.hard == 0 { f64::INFINITY } else { backlog.max(limit.hard as f64) };
-                // A soft limit can end a sync that the hard one allows.
-                let present = if is_unhindered { present } else { 0.0 };
-                answer.recommend("client-output-buffer-limit replica {} 0 0", smallest, margin, present);
+        let mut file = self.experiments.full_sync(stretch);
+        change(&mut file, "server.repl-throttle-writes", "no");
+        let smallest = match self.search(answer, &file, &range, Extreme::Smallest)? {
+            Threshold::At(smallest) | Threshold::Beyond(smallest) => smallest,
+            Threshold::Missing(reason) => {
+                answer.details.push(format!(
+                    "No buffer is enough ({reason}). Check `repl-timeout`, and whether the replicas bear the load at all."
+                ));
+                return Ok(());
             }
-            Threshold::Missing(reason) => answer.details.push(format!(
-                "No buffer is enough ({reason}). Check `repl-timeout`, and whether the replicas bear the load at all."
-            )),
+        };
+        let is_upper_bound = smallest <= lowest + 1_024.0;
+        let bound = if is_upper_bound { "at most " } else { "" };
+        answer.figure("smallest_buffer_bytes", smallest);
+        answer.figure("smallest_buffer_is_upper_bound", is_upper_bound);
+        answer.details.push(format!("One full sync needs a replica buffer of {bound}{}.", bytes(smallest)));
+        let missed = if is_old { self.missed_bytes.get() } else { 0.0 };
+        if missed > smallest {
+            answer.details.push(format!(
+                "Before Redis 7, that buffer also has to hold the {} of an interruption.",
+                bytes(missed)
+            ));
+        }
+
+        let margin = if throttles { THROTTLING_MARGIN } else { MARGIN };
+        let hard = if limit.hard == 0 { f64::INFINITY } else { limit.hard as f64 };
+        self.experiments.divide_limits(&mut file, margin);
+        let has_margin = is_unhindered
+            && hard >= margin * missed
+            && self.play(&file, "a full sync with the margin")?.verdict == Verdict::Passed;
+        answer.figure("buffer_has_margin", has_margin);
+        if has_margin {
+            answer.details.push(format!(
+                "A sync also ends with the sizes and the time of `client-output-buffer-limit` divided by {margin}, so it can stay."
+            ));
+            return Ok(());
+        }
+        if throttles {
+            let text = "With less, the primary throttles writes. It begins to at a quarter of its limit.";
+            answer.details.push(text.to_owned());
+        }
+        let needed = smallest.max(missed);
+        if limit.soft > 0 && hard >= margin * needed {
+            answer.details.push("The hard limit is large enough, but the soft one is not.".to_owned());
+        }
+        let size = (margin * needed).max(limit.hard as f64);
+        answer.recommend(margin, format!("client-output-buffer-limit replica {} 0 0", megabytes(size)));
+        if let Some(own) = scenario.own_buffer_limit(primary) {
+            answer
+                .settings
+                .push(format!("replica-full-sync-buffer-limit {}", megabytes(margin * own as f64)));
         }
         Ok(())
     }
@@ -387,17 +480,15 @@ impl Answer {
         self.figures.insert(name.to_owned(), value.into());
     }
 
-    /// Names a size with a margin, unless the `present` one has that. It takes the place of `{}` in the line.
-    fn recommend(&mut self, line: &str, smallest: f64, margin: f64, present: f64) {
-        let wanted = (margin * smallest / f64::from(1 << 20)).ceil() as u64;
-        if present >= margin * smallest {
-            let name = line.split(' ').next().unwrap_or_default();
-            self.details.push(format!("`{name}` is at least {margin} times that, and can stay."));
-        } else {
-            self.details.push(format!("To have {margin} times that as a margin, set on every server:"));
-            self.settings.push(line.replace("{}", &Size(wanted << 20).to_string()));
-        }
+    fn recommend(&mut self, margin: f64, setting: String) {
+        self.details.push(format!("To have {margin} times that as a margin, set on every server:"));
+        self.settings.push(setting);
     }
+}
+
+/// A size for a setting, rounded up to whole megabytes.
+fn megabytes(bytes: f64) -> Size {
+    Size((bytes.ceil() as u64).next_multiple_of(1 << 20))
 }
 
 /// The highest value of a measure in all seeds, as a count, bytes or seconds.

@@ -1,8 +1,9 @@
 //! The scenario files of the experiments. Each is the user's file with other faults, orders and expectations.
 
+use squall_clock::Nanos;
 use squall_scenario_format::file::Scenario;
-use squall_scenario_format::system::{LOAD_GROUP, SystemSpec, seconds_of};
-use squall_sim::Span;
+use squall_scenario_format::system::{LOAD_GROUP, SYNC_SECONDS_MAX, SystemSpec, seconds_of};
+use squall_sim::{Size, Span};
 use toml::Table;
 
 /// An experiment replaces these parts of the file.
@@ -16,6 +17,8 @@ pub(super) const OVERLOAD_TIME: Span = Span::from_secs(20);
 /// The default of Redis's Sentinel, which also stands for a person or a controller.
 const FAILOVER_AFTER: Span = Span::from_secs(30);
 const DEFAULT_SYNC_DELAY_SECONDS: f64 = 5.0;
+/// Bursts that add less to a stretch are within the precision of a search.
+pub(super) const BURST_FACTOR_MIN: f64 = 1.05;
 
 pub(super) struct Experiments<'a> {
     pub(super) scenario: &'a Scenario,
@@ -36,15 +39,15 @@ impl Experiments<'_> {
     }
 
     /// Enough time for one full sync, even if the stream takes half of the link.
-    fn sync_allowance(&self) -> f64 {
+    fn sync_allowance(&self, stretch: f64) -> f64 {
         let delay = self.number("repl-diskless-sync-delay").unwrap_or(DEFAULT_SYNC_DELAY_SECONDS);
-        delay + 2.0 * self.system.sync_seconds() + 5.0
+        delay + 2.0 * stretch * self.system.sync_seconds() + 5.0
     }
 
     fn with(&self, parts: &str) -> Table {
         let mut file = self.file.clone();
         file.retain(|name, _| !REPLACED.contains(&name));
-        let within = 2.0 * self.sync_allowance();
+        let within = 2.0 * self.sync_allowance(1.0);
         // A digest reads the whole dataset, and one at the end is enough.
         let text = format!("recovery.within = '{within:.0}s'\nobserve.digest_every = '1h'\n{parts}");
         file.extend(toml::from_str::<Table>(&text).expect("the names of nodes are plain words"));
@@ -70,15 +73,45 @@ impl Experiments<'_> {
         ))
     }
 
-    /// The replica returns without its data, and has to get it in one attempt.
-    pub(super) fn full_sync(&self) -> Table {
-        let replica = self.replica;
-        self.without_sentinels(&format!(
+    /// How many times as long a sync has to take under the even load, to meet as many writes as in the worst stretch.
+    pub(super) fn stretch_of_sync(&self) -> f64 {
+        let seconds = self.system.sync_seconds().max(0.001);
+        let factor = self.system.even_seconds(seconds).min(SYNC_SECONDS_MAX - 1.0) / seconds;
+        if factor < BURST_FACTOR_MIN { 1.0 } else { factor }
+    }
+
+    /// The replica returns without its data, and has to get it in one attempt. That takes `stretch` times as long as usual.
+    pub(super) fn full_sync(&self, stretch: f64) -> Table {
+        let Experiments { system, replica, .. } = self;
+        let mut file = self.without_sentinels(&format!(
             "fault = [{{ at = '1s', for = '100ms', fault = 'power-loss', node = '{replica}', empty_disk = true }}]
             faults.duration = '{:.0}s'
             expect = [{{ measure = 'full-resyncs', at_least = 1, at_most = 1 }}]",
-            self.sync_allowance()
-        ))
+            self.sync_allowance(stretch)
+        ));
+        let stretched = |number: u64| (number as f64 * stretch) as u64;
+        super::change(&mut file, "system.snapshot", &Size(stretched(system.snapshot.0)).to_string());
+        for (place, time) in [("system.save_time", system.save_time), ("system.load_time", system.load_time)]
+        {
+            super::change(&mut file, place, &Span(Nanos(stretched(time.0.0))).to_string());
+        }
+        file
+    }
+
+    /// Divides all sizes and times that limit a replica's buffer. A sync that still ends would also end with `margin` times
+    /// the writes, whether they come faster or the sync takes longer.
+    pub(super) fn divide_limits(&self, file: &mut Table, margin: f64) {
+        let Experiments { scenario, primary, .. } = self;
+        let part = |bytes: u64| (bytes as f64 / margin).ceil().to_string();
+        let limit = scenario.output_limit(primary);
+        let seconds = (limit.soft_seconds as f64 / margin).floor();
+        let limits = format!("replica {} {} {seconds}", part(limit.hard), part(limit.soft));
+        super::change(file, "server.client-output-buffer-limit", &limits);
+        // A limit that is below the backlog is raised to it.
+        super::change(file, "server.repl-backlog-size", &part(scenario.backlog_bytes(primary)));
+        if let Some(own) = scenario.own_buffer_limit(primary) {
+            super::change(file, "server.replica-full-sync-buffer-limit", &part(own));
+        }
     }
 
     /// The time from the loss of the primary until something begins to replace it.

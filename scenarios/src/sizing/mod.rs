@@ -5,9 +5,11 @@ mod answers;
 mod experiments;
 mod page;
 
+use std::cell::Cell;
+
 use serde_json::{Map, Value, json};
 use squall_scenario_format::file::Scenario;
-use squall_scenario_format::system::SystemSpec;
+use squall_scenario_format::system::{Release, SystemSpec};
 use squall_sim::Span;
 use toml::Table;
 
@@ -56,19 +58,23 @@ pub fn size(found: &LoadedScenario, interruption: Span, trials: &Trials<'_>) -> 
     let replica = names.find(|name| *name != primary).ok_or(format!("{} has no replica", found.name))?;
     let file = toml::from_str(&found.text).map_err(|error| error.to_string())?;
     let experiments = Experiments { scenario, system, file, primary, replica };
-    let answers = Inquiry { name: &found.name, experiments, interruption, trials }.answers()?;
+    let inquiry =
+        Inquiry { name: &found.name, experiments, interruption, trials, missed_bytes: Cell::new(0.0) };
+    let answers = inquiry.answers()?;
     let title = if scenario.title.is_empty() { &found.name } else { &scenario.title };
     Ok(Sizing { title: title.clone(), load: describe(scenario, system), answers })
 }
 
 fn describe(scenario: &Scenario, system: &SystemSpec) -> String {
+    let caveat = scenario.measured_release().and_then(Release::caveat);
     format!(
         "The primary takes {} writes a second, which add {} a second to the replication stream. Its snapshot has {}. \
-         The simulated servers are {}.",
+         The simulated servers are {}.{}",
         answers::rate(system.write_rate()),
         answers::bytes(system.stream_rate()),
         answers::bytes(system.snapshot.0 as f64),
         scenario.compatible.unwrap_or_default().description(),
+        caveat.map_or_else(String::new, |caveat| format!(" {caveat}.")),
     )
 }
 
@@ -105,6 +111,7 @@ impl Sizing {
                 "settings": answer.settings, "figures": answer.figures, "inconclusive": answer.doubt,
             })
         };
-        json!({ "title": self.title, "answers": self.answers.iter().map(answer).collect::<Vec<_>>() })
+        let answers = Vec::from_iter(self.answers.iter().map(answer));
+        json!({ "title": self.title, "system": self.load, "answers": answers })
     }
 }

@@ -19,7 +19,7 @@ fn value(report: &Report, measure: &str) -> f64 {
 }
 
 /// An empty replica needs four seconds for its dataset. Meanwhile, a client writes 900 kb.
-fn full_syncs(compatible: &str, limit: &str, settings: &str) -> f64 {
+fn long_sync(compatible: &str, limit: &str, settings: &str) -> Report {
     let text = format!(
         "compatible = '{compatible}'
         {PAIR}
@@ -43,7 +43,7 @@ fn full_syncs(compatible: &str, limit: &str, settings: &str) -> f64 {
         client-output-buffer-limit = 'replica {limit} 0 0'
         {settings}"
     );
-    value(&played(&text), "full-resyncs")
+    played(&text)
 }
 
 #[test]
@@ -58,9 +58,17 @@ fn a_separate_channel_ends_a_loop_of_full_syncs_if_both_buffers_hold_the_stream(
         ("valkey", "600kb", dual, false),
         ("valkey", "200kb", dual, true),
     ] {
-        let count = full_syncs(compatible, limit, settings);
+        let count = value(&long_sync(compatible, limit, settings), "full-resyncs");
         assert_eq!(count > 1.0, loops, "{compatible}, {limit}, {settings}: {count}");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_separate_channel_spares_the_memory_of_the_primary() {
+    let peak = |settings| value(&long_sync("redis", "8mb", settings), "peak-buffers");
+    let spared = peak("repl-rdb-channel = false") - peak("");
+    assert!((300e3..1200e3).contains(&spared), "{spared}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
+use squall_scenario_format::model::OutputLimit;
 use squall_scenarios::{RunOptions, Scenario, SquallRules, play};
 use squall_testkit::{Authority, Server, free_port};
 
@@ -116,7 +117,7 @@ fn files_that_show_no_load_are_refused_with_the_reason() {
     let later = info_after(110);
     let replica = later.replace("role:master", "role:slave\r\nmaster_host:db1\r\nmaster_port:6379");
     for (second, reason) in [
-        ("", "the files have one"),
+        ("", "the files have one. There is none in 2.txt"),
         (&first[..], "from the same moment"),
         (&later.replace("run_id:1f", "run_id:2e"), "has restarted"),
         (&later.replace("cmdstat", "other"), "they are in INFO ALL"),
@@ -128,6 +129,82 @@ fn files_that_show_no_load_are_refused_with_the_reason() {
         let output = squall(folder.path(), &["new", "mine.toml", "--from", "1.txt", "--from", "2.txt"]);
         assert_eq!(output.status.code(), Some(2));
         assert!(printed(&output).contains(reason), "{}", printed(&output));
+    }
+}
+
+/// Runs `squall new` on a file with this text.
+fn import_saved(text: &str) -> (tempfile::TempDir, String) {
+    let folder = folder_with(&[("info.txt", text)]);
+    let said = printed(&squall(folder.path(), &["new", "mine.toml", "--from", "info.txt"]));
+    (folder, said)
+}
+
+#[test]
+fn a_file_that_is_no_compose_file_is_read_as_an_output_of_info() {
+    for text in ["", "NOAUTH Authentication required."] {
+        let (_, said) = import_saved(text);
+        assert!(said.contains("There is none in info.txt"), "{said}");
+    }
+    let (folder, _) = import_saved(&(info_after(100) + &info_after(110)).replace('\n', ""));
+    assert_eq!(written_scenario(folder.path()).1.system.unwrap().stream_rate(), 250_000.0);
+}
+
+#[test]
+fn samples_give_the_worst_stretch_of_each_length() {
+    // All writes of five seconds come within one.
+    let sample = |second: u64| {
+        let time = |seconds: u64| format!("server_time_usec:{}\r", seconds * 1_000_000);
+        let written = (second + 2) / 5 * 5;
+        info_after(written).replace(&time(written), &time(second))
+    };
+    let (folder, said) = import_saved(&String::from_iter((100..=110).map(sample)));
+    assert!(said.contains("the load comes in bursts"), "{said}");
+    let system = written_scenario(folder.path()).1.system.unwrap();
+    for (seconds, even_seconds) in [(0.2, 1.0), (1.0, 5.0), (2.0, 5.0), (60.0, 64.0)] {
+        assert_near(system.even_seconds(seconds), even_seconds, 0.01);
+    }
+    assert_near(system.worst_seconds(64.0), 60.0, 0.01);
+    assert_near(system.worst_seconds(1.1), 0.2, 0.01);
+}
+
+#[test]
+fn the_busy_waiting_of_valkey_is_no_work() {
+    let outputs = |field: &str| {
+        let of_valkey = |seconds: u64| {
+            let active = seconds as f64 * 0.01;
+            format!("{}valkey_version:9.1.0\nio_threads_active:1\n{field}:{active}\n", info_after(seconds))
+        };
+        import_saved(&(of_valkey(100) + &of_valkey(110)))
+    };
+    let (folder, _) = outputs("used_active_time_main_thread");
+    assert_near(written_scenario(folder.path()).1.system.unwrap().primary_cpu(), 0.01, 0.02);
+    assert!(outputs("other").1.contains("that includes waiting"));
+}
+
+#[test]
+fn the_file_of_a_snapshot_is_not_advised_where_redis_sends_it_uncompressed() {
+    for (load, is_advised) in [("disabled", true), ("swapdb", false)] {
+        let outputs = info_after(100) + &info_after(110);
+        let folder =
+            folder_with(&[("info.txt", &outputs), ("redis.conf", &format!("repl-diskless-load {load}"))]);
+        let said = printed(&squall(folder.path(), &["new", "--from", "info.txt", "--from", "redis.conf"]));
+        assert_eq!(said.contains("better: the length of dump.rdb"), is_advised, "{said}");
+    }
+}
+
+#[test]
+fn a_release_that_was_never_compared_is_named() {
+    for (version, is_named) in [("6.2.6", true), ("8.10.2", false)] {
+        let (folder, said) = import_saved(&(info_after(100) + &info_after(110)).replace("8.10.2", version));
+        let (text, scenario) = written_scenario(folder.path());
+        let report = play("system", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).unwrap();
+        // Without writes, no experiment is played.
+        std::fs::write(folder.path().join("idle.toml"), text.replace("rate = 1000.0", "rate = 0")).unwrap();
+        for said in [said, report.to_string(), printed(&squall(folder.path(), &["size", "idle.toml"]))] {
+            assert_eq!(said.contains("Redis 6.2 was never compared"), is_named, "{said}");
+            assert!(!said.contains("8.10 was never compared"), "{said}");
+        }
+        assert_eq!(scenario.directive("a", "repl-diskless-sync").is_some(), is_named);
     }
 }
 
@@ -165,6 +242,7 @@ fn a_server_that_forbids_config_is_measured_with_info_alone() {
         "CONFIG GET repl-backlog-size",
         "PUBSUB NUMSUB __sentinel__:hello",
         "INFO ALL",
+        "INFO DEFAULT",
         "INFO ALL",
     ];
     assert_eq!(server.join().unwrap(), expected);
@@ -186,6 +264,7 @@ fn a_server_behind_tls_is_measured_only_with_its_ca_its_name_and_a_certificate()
     for (host, files, refusal) in [
         ("localhost", &files[..], None),
         ("127.0.0.1", &files[..], Some("IP address mismatch")),
+        ("127.0.0.1", &[&files[..], &["--sni", "localhost"]].concat()[..], None),
         ("localhost", &files[2..], Some("certificate verify failed")),
         ("localhost", &files[..2], Some("--cert and --key")),
     ] {
@@ -235,6 +314,84 @@ fn the_four_answers_agree_with_arithmetic() {
     assert_eq!(figure(3, "limited_by"), "link");
     let page = std::fs::read_to_string(folder.path().join("mine.html")).unwrap();
     assert!(page.contains("<code>client-output-buffer-limit replica "), "{page}");
+}
+
+/// The answers of `squall size` for an interruption of two seconds.
+fn answers_for(text: &str) -> Value {
+    let folder = folder_with(&[("mine.toml", text)]);
+    let output = squall(folder.path(), &["size", "mine.toml", "--interruption", "2s", "--json"]);
+    assert!(output.status.success(), "{}", printed(&output));
+    serde_json::from_slice::<Value>(&output.stdout).unwrap()["answers"].take()
+}
+
+fn figure_of(answer: &Value, name: &str) -> f64 {
+    answer["figures"][name].as_f64().unwrap_or_else(|| panic!("{answer}"))
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_backlog_and_the_buffer_are_sized_for_the_worst_stretch() {
+    let answers = answers_for(&format!("{SYSTEM}peaks = {{ 2s = '80mb', 5s = '100mb' }}"));
+    assert_near(figure_of(&answers[0], "smallest_backlog_bytes"), 80.0 * MB, 0.1);
+    assert_eq!(figure_of(&answers[0], "covered_seconds"), 0.0);
+    // The primary and the replica each keep half of the worst five seconds.
+    assert_near(figure_of(&answers[1], "smallest_buffer_bytes"), 50.0 * MB, 0.15);
+}
+
+/// 100 kB a second, and a sync of ten minutes.
+const LONG_SYNC: &str = r#"
+node = [{ name = "a" }, { name = "b", replica_of = "a" }]
+compatible = "valkey"
+server.client-output-buffer-limit = "replica 256mb 0 0"
+[system]
+snapshot = "30gb"
+save_time = "5m"
+load_time = "5m"
+bandwidth = "1gbit"
+bytes_per_write = "20000"
+writes.set = { rate = 5, cpu = "20us" }
+"#;
+
+#[test]
+#[ignore = "slow"]
+fn a_sync_of_ten_minutes_ends_but_has_no_margin_below_a_soft_limit() {
+    // The soft limit is reached after 503 s, and would end the sync a minute later than it needs.
+    let answers = answers_for(&LONG_SYNC.replace("256mb 0 0", "256mb 48mb 160"));
+    assert_near(figure_of(&answers[1], "full_sync_seconds"), 605.0, 0.03);
+    assert_near(figure_of(&answers[1], "smallest_buffer_bytes"), 60e6, 0.1);
+    assert_eq!(answers[1]["settings"][0], "client-output-buffer-limit replica 256mb 0 0");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_limit_with_the_margin_can_stay() {
+    let answers = answers_for(&SYSTEM.replace("21mb 0 0", "64mb 60mb 60"));
+    assert_eq!(answers[1]["figures"]["buffer_has_margin"], true, "{}", answers[1]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_buffer_of_redis_6_has_to_hold_what_the_replica_has_missed() {
+    let short_sync =
+        SYSTEM.replace("100mb", "1mb").replace("\"4s\"", "\"10ms\"").replace("\"1s\"", "\"10ms\"");
+    let answers = answers_for(&format!("{}release = 'redis-6.2'", short_sync.replace("21mb", "10mb")));
+    assert_near(figure_of(&answers[0], "covered_seconds"), 10.0 * MB / 10e6, 0.15);
+    let advice = answers[1]["settings"][0].as_str().unwrap().replace("client-output-buffer-limit", "");
+    assert_near(OutputLimit::parse(&advice).unwrap().hard as f64, 2.0 * 20e6, 0.15);
+}
+
+#[test]
+fn the_buffer_of_a_replica_is_no_memory_of_the_primary() {
+    let peak = |has_channel: bool| {
+        let limit = format!("40mb 0 0\", repl-rdb-channel = {has_channel}");
+        let text = SYSTEM.replace("21mb 0 0\"", &limit).replace("20mb", "1mb").replace("\"4s\"", "\"2s\"");
+        let fault =
+            "fault = [{ at = '1s', for = '100ms', fault = 'power-loss', node = 'b', empty_disk = true }]";
+        let scenario = Scenario::read("", &format!("{fault}{text}"), &SquallRules).unwrap();
+        let report = play("system", &scenario, RunOptions { seed: 1, ..RunOptions::default() }).unwrap();
+        report.measures.get("peak-buffers").as_f64().unwrap()
+    };
+    assert!(peak(false) > 30e6 && peak(true) < 10e6, "{} and {}", peak(false), peak(true));
 }
 
 #[test]

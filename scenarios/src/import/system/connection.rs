@@ -21,12 +21,14 @@ const REPLY_BYTES_MAX: usize = 16 << 20;
 /// redis-cli takes a password from this variable, too.
 const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
 
-/// The files of TLS, named as the options of redis-cli.
+/// The files of TLS and the name to expect, called as the options of redis-cli.
 #[derive(Clone, Default)]
 pub struct TlsFiles {
     pub cacert: Option<PathBuf>,
     pub cert: Option<PathBuf>,
     pub key: Option<PathBuf>,
+    /// The name in the server's certificate, if the URL has another one, as that of a tunnel does.
+    pub sni: Option<String>,
 }
 
 trait Stream: Read + Write {}
@@ -65,12 +67,13 @@ impl Connection {
         let socket = connect(host, port).map_err(|error| format!("{address}: {error}"))?;
         let Some(files) = tls else { return Ok(Connection { stream: Box::new(socket), address }) };
         let connector = files.connector().map_err(|error| error.to_string())?;
-        let stream = connector.connect(host, socket).map_err(|error| match error {
-            HandshakeError::WouldBlock(_) => {
-                format!("{address}: no answer to TLS; a port without it needs redis://")
-            }
-            error => format!("{address}: {}", tls_failure(error)),
-        })?;
+        let stream =
+            connector.connect(files.sni.as_deref().unwrap_or(host), socket).map_err(|error| match error {
+                HandshakeError::WouldBlock(_) => {
+                    format!("{address}: no answer to TLS; a port without it needs redis://")
+                }
+                error => format!("{address}: {}", tls_failure(error)),
+            })?;
         Ok(Connection { stream: Box::new(stream), address })
     }
 
@@ -150,7 +153,7 @@ fn explained(error: std::io::Error) -> String {
 }
 
 fn tls_failure(error: impl std::fmt::Display) -> String {
-    format!("TLS has failed: {error}; see --cacert, --cert and --key")
+    format!("TLS has failed: {error}; see --cacert, --sni, --cert and --key")
 }
 
 /// Replaces the escapes of a URL, such as `%40`.

@@ -25,6 +25,8 @@ const REPLAYED_BYTES_PER_DELAY: f64 = 16_384.0;
 /// INFO gives the duration of a save in whole seconds, which say too little about a shorter one.
 const MEASURED_SAVE_SECONDS_MIN: f64 = 2.0;
 
+const ACTIVE_TIME: &str = "used_active_time_main_thread";
+
 /// A figure, and a comment that begins with `measured`, `assumed` or `given`.
 pub(super) struct Figure {
     pub(super) value: f64,
@@ -71,13 +73,22 @@ impl Observation {
             .sum()
     }
 
+    /// Whether the offset has moved. It stands still until a first replica connects.
+    pub(super) fn has_stream(&self) -> bool {
+        self.first.number("repl_backlog_active") == Some(1.0) && self.growth("master_repl_offset") > 0.0
+    }
+
+    /// What the writes between the two outputs have added to the stream, or would have.
+    pub(super) fn stream_bytes(&self) -> f64 {
+        self.calls(true) * self.bytes_per_write().value
+    }
+
     pub(super) fn bytes_per_write(&self) -> Figure {
         let writes = self.calls(true);
         if writes == 0.0 {
             return Figure::of(100.0, "assumed: there were no writes");
         }
-        // The offset stands still until a first replica connects.
-        if self.first.number("repl_backlog_active") == Some(1.0) && self.growth("master_repl_offset") > 0.0 {
+        if self.has_stream() {
             let bytes = self.growth("master_repl_offset") / writes;
             return Figure::of(
                 bytes.max(1.0),
@@ -104,10 +115,19 @@ impl Observation {
         let Some(busy) = busy.filter(|_| calls > 0.0) else {
             return Figure::of(0.0, "assumed: INFO does not tell");
         };
+        // With I/O threads, the main thread of Valkey waits busily. Since 9.1, INFO tells for how long it has worked.
+        let active = self.last.number(ACTIVE_TIME).map(|_| self.growth(ACTIVE_TIME));
+        let busy = active.map_or(busy, |active| busy.min(active));
+        let has_threads =
+            [&self.first, &self.last].iter().any(|it| it.text("io_threads_active") == Some("1"));
         let executing: f64 = self.commands().iter().map(|command| command.seconds).sum();
         let percent = 100.0 * busy / self.seconds();
-        let origin =
-            format!("measured: the rest of the primary's CPU time, which was {percent:.1} % of a core");
+        let source = format!("the rest of the primary's CPU time, which was {percent:.1} % of a core");
+        let origin = if self.last.is_valkey() && has_threads && active.is_none() {
+            format!("assumed: {source}; with I/O threads that includes waiting, so the headroom is too low")
+        } else {
+            format!("measured: {source}")
+        };
         Figure::of((busy - executing).max(0.0) / calls, origin)
     }
 
@@ -115,11 +135,23 @@ impl Observation {
         let keys = self.last.keys();
         let memory =
             self.last.number("used_memory_dataset").or(self.last.number("used_memory")).unwrap_or(0.0);
+        let advice = if self.sends_uncompressed() {
+            "dump.rdb is shorter, since Redis does not compress for a replica with repl-diskless-load"
+        } else {
+            "better: the length of dump.rdb"
+        };
         let origin = format!(
-            "assumed from {keys} keys in {:.1} MB of memory, without compression; better: the length of dump.rdb",
+            "assumed from {keys} keys in {:.1} MB of memory, without compression; {advice}",
             memory / f64::from(1 << 20)
         );
         Figure::of((memory - keys * MEMORY_ONLY_BYTES_PER_KEY).max(memory / 4.0).max(1.0), origin)
+    }
+
+    /// Whether the snapshot of a sync is not compressed, whatever `rdbcompression` says.
+    fn sends_uncompressed(&self) -> bool {
+        self.last.release().is_some_and(|release| release.is_redis_since(8, 6))
+            && self.settings.get("repl-diskless-load").is_some_and(|value| value != "disabled")
+            && self.settings.get("repl-diskless-sync") != Some("no")
     }
 
     pub(super) fn save_time(&self, snapshot_bytes: f64) -> Figure {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use squall_scenario_format::system::Release;
+
 /// The fields of one output.
 #[derive(Clone, Default)]
 pub(super) struct Info(BTreeMap<String, String>);
@@ -12,7 +14,7 @@ impl Info {
         // With `--no-raw`, `--csv` or `--json`, redis-cli prints one quoted line with escapes.
         let unescaped = text.replace("\\r\\n", "\n").replace("\\n", "\n");
         let mut outputs: Vec<Info> = Vec::new();
-        for line in unescaped.lines() {
+        for line in unescaped.split(['\r', '\n']) {
             let Some((name, value)) = line.trim().trim_matches('"').split_once(':') else { continue };
             if name == "redis_version" {
                 outputs.push(Info::default());
@@ -87,10 +89,14 @@ impl Info {
         )
     }
 
+    /// `None` for Squall.
+    pub(super) fn release(&self) -> Option<Release> {
+        self.server().to_lowercase().replace(' ', "-").try_into().ok()
+    }
+
     /// Whether the server is Redis 8 or later, whose full syncs have a second connection by default.
     pub(super) fn is_redis_8(&self) -> bool {
-        let major = self.text("redis_version").and_then(|version| finite(version.split('.').next()?));
-        self.server().starts_with("Redis") && major >= Some(8.0)
+        self.release().is_some_and(|release| release.is_redis_since(8, 0))
     }
 }
 

@@ -5,6 +5,7 @@ mod connection;
 mod estimates;
 mod info;
 mod observation;
+mod peaks;
 mod settings;
 
 use std::fmt::Write;
@@ -15,6 +16,7 @@ use squall_base::text::decode;
 use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::model::{OutputLimit, parse_memory};
+use squall_scenario_format::system::Release;
 use squall_sim::{Rate, Size, Span};
 
 use super::Imported;
@@ -28,6 +30,8 @@ use observation::Observation;
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const NODE_NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
 const DEFAULT_BANDWIDTH: Rate = Rate::from_kilobits(1_000_000);
+/// An even load is hardly ever so many seconds ahead of its average.
+const NOTED_BURST_SECONDS: f64 = 1.0;
 /// The comments of the file begin in this column.
 const COMMENT_COLUMN: usize = 28;
 
@@ -46,23 +50,25 @@ fn url_of(source: &Path) -> Option<&str> {
 
 /// Whether a source of `--from` belongs to a server rather than to a stack.
 pub fn is_of_server(source: &Path) -> bool {
-    let has_info = || read_saved_text(source).is_ok_and(|text| !Info::all_in(&text).is_empty());
+    // A compose file may have any name, but it has services.
+    let is_other = |text: String| !Info::all_in(&text).is_empty() || !text.contains("services");
     let is_configuration = source.extension().is_some_and(|extension| extension == "conf");
-    url_of(source).is_some() || !super::is_stack_file(source) && (is_configuration || has_info())
+    url_of(source).is_some()
+        || !super::is_stack_file(source) && (is_configuration || read_saved_text(source).is_ok_and(is_other))
 }
 
-/// Reads a URL, files, or a URL with a redis.conf. `wait` has to let the given time pass.
+/// Reads a URL, files, or a URL with a redis.conf. `announce` is called before a server is watched.
 pub fn import_system(
     sources: &[PathBuf],
     options: &SystemOptions,
-    wait: impl FnOnce(Duration),
+    announce: impl FnOnce(),
 ) -> Result<Imported, String> {
     let urls: Vec<&str> = sources.iter().filter_map(|source| url_of(source)).collect();
     let observation = match urls[..] {
         [] => Observation::of_files(sources)?,
         [url] => {
             let mut server = Connection::open(url, &options.tls)?;
-            let mut observation = Observation::of_server(&mut server, options.interval, wait)?;
+            let mut observation = Observation::of_server(&mut server, options.interval, announce)?;
             let mut files = sources.iter().filter(|source| url_of(source).is_none());
             files.try_for_each(|file| observation.add_configuration(file))?;
             observation
@@ -74,8 +80,14 @@ pub fn import_system(
     file.write_setup(&observation);
     file.write_settings(&observation);
     file.write_system(&observation, options);
-    Scenario::read("", &file.text, &SquallRules)
+    file.write_peaks(&observation);
+    let scenario = Scenario::read("", &file.text, &SquallRules)
         .map_err(|error| format!("the server cannot be modelled: {}", error.message))?;
+    let system = scenario.system.expect("the text has that section");
+    if system.burst_seconds() >= NOTED_BURST_SECONDS {
+        let note = "the load comes in bursts; make sure that --for has covered several, and the largest";
+        file.notes.push(note.to_owned());
+    }
     let notes: Vec<String> = file.notes.iter().map(|note| note.replace(char::is_control, " ")).collect();
     let comments: String = notes.iter().flat_map(|note| ["# - ", note, "\n"]).collect();
     let head = "# All figures are in the units of the real system. Correct those that are assumed, and run `squall size`.";
@@ -116,6 +128,7 @@ impl ScenarioText {
             let make = if info.is_valkey() { "valkey" } else { "redis" };
             self.line(&format!("compatible = \"{make}\""), &format!("measured: {}", info.server()));
         }
+        self.notes.extend(info.release().and_then(Release::caveat));
         if observation.settings.get("group-members").is_some_and(|members| !members.is_empty()) {
             self.line("group = true", "measured: group-members");
         }
@@ -166,6 +179,9 @@ impl ScenarioText {
                 (_, Some(value)) => (value, "measured"),
                 ("client-output-buffer-limit", None) => ("replica 256mb 64mb 60", "assumed: the default"),
                 ("cluster-node-timeout", None) => ("15000", "assumed: the default"),
+                ("repl-diskless-sync", None) if info.release().is_some_and(Release::is_before_redis_7) => {
+                    ("no", "assumed: the default before Redis 7")
+                }
                 ("repl-rdb-channel", None) if info.is_redis_8() => ("yes", "assumed: the default"),
                 ("repl-rdb-channel", None) => ("no", "measured: only Redis 8 has that channel"),
                 (_, None) => continue,
@@ -179,6 +195,9 @@ impl ScenarioText {
         self.line("latency = \"250us\"", "assumed: one data centre");
         self.line("window = \"4mb\"", "assumed: what Linux lets a socket hold for sending");
         self.heading("[system]");
+        if let Some(release) = observation.last.release() {
+            self.figure("release", &String::from(release), "measured");
+        }
         let given = options.snapshot.map(|size| Figure::of(size.0 as f64, "given"));
         let snapshot = given.unwrap_or_else(|| observation.snapshot_bytes());
         self.figure(
@@ -219,6 +238,24 @@ impl ScenarioText {
                 let name = name.trim_end().trim_end_matches(" = 0");
                 let _ = writeln!(self.text, "{name} = {{ rate = {rate:.decimals$}, cpu = \"{cpu}\" }}");
             }
+        }
+    }
+
+    fn write_peaks(&mut self, observation: &Observation) {
+        let peaks = observation.peaks();
+        if observation.samples.is_empty() {
+            self.notes
+                .push("the load is assumed to be even, as two outputs of INFO show no bursts".to_owned());
+        }
+        if !peaks.is_empty() {
+            self.text.push('\n');
+            self.line(
+                "[system.peaks]",
+                "measured: the most that the stream grew in any stretch of each length",
+            );
+        }
+        for (length, bytes) in peaks {
+            let _ = writeln!(self.text, "{length} = \"{bytes}\"");
         }
     }
 }

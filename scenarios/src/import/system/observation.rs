@@ -1,4 +1,4 @@
-//! What is known of a real primary: two outputs of INFO and its settings, from the server itself or from files.
+//! What is known of a real primary: two outputs of INFO, samples between them, and its settings, from the server itself or from files.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,15 +7,19 @@ use squall_resp::Value;
 
 use super::connection::Connection;
 use super::info::Info;
+use super::peaks::Sample;
 use super::read_saved_text;
 use super::settings::{CARRIED, CONSULTED, Settings};
 
 /// With less time between two outputs, their difference is mostly noise.
 const SECONDS_MIN: f64 = 0.5;
+const SAMPLE_PERIOD: Duration = Duration::from_millis(100);
 
 pub(super) struct Observation {
     pub(super) first: Info,
     pub(super) last: Info,
+    /// From the time between the two outputs, in its order.
+    pub(super) samples: Vec<Sample>,
     pub(super) settings: Settings,
     /// Zero if there are none, or if that is unknown.
     pub(super) sentinels: u32,
@@ -24,13 +28,13 @@ pub(super) struct Observation {
 }
 
 impl Observation {
-    /// Sends only INFO, CONFIG GET and PUBSUB NUMSUB. `wait` lets the time between the two outputs of INFO pass.
+    /// Sends only INFO, CONFIG GET and PUBSUB NUMSUB. `announce` is called before the `interval` begins.
     pub(super) fn of_server(
         server: &mut Connection,
         interval: Duration,
-        wait: impl FnOnce(Duration),
+        announce: impl FnOnce(),
     ) -> Result<Observation, String> {
-        check_role(&ask_info(server)?)?;
+        check_role(&ask_info(server, "ALL")?)?;
         let mut settings = Settings::default();
         // A pattern would also return passwords, and Redis hides some of these settings from patterns.
         for name in CARRIED.into_iter().chain(CONSULTED) {
@@ -49,10 +53,20 @@ impl Observation {
             },
             _ => 0,
         };
-        let first = ask_info(server)?;
-        wait(interval);
-        let last = ask_info(server)?;
-        Ok(Observation { first, last, settings, sentinels, notes: Vec::new() })
+        announce();
+        let first = ask_info(server, "ALL")?;
+        let end = first.time().unwrap_or(0.0) + interval.as_secs_f64();
+        let mut samples = Vec::new();
+        for _ in 0..interval.div_duration_f64(SAMPLE_PERIOD).ceil() as u64 {
+            std::thread::sleep(SAMPLE_PERIOD);
+            samples.extend(Sample::of(&ask_info(server, "DEFAULT")?));
+            // The replies of a distant server take time, too.
+            if samples.last().is_some_and(|sample| sample.seconds >= end) {
+                break;
+            }
+        }
+        let last = ask_info(server, "ALL")?;
+        Ok(Observation { first, last, samples, settings, sentinels, notes: Vec::new() })
     }
 
     /// Tells the files apart by their content. One file may have both outputs.
@@ -65,18 +79,21 @@ impl Observation {
             outputs.extend(found);
         }
         outputs.sort_by(|one, other| one.time().unwrap_or(0.0).total_cmp(&other.time().unwrap_or(0.0)));
-        let [first, .., last] = &outputs[..] else {
+        let [first, between @ .., last] = &outputs[..] else {
+            let lacking = configurations.iter().map(|file| format!(" There is none in {}.", file.display()));
             return Err(format!(
-                "the load follows from two outputs of INFO ALL, and the files have {}. Save them at peak load:\n  \
+                "the load follows from two outputs of INFO ALL, and the files have {}.{} Save them at peak load:\n  \
                  redis-cli INFO ALL > first.txt; sleep 10; redis-cli INFO ALL > second.txt\n  \
                  squall new mine.toml --from redis.conf --from first.txt --from second.txt",
-                if outputs.is_empty() { "none" } else { "one" }
+                if outputs.is_empty() { "none" } else { "one" },
+                String::from_iter(lacking)
             ));
         };
         let settings = Settings::default();
         let mut observation = Observation {
             first: first.clone(),
             last: last.clone(),
+            samples: between.iter().filter_map(Sample::of).collect(),
             settings,
             sentinels: 0,
             notes: Vec::new(),
@@ -141,17 +158,19 @@ fn check_role(info: &Info) -> Result<(), String> {
     }
 }
 
-fn ask_info(server: &mut Connection) -> Result<Info, String> {
-    let reply = server.call(&[b"INFO", b"ALL"])?;
+fn ask_info(server: &mut Connection, sections: &str) -> Result<Info, String> {
+    let reply = server.call(&[b"INFO", sections.as_bytes()])?;
     let address = &server.address;
     match &reply {
         Value::Error(error) if error.starts_with("NOAUTH") => Err(format!(
             "{address}: the server needs a password; give it in REDISCLI_AUTH, or as redis://USER:PASSWORD@{address}"
         )),
-        Value::Error(error) => Err(format!("{address}: INFO ALL was refused: {}", error.escape_debug())),
+        Value::Error(error) => {
+            Err(format!("{address}: INFO {sections} was refused: {}", error.escape_debug()))
+        }
         _ => text_of(&reply)
             .and_then(|text| Info::all_in(&text).pop())
-            .ok_or(format!("{address}: the reply to INFO ALL names no `redis_version`")),
+            .ok_or(format!("{address}: the reply to INFO {sections} names no `redis_version`")),
     }
 }
 
