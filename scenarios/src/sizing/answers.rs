@@ -281,21 +281,13 @@ impl<'a> Inquiry<'a> {
         answer.figure("full_sync_ends", ends);
         let mut is_unhindered = ends;
         answer.headline = if ends {
-            let wait = highest(&today, "latency-p99-after")?;
-            is_unhindered = !throttles || wait <= seconds_of(LATENCY_MAX);
+            let price = if throttles { price_of_throttling(&today)? } else { None };
+            is_unhindered = price.is_none();
             // The stretched sync has the bytes of the real one, but not its duration.
-            let seconds = if stretch > 1.0 {
-                highest(
-                    &self.play(&self.experiments.full_sync(1.0), "a full sync without bursts")?,
-                    "recovery",
-                )?
-            } else {
-                highest(&today, "recovery")?
-            };
+            let even = (stretch > 1.0).then(|| self.play(&self.experiments.full_sync(1.0), "an even load"));
+            let seconds = highest(even.transpose()?.as_ref().unwrap_or(&today), "recovery")?;
             answer.figure("full_sync_seconds", seconds);
-            let price =
-                if is_unhindered { String::new() } else { format!(", but writes wait for {wait:.1} s") };
-            format!("Yes, after {seconds:.1} s{price}.")
+            format!("Yes, after {seconds:.1} s{}.", price.unwrap_or_default())
         } else {
             match highest(&today, "full-resyncs")? {
                 attempts if attempts > 1.0 => {
@@ -496,6 +488,16 @@ fn highest(trial: &Trial, measure: &str) -> Result<f64, Obstacle> {
     let amount =
         trial.highest(measure).map_err(|doubt| Obstacle::Doubt(format!("{}: {doubt}", trial.value)))?;
     Ok(amount.as_f64().expect("the amount is a number"))
+}
+
+/// The end of a sentence about what clients suffer while the primary throttles them, if anything.
+fn price_of_throttling(trial: &Trial) -> Result<Option<String>, Obstacle> {
+    // In a long sync the waits add up, and a write that has timed out has no latency.
+    if highest(trial, "unknown-operations")? + highest(trial, "unsent-operations")? > 0.0 {
+        return Ok(Some(", but writes wait until they time out".to_owned()));
+    }
+    let wait = highest(trial, "latency-p99-after")?;
+    Ok((wait > seconds_of(LATENCY_MAX)).then(|| format!(", but writes wait for {wait:.1} s")))
 }
 
 fn reason_of(trial: &Trial) -> String {

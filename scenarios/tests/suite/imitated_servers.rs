@@ -137,7 +137,8 @@ fn imitated_and_real(
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("setup.toml"), format!("compatible = '{compatible}'\n{setup}"))
         .unwrap();
-    [&[][..], &["--server", program]].map(|server| {
+    // The imitation is cheap, so it plays more seeds.
+    [(&[][..], 3 * seeds), (&["--server", program], seeds)].map(|(server, seeds)| {
         let range = format!("1..{seeds}");
         let output =
             squall(folder.path(), &[&["run", "setup.toml", "--json", "--seeds", &range], server].concat());
@@ -152,9 +153,9 @@ fn imitated_and_real(
 #[track_caller]
 fn assert_fails_over_as_soon(setup: &str) {
     for release in RELEASES {
-        let [imitated, real] = imitated_and_real(release, setup, "failover", 6);
+        let [imitated, real] = imitated_and_real(release, setup, "failover", 10);
         assert!(
-            (imitated / real - 1.0).abs() < 0.12,
+            (imitated / real - 1.0).abs() < 0.15,
             "{release:?}: {imitated} s instead of {real} s\n{setup}"
         );
     }

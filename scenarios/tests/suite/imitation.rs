@@ -19,7 +19,7 @@ fn value(report: &Report, measure: &str) -> f64 {
 }
 
 /// An empty replica needs four seconds for its dataset. Meanwhile, a client writes 900 kb.
-fn long_sync(compatible: &str, limit: &str, settings: &str) -> Report {
+fn full_syncs(compatible: &str, limit: &str, settings: &str) -> f64 {
     let text = format!(
         "compatible = '{compatible}'
         {PAIR}
@@ -43,7 +43,7 @@ fn long_sync(compatible: &str, limit: &str, settings: &str) -> Report {
         client-output-buffer-limit = 'replica {limit} 0 0'
         {settings}"
     );
-    played(&text)
+    value(&played(&text), "full-resyncs")
 }
 
 #[test]
@@ -58,17 +58,33 @@ fn a_separate_channel_ends_a_loop_of_full_syncs_if_both_buffers_hold_the_stream(
         ("valkey", "600kb", dual, false),
         ("valkey", "200kb", dual, true),
     ] {
-        let count = value(&long_sync(compatible, limit, settings), "full-resyncs");
+        let count = full_syncs(compatible, limit, settings);
         assert_eq!(count > 1.0, loops, "{compatible}, {limit}, {settings}: {count}");
     }
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_separate_channel_spares_the_memory_of_the_primary() {
-    let peak = |settings| value(&long_sync("redis", "8mb", settings), "peak-buffers");
-    let spared = peak("repl-rdb-channel = false") - peak("");
-    assert!((300e3..1200e3).contains(&spared), "{spared}");
+fn a_separate_channel_spares_the_memory_of_the_primary_only_in_a_full_sync() {
+    let peak = |fault: &str, has_channel: bool| {
+        let report = played(&format!(
+            "compatible = 'redis'
+            node = [{{ name = 'a', keys = 1000 }}, {{ name = 'b', replica_of = 'a' }}]
+            links.window = '16kb'
+            clients = [{{ work = {{ kind = 'registers', rate = 10, reads = 0, keys = 1, value = '32kb', write_to = ['a'] }} }}]
+            fault = [{{ node = 'b', {fault} }}]
+            [server]
+            repl-backlog-size = '64kb'
+            repl-diskless-sync-delay = 0
+            rdb-key-save-delay = 4000
+            repl-rdb-channel = {has_channel}"
+        ));
+        value(&report, "peak-buffers")
+    };
+    let sync = "at = '1s', for = '100ms', fault = 'power-loss', empty_disk = true";
+    assert!(peak(sync, true) < 200e3);
+    assert!(peak(sync, false) > 600e3);
+    // The first sync is over, although no write has followed it yet.
+    assert!(peak("at = '0s', for = '4s', fault = 'pause'", true) > 600e3);
 }
 
 #[test]

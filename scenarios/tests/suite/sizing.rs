@@ -355,11 +355,20 @@ writes.set = { rate = 5, cpu = "20us" }
 #[test]
 #[ignore = "slow"]
 fn a_sync_of_ten_minutes_ends_but_has_no_margin_below_a_soft_limit() {
-    // The soft limit is reached after 503 s, and would end the sync a minute later than it needs.
+    // The soft limit is reached after 503 s, and would end the sync only a minute after its end.
     let answers = answers_for(&LONG_SYNC.replace("256mb 0 0", "256mb 48mb 160"));
     assert_near(figure_of(&answers[1], "full_sync_seconds"), 605.0, 0.03);
     assert_near(figure_of(&answers[1], "smallest_buffer_bytes"), 60e6, 0.1);
     assert_eq!(answers[1]["settings"][0], "client-output-buffer-limit replica 256mb 0 0");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_long_sync_ends_even_if_the_throttled_writes_time_out() {
+    let text = LONG_SYNC.replace("valkey", "squall").replace("256mb", "2mb").replace("30gb", "1gb");
+    let answers = answers_for(&text.replace("5m", "70s"));
+    assert!(answers[1]["answer"].as_str().unwrap().ends_with("until they time out."), "{}", answers[1]);
+    assert_near(figure_of(&answers[1], "smallest_buffer_bytes"), 7e6, 0.1);
 }
 
 #[test]
@@ -383,8 +392,8 @@ fn the_buffer_of_redis_6_has_to_hold_what_the_replica_has_missed() {
 #[test]
 fn the_buffer_of_a_replica_is_no_memory_of_the_primary() {
     let peak = |has_channel: bool| {
-        let limit = format!("40mb 0 0\", repl-rdb-channel = {has_channel}");
-        let text = SYSTEM.replace("21mb 0 0\"", &limit).replace("20mb", "1mb").replace("\"4s\"", "\"2s\"");
+        let limit = format!("80mb 0 0\", repl-rdb-channel = {has_channel}");
+        let text = SYSTEM.replace("21mb 0 0\"", &limit).replace("\"20mb", "\"1mb");
         let fault =
             "fault = [{ at = '1s', for = '100ms', fault = 'power-loss', node = 'b', empty_disk = true }]";
         let scenario = Scenario::read("", &format!("{fault}{text}"), &SquallRules).unwrap();

@@ -462,6 +462,9 @@ impl Primary {
             }
             replica.phase = Phase::Online { sent: start };
             replica.acked_offset = Some(start);
+            if start == self.history.offset {
+                replica.close_sync_channel();
+            }
             replica.acked_at = now;
             let message =
                 format!("replica {} has the dataset and reads the stream from {start}", replica.address);
