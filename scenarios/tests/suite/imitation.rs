@@ -64,6 +64,30 @@ fn a_separate_channel_ends_a_loop_of_full_syncs_if_both_buffers_hold_the_stream(
 }
 
 #[test]
+fn a_separate_channel_spares_the_memory_of_the_primary_only_in_a_full_sync() {
+    let peak = |fault: &str, has_channel: bool| {
+        let report = played(&format!(
+            "compatible = 'redis'
+            node = [{{ name = 'a', keys = 1000 }}, {{ name = 'b', replica_of = 'a' }}]
+            links.window = '16kb'
+            clients = [{{ work = {{ kind = 'registers', rate = 10, reads = 0, keys = 1, value = '32kb', write_to = ['a'] }} }}]
+            fault = [{{ node = 'b', {fault} }}]
+            [server]
+            repl-backlog-size = '64kb'
+            repl-diskless-sync-delay = 0
+            rdb-key-save-delay = 4000
+            repl-rdb-channel = {has_channel}"
+        ));
+        value(&report, "peak-buffers")
+    };
+    let sync = "at = '1s', for = '100ms', fault = 'power-loss', empty_disk = true";
+    assert!(peak(sync, true) < 200e3);
+    assert!(peak(sync, false) > 600e3);
+    // The first sync is over, although no write has followed it yet.
+    assert!(peak("at = '0s', for = '4s', fault = 'pause'", true) > 600e3);
+}
+
+#[test]
 fn a_restart_keeps_the_position_of_a_snapshot_but_not_that_of_a_log() {
     for (compatible, has_log, full_syncs) in
         [("squall", true, 0.0), ("redis", true, 1.0), ("squall", false, 1.0), ("redis", false, 0.0)]
