@@ -64,6 +64,20 @@ impl Amount {
         }
     }
 
+    /// Writes two amounts that a sentence compares, both in the finer of their units.
+    pub fn in_one_unit(self, other: Amount) -> [String; 2] {
+        let both = [self, other];
+        let finest = both.into_iter().filter_map(Amount::number).filter(|number| *number > 0).min();
+        both.map(|amount| match (amount, finest) {
+            (Amount::Time(time), Some(finest)) if finest < MILLISECONDS_BELOW.0 => {
+                format!("{:.3} ms", time.0 as f64 / 1e6)
+            }
+            (Amount::Bytes(bytes), Some(..10_000)) => format!("{bytes} bytes"),
+            (Amount::Bytes(bytes), Some(_)) => format!("{} kb", bytes >> 10),
+            _ => amount.to_string(),
+        })
+    }
+
     /// Tells whether a checker has found anything, or may have in data that could not be read.
     pub fn is_suspect(self) -> bool {
         !matches!(self, Amount::Count(0) | Amount::NotJudged)

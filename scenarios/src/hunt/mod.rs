@@ -38,7 +38,7 @@ pub struct SeedResult {
     pub seed: u64,
     /// One line per failure.
     pub failures: Vec<String>,
-    /// The harm that the run did. In a strict scenario it is among the failures, too.
+    /// The harm that the run did. What fails the run is among the failures, too.
     pub harm: Vec<Harm>,
     /// The anomalies of programs and simulated clients, by their measure.
     pub anomalies: BTreeMap<&'static str, String>,
@@ -165,7 +165,7 @@ fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Op
     let judged = JudgedShare::of_seed(&found.scenario, &report.measures);
     let mut harm = report.harm;
     // The swarms and the built-in scenarios harm their simulated clients on purpose, and bound what must not happen.
-    if source.own_file().is_none() && !found.scenario.strict {
+    if source.own_file().is_none() && !found.scenario.is_strict() {
         harm.retain(|harm| harm.program.is_some());
     }
     Some(SeedResult {

@@ -107,7 +107,7 @@ pub fn import(files: &[PathBuf], load: &LoadOptions) -> Result<Imported, String>
     let notes: Vec<String> = notes.into_iter().map(line).collect();
     let source = files.iter().map(|file| file.to_string_lossy()).collect::<Vec<_>>().join(", ");
     scenario.title = format!("The stack of {source}");
-    scenario.strict = true;
+    scenario.strict = Some(true);
     let lines = |start: &str| notes.iter().flat_map(|note| [start, note]).collect::<String>();
     if scenario.programs.is_empty() && scenario.nodes.is_empty() && scenario.cluster.is_none() {
         return Err(format!("{source}: none of its services can run here{}", lines("\n  ")));

@@ -149,8 +149,10 @@ impl VariantTable<'_> {
         let prices = PRICES.iter().filter_map(|(name, what)| {
             let (own, other) = best.median(name).zip(first.median(name))?;
             // A tenth more is within the spread of seeds.
-            (own.as_f64()? > other.as_f64()? * 1.1)
-                .then(|| format!("{what} is {} instead of {}", rounded(own), rounded(other)))
+            let is_higher = own.as_f64()? > other.as_f64()? * 1.1;
+            let figures =
+                if other.as_f64()? < 0.1 { own.in_one_unit(other) } else { [own, other].map(rounded) };
+            is_higher.then(|| format!("{what} is {}", figures.join(" instead of ")))
         });
         let price = match prices.collect::<Vec<_>>().join(", and ") {
             prices if prices.is_empty() => String::new(),

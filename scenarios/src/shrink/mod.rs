@@ -147,10 +147,10 @@ pub fn shrink_towards(
     // Random faults are written out, so that they can be removed one by one.
     whole.faults = scenario.fault_plan(seed).steps.into_iter().map(unspanned).collect();
     whole.random_faults = None;
-    whole.strict |= goal.harm.is_some();
+    whole.strict = goal.harm.map(|_| true).or(whole.strict);
     let mut failed = first_failure(&whole, seed, stop);
-    if failed.as_ref().is_err_and(|reason| *reason == Unshrinkable::Passes) && !whole.strict {
-        whole.strict = true;
+    if failed.as_ref().is_err_and(|reason| *reason == Unshrinkable::Passes) && !whole.is_strict() {
+        whole.strict = Some(true);
         failed = first_failure(&whole, seed, stop);
     }
     let failed = failed?;
@@ -159,7 +159,7 @@ pub fn shrink_towards(
     let mut shrinker = Shrinker {
         seed,
         wanted: failed.causes[position].clone(),
-        allowed: (!whole.programs.is_empty() || whole.strict)
+        allowed: (!whole.programs.is_empty() || whole.is_strict())
             .then(|| failed.causes.iter().map(|cause| cause.kind.clone()).collect()),
         best: whole,
         failure: failed.texts[position].clone(),

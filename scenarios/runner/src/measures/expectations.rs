@@ -40,20 +40,22 @@ fn refutations(measure: &Measure, reading: &Reading, expectation: &Expectation) 
         // A value in doubt refutes only a limit that lies beyond its bounds. The rest is inconclusive.
         let (least, most) = basis.bounds(reading.amount, measure.unit);
         if let Some((most, minimum)) = most.zip(minimum).filter(|(most, minimum)| most < minimum) {
-            refutations.push(format!("{} or less; at least {}", amount(most), amount(minimum)));
+            let [most, minimum] = amount(most).in_one_unit(amount(minimum));
+            refutations.push(format!("{most} or less; at least {minimum}"));
         }
         if let Some(maximum) = maximum.filter(|maximum| least > *maximum) {
-            refutations.push(format!("{} or more; at most {}", amount(least), amount(maximum)));
+            let [least, maximum] = amount(least).in_one_unit(amount(maximum));
+            refutations.push(format!("{least} or more; at most {maximum}"));
         }
         return refutations;
     }
     // Otherwise an amount that is no number breaks every limit.
     let found = reading.amount.number();
     if let Some(minimum) = minimum.filter(|minimum| found.is_none_or(|found| found < *minimum)) {
-        refutations.push(format!("{}; at least {}", reading.amount, amount(minimum)));
+        refutations.push(reading.amount.in_one_unit(amount(minimum)).join("; at least "));
     }
     if let Some(maximum) = maximum.filter(|maximum| found.is_none_or(|found| found > *maximum)) {
-        refutations.push(format!("{}; at most {}", reading.amount, amount(maximum)));
+        refutations.push(reading.amount.in_one_unit(amount(maximum)).join("; at most "));
     }
     refutations
 }

@@ -44,13 +44,13 @@ pub use values::Measures;
 /// The measures that need the exact times of replication offsets.
 pub const LAG_MEASURES: [&str; 4] = ["lag-p50", "lag-p99", "peak-lag", "peak-lag-bytes"];
 
-/// Unlike other harm, a silent consumer fails even a run that is not strict, unless the scenario bounds this measure.
+/// Unlike other harm, a silent consumer fails even a run with `strict = false`, unless the scenario bounds this measure.
 pub(crate) const SILENT_CONSUMERS: &str = "silent-consumers";
 
 /// All measures. Each needs a run with its true value, and one without any, in `tests/suite/calibration`.
 ///
 /// A value fails a run if it breaks an `[[expect]]`. Without one, a value above zero does so if its row says
-/// `must_be_zero`, or if it says `finding` and the scenario is strict. `harm` and `anomaly` only decide what reports
+/// `must_be_zero`, or if it says `finding` and `strict` lets it. `harm` and `anomaly` only decide what reports
 /// and hunts mention. The fields of [`Measure`] explain the other methods, and `Report::new` has the further causes of
 /// a failure. A checker that can be left without cases names them with `taken_from`, or with `asking` for programs; see
 /// [`basis`].

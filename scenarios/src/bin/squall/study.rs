@@ -123,7 +123,9 @@ fn search(
     directory: &Path,
 ) -> Result<ExitCode, String> {
     let found = load(name).map_err(|error| error.to_string())?;
-    if found.scenario.expectations.is_empty() && !found.scenario.strict {
+    if found.scenario.expectations.is_empty()
+        && !found.scenario.fails_on_harm(!found.scenario.programs.is_empty())
+    {
         return Err(format!("a search needs something to meet; add an [[expect]] to {name}"));
     }
     print_warnings(&Source::File(Box::new(found.clone())));

@@ -119,7 +119,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
     if let Some(error) = write_results(&arguments, &source, &summary, cases).err().or(error) {
         return exit_with_error(EXIT_INVALID, &error);
     }
-    // Harm alone fails no hunt. In a strict scenario it is among the failures.
+    // Harm that fails a seed is among its failures.
     if summary.failed() > 0 || summary.comparisons.failure().is_some() {
         return ExitCode::from(halt.map_or(EXIT_FAILED, exit_status));
     }
