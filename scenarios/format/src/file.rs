@@ -45,15 +45,16 @@ pub struct Scenario {
     /// When the run begins, in UTC: `"2027-03-14"` or `"2027-03-14T01:59:30"`. Default: 1 January 2026, or the time at
     /// which the newest certificate of your project became valid.
     pub date: Option<String>,
-    /// Harm fails the run: doubled writes, two holders of a lock, lost or stranded jobs, and an outage that never ends.
-    /// An `[[expect]]` of such a measure sets another bound for it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub strict: bool,
+    /// Whether harm fails the run: doubled writes, two holders of a lock, lost or stranded jobs, and an outage that never
+    /// ends. An `[[expect]]` of such a measure sets another bound for it. Default: harm to programs does, and harm to
+    /// simulated clients does not.
+    pub strict: Option<bool>,
     /// The share of the programs' traffic, in percent, that the checkers must be able to judge where the verdict depends on
     /// it. Below that, a run, a hunt or a study is inconclusive. Default: 80.
     pub min_judged: Option<u8>,
-    /// A run may pass although it could not judge a measure of the simulated clients on which its verdict depends. The
-    /// summary still names that measure. The swarms set this, because they check each measure in the seeds that allow it.
+    /// A run may pass although no operation has met one of its faults, or it could not judge a measure of the simulated
+    /// clients on which its verdict depends. The summary still names them. The swarms set this, because they check each
+    /// measure in the seeds that allow it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_unjudged: bool,
     /// Whose timing and behaviour the servers and sentinels have. Default: `squall`.
@@ -126,7 +127,8 @@ pub struct Scenario {
     /// Gives programs an address that follows the primary, as a managed service has, in `REDIS_URL`, and one for the
     /// replicas in `REDIS_READER_URL`.
     pub endpoint: Option<EndpointSpec>,
-    /// A fault. Its times count from the moment at which all replicas are in sync and all programs at work.
+    /// A fault. Its times count from the moment at which all replicas are in sync and known to the sentinels, and all
+    /// programs at work.
     #[serde(default, rename = "fault", deserialize_with = "read_faults")]
     #[schemars(with = "Vec<FaultEntry>")]
     pub faults: Vec<Spanned<FaultStep>>,
@@ -411,6 +413,16 @@ impl Scenario {
     /// Returns `min_judged`, or its default.
     pub fn min_judged_percent(&self) -> u8 {
         self.min_judged.unwrap_or(80)
+    }
+
+    /// Tells whether all harm fails a run, also that to simulated clients.
+    pub fn is_strict(&self) -> bool {
+        self.strict == Some(true)
+    }
+
+    /// Tells whether harm fails a run: that to a program, or else that to the simulated clients.
+    pub fn fails_on_harm(&self, is_to_a_program: bool) -> bool {
+        self.strict.unwrap_or(is_to_a_program)
     }
 
     /// Returns the speed of a node, or `None` if its work takes no time.

@@ -192,7 +192,7 @@ impl Scenario {
     /// `--exec` replaces the command of the program that is called `program`, if there is one. Otherwise its program
     /// starts after the services that have `ready` or `after`.
     pub fn add(&mut self, additions: &Additions) {
-        self.strict |= additions.strict;
+        self.strict = additions.strict.then_some(true).or(self.strict);
         self.min_judged = additions.min_judged.or(self.min_judged);
         self.never_worse_than = additions.never_worse_than.clone().or(self.never_worse_than.take());
         for (zone, command) in &additions.programs {

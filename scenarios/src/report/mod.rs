@@ -7,13 +7,13 @@
 //!
 //! 1. What kept the run from its course: a crashed server, an abort, or a program that failed or missed the faults.
 //! 2. What the checkers have found: unserved or silent programs, violated invariants, and unmet expectations.
-//! 3. In a strict scenario, the *harm*: damage such as a doubled write, which no expectation bounds.
+//! 3. The *harm*: damage such as a doubled write, which no expectation bounds. By default only that to programs counts.
 //!
 //! With `never_worse_than`, a run also fails if it ends worse than that server's, and nodes that do not recover are no
 //! failure where that server's do not either.
 //!
-//! A run is *inconclusive* if a guest has halted it, or if it would pass but has tested nothing or too little. The
-//! reason is then its only failure, so that no caller takes it for a pass.
+//! A run is *inconclusive* if a guest has halted it, or if it would pass but has tested nothing or too little, as when
+//! no operation has met its fault. The reason is then its only failure, so that no caller takes it for a pass.
 
 pub mod artefacts;
 pub mod coverage;
@@ -31,6 +31,7 @@ mod story;
 mod summary;
 pub(crate) mod text_table;
 mod transactions;
+mod unmet_faults;
 mod untested;
 pub mod variant_table;
 
@@ -60,6 +61,7 @@ use squall_runner::run::replay::Replayed;
 use squall_runner::run::run_record::{FaultKind, RunRecord};
 use summary::LagTable;
 use transactions::TransactionFindings;
+use unmet_faults::UnmetFaults;
 pub use untested::NothingTested;
 
 /// Programs that need all operations can read the data of the HTML report.
@@ -77,7 +79,7 @@ pub struct Report {
     pub coverage: Coverage,
     /// Violated invariants and expectations.
     pub failures: Vec<Failure>,
-    /// The harm that no expectation bounds. In a strict scenario, each entry is among the failures, too.
+    /// The harm that no expectation bounds. Each entry that fails the run is among the failures, too.
     pub harm: Vec<Harm>,
     /// With `never_worse_than`: how that server ends the same scenario.
     pub comparison: Option<Comparison>,
@@ -224,8 +226,14 @@ impl Report {
             nothing_tested = Some(NothingTested::NotCompared);
             failures.push(Failure::without_proof(format!("the nodes did not recover, and {reason}")));
         }
-        if scenario.strict {
-            failures.extend(harm.iter().map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
+        let failing_harm = harm.iter().filter(|harm| scenario.fails_on_harm(harm.program.is_some()));
+        failures.extend(failing_harm.map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
+        let mut unmet = UnmetFaults::of(scenario, record).filter(|_| halt.is_none());
+        let must_meet_faults = !scenario.allow_unjudged && scenario.min_judged_percent() > 0;
+        if let Some(unmet) = unmet.take_if(|it| it.is_decisive && must_meet_faults && failures.is_empty()) {
+            nothing_tested = Some(NothingTested::UnmetFault);
+            let text = format!("{}; `allow_unjudged = true` accepts that", unmet.first);
+            failures.push(Failure::without_proof(text));
         }
         let is_served = measures.findings.programs.iter().all(|program| program.never_served.is_none());
         let has_figures = halt.is_none()
@@ -244,7 +252,7 @@ impl Report {
         let untested = if record.never_began() {
             Vec::new()
         } else {
-            untested::untested_parts(scenario, record, &measures)
+            untested::untested_parts(scenario, record, &measures, unmet)
         };
         for failure in &mut failures {
             failure.faults = record.faults_around(&failure.proof);

@@ -66,7 +66,7 @@ impl Report {
             let outages = findings.anomalies.iter().filter(|it| it.program == number && is_outage(it));
             rows.extend(outages.map(|outage| ("outage", outage.title.clone())));
             rows.extend(findings.programs[number].not_judged.iter().map(|text| ("not judged", text.clone())));
-            // The summary begins with that doubt.
+            // A row `not tested` has that doubt.
             let note = program.hint.filter(|hint| *hint != super::untested::OFFLINE);
             rows.extend(note.map(|hint| ("note", hint.to_owned())));
         }

@@ -1,19 +1,25 @@
-//! Tells a run in a paragraph: the faults, stalls, promotions, loops and overload, what was lost and where, and how it ended. Every sentence
-//! follows from the record. Roles are sampled, so they changed *by* the time of a sample.
+//! Tells a run in a paragraph: its faults, orders, stalls, changes of roles and losses in the order of time, then other harm, loops and
+//! overload, and how it ended. Every sentence follows from the record. Roles are sampled, so they changed *by* the time of a sample.
 
 use std::collections::BTreeMap;
 
+use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
 use squall_runner::measures::Measures;
 use squall_runner::nodes::sampler::StateSample;
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Amount;
-use squall_scenario_format::file::Scenario;
+use squall_scenario_format::file::{Order, Scenario};
 use squall_sim::{Fault, InjectedFault, Operation};
 
 /// A paragraph tells this many events of each kind, and counts the others.
 const TOLD_MAX: usize = 3;
 const NAMES_MAX: usize = 6;
+/// An order may carry a whole script.
+const ORDER_CHARS_MAX: usize = 100;
+
+/// A sentence, and the time of what it tells.
+type Event = (Mono, String);
 
 struct Story<'a> {
     scenario: &'a Scenario,
@@ -23,13 +29,17 @@ struct Story<'a> {
 
 pub(super) fn tell(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> String {
     let story = Story { scenario, record, measures };
+    let kinds = [
+        (record.injected_faults.iter().map(|fault| (fault.from, story.fault(fault))).collect(), "faults"),
+        (record.completed_orders.iter().filter_map(|order| story.order(order)).collect(), "orders"),
+        (story.stalls(), "stalls"),
+        (story.promotions(), "promotions"),
+        (story.demotions(), "primaries that became replicas"),
+        (story.losses("lost-writes", "write"), "nodes with losses"),
+        (story.losses("missing-deliveries", "job"), "nodes with losses"),
+    ];
     let parts = [
-        first_of(record.injected_faults.iter().map(|fault| story.fault(fault)).collect(), "faults"),
-        first_of(story.stalls(), "stalls"),
-        first_of(story.promotions(), "promotions"),
-        first_of(story.demotions(), "primaries that became replicas"),
-        first_of(story.losses("lost-writes", "write"), "nodes with losses"),
-        first_of(story.losses("missing-deliveries", "job"), "nodes with losses"),
+        story.in_order_of_time(kinds),
         story.other_harm(),
         story.repeated_syncs(),
         story.overload(),
@@ -38,15 +48,34 @@ pub(super) fn tell(scenario: &Scenario, record: &RunRecord, measures: &Measures)
     parts.concat().join(" ")
 }
 
-fn first_of(mut sentences: Vec<String>, what: &str) -> Vec<String> {
-    if sentences.len() > TOLD_MAX + 1 {
-        let others = sentences.split_off(TOLD_MAX).len();
-        sentences.push(format!("There were {others} more {what}."));
-    }
-    sentences
-}
-
 impl Story<'_> {
+    /// Of a kind with many events, those next to the first loss are told, since its cause is among them.
+    fn in_order_of_time<'k>(&self, kinds: impl IntoIterator<Item = (Vec<Event>, &'k str)>) -> Vec<String> {
+        let focus = self.lost().filter_map(|lost| lost.completed).min().unwrap_or(self.record.begin);
+        let (mut told, mut counts) = (Vec::new(), Vec::new());
+        for (mut events, what) in kinds {
+            if events.len() > TOLD_MAX + 1 {
+                events.sort_by_key(|(at, _)| at.0.abs_diff(focus.0));
+                counts.push(format!("There were {} more {what}.", events.split_off(TOLD_MAX).len()));
+            }
+            told.extend(events);
+        }
+        told.sort_by_key(|(at, _)| *at);
+        told.into_iter().map(|(_, sentence)| sentence).chain(counts).collect()
+    }
+
+    /// `None` for an order that only waits.
+    fn order(&self, CompletedOrder { began, order, .. }: &CompletedOrder) -> Option<Event> {
+        if matches!(order, Order::Await { .. } | Order::Wait { .. } | Order::Settle) {
+            return None;
+        }
+        let mut text = order.to_string().replace('\n', " ");
+        if let Some((cut, _)) = text.char_indices().nth(ORDER_CHARS_MAX) {
+            text.replace_range(cut.., "…");
+        }
+        Some((*began, format!("At {} the operator gave an order: {text}.", self.at(*began))))
+    }
+
     fn at(&self, time: Mono) -> String {
         seconds(time.since(self.record.begin))
     }
@@ -70,7 +99,7 @@ impl Story<'_> {
     }
 
     /// The longest time in which each node computed without a break.
-    fn stalls(&self) -> Vec<String> {
+    fn stalls(&self) -> Vec<Event> {
         let sentences = self.record.busy.nodes().filter_map(|node| {
             let stalls: Vec<_> = self.record.busy.stalls(node, self.record.begin).collect();
             let longest = stalls.iter().max_by_key(|period| period.end.since(period.start))?;
@@ -79,7 +108,7 @@ impl Story<'_> {
                 count => format!(", the longest of {count} such stalls"),
             };
             let when = format!("From {} to {}", self.at(longest.start), self.at(longest.end));
-            Some(format!("{when} {node} was busy without a break{others}."))
+            Some((longest.start, format!("{when} {node} was busy without a break{others}.")))
         });
         sentences.collect()
     }
@@ -131,7 +160,7 @@ impl Story<'_> {
         own.find(|sample| sample.at > time && (!sample.state.is_primary || sample.start != start))
     }
 
-    fn promotions(&self) -> Vec<String> {
+    fn promotions(&self) -> Vec<Event> {
         let (mut last, mut told) = (BTreeMap::<&str, &StateSample>::new(), Vec::new());
         for sample in &self.record.samples {
             let Some(before) = last.insert(&sample.node, sample) else { continue };
@@ -144,26 +173,20 @@ impl Story<'_> {
             let went_on = self.writes_at(old).filter(|at| (sample.at..deposed).contains(at)).max();
             let rival = went_on
                 .map(|until| format!(", while {old} went on acknowledging writes until {}", self.at(until)));
-            told.push(format!(
-                "{} {how} by {}{}.",
-                sample.node,
-                self.at(sample.at),
-                rival.unwrap_or_default()
-            ));
+            let (node, when) = (&sample.node, self.at(sample.at));
+            told.push((sample.at, format!("{node} {how} by {when}{}.", rival.unwrap_or_default())));
         }
         told
     }
 
     /// Primaries that became replicas, unless a sentence about their losses says so.
-    fn demotions(&self) -> Vec<String> {
-        let has_losses = |node: &str| {
-            self.proof("lost-writes").chain(self.proof("missing-deliveries")).any(|lost| lost.node == node)
-        };
+    fn demotions(&self) -> Vec<Event> {
+        let has_losses = |node: &str| self.lost().any(|lost| lost.node == node);
         let (mut was_primary, mut told) = (BTreeMap::new(), Vec::new());
         for StateSample { at, node, state, .. } in &self.record.samples {
             let is_demoted = was_primary.insert(node, state.is_primary) == Some(true) && !state.is_primary;
             if is_demoted && *at > self.record.begin && !has_losses(node) {
-                told.push(format!("{node} had become a replica by {}.", self.at(*at)));
+                told.push((*at, format!("{node} had become a replica by {}.", self.at(*at))));
             }
         }
         told
@@ -181,27 +204,35 @@ impl Story<'_> {
         names(&left)
     }
 
-    fn losses(&self, measure: &str, what: &str) -> Vec<String> {
+    /// A loss has its place in the story where it becomes final: at the end of its node's time as a primary.
+    fn losses(&self, measure: &str, what: &str) -> Vec<Event> {
         let mut by_node: BTreeMap<&str, Vec<Mono>> = BTreeMap::new();
         for lost in self.proof(measure) {
             by_node.entry(&lost.node).or_default().extend(lost.completed);
         }
         let sentences = by_node.into_iter().filter_map(|(node, times)| {
             let (first, last) = (*times.iter().min()?, *times.iter().max()?);
-            let fate = self.end_as_primary(node, last).map(|sample| match sample.state.is_primary {
+            let end = self.end_as_primary(node, last);
+            let fate = end.map(|sample| match sample.state.is_primary {
                 true => format!("; it had restarted by {}", self.at(sample.at)),
                 false => format!("; it had become a replica by {}", self.at(sample.at)),
             });
             let (first, last, fate) = (self.at(first), self.at(last), fate.unwrap_or_default());
             let count = self.scenario.in_real_units(measure, Amount::Count(times.len() as u64));
-            Some(match count {
+            let sentence = match count {
                 Amount::Count(1) => format!("A {what} that {node} acknowledged at {first} is lost{fate}."),
                 count => {
                     format!("{count} {what}s that {node} acknowledged from {first} to {last} are lost{fate}.")
                 }
-            })
+            };
+            Some((end.map_or(Mono(u64::MAX), |sample| sample.at), sentence))
         });
         sentences.collect()
+    }
+
+    /// The writes and jobs that are lost.
+    fn lost(&self) -> impl Iterator<Item = &Operation> {
+        self.proof("lost-writes").chain(self.proof("missing-deliveries"))
     }
 
     fn proof(&self, measure: &str) -> impl Iterator<Item = &Operation> {

@@ -153,7 +153,7 @@ impl Report {
         let of_replicas = match self.measures.lag.peak_at_most.map(Amount::Time) {
             _ if self.measures.lag.over_time.is_empty() => None,
             Some(bound) => {
-                let least = Amount::Time(self.measures.lag.peak);
+                let [least, bound] = Amount::Time(self.measures.lag.peak).in_one_unit(bound);
                 let bytes = Amount::Bytes(self.measures.lag.peak_bytes);
                 Some(format!("peak between {least} and {bound}, {bytes} or more, by samples every {every}"))
             }
@@ -226,7 +226,7 @@ impl Report {
 
     fn rows(&self) -> Vec<(&'static str, String)> {
         let get = |name| self.measures.without_programs(name);
-        let mut rows: Vec<_> = self.untested.iter().map(|part| ("not tested", part.clone())).collect();
+        let mut rows = Vec::new();
         let is_own = self.compatible == Some(Compatible::Squall) && self.guest_servers.is_none();
         let hint = if is_own { "; compatible = \"redis\" gives Redis's" } else { "" };
         rows.extend(self.servers().map(|servers| ("servers", format!("{servers}{hint}"))));
@@ -234,7 +234,6 @@ impl Report {
             let text = format!("an operation stands for {writes:.1} writes, and a byte for {bytes:.1}");
             ("model", format!("{text}; writes and bytes are given as in the real system"))
         }));
-        rows.extend(self.differences.iter().map(|difference| ("differs", difference.text.clone())));
         rows.extend(self.program_rows());
         if self.never_began {
             return rows;
@@ -283,7 +282,10 @@ impl Report {
         }));
         rows.extend(self.remedies.iter().map(|remedy| ("remedy", remedy.to_string())));
         rows.extend(self.comparison.iter().map(|comparison| ("compared", comparison.to_string())));
+        // The caveats follow the results that they qualify.
+        rows.extend(self.differences.iter().map(|difference| ("differs", difference.text.clone())));
         rows.extend(self.measures.excuses.summary_rows());
+        rows.extend(self.untested.iter().map(|part| ("not tested", part.clone())));
         rows.extend(self.unjudged_expectations().into_iter().map(|text| ("not judged", text)));
         if self.server.is_some() {
             rows.push(("duration", format!("{} with real processes on loopback", Seconds(self.simulated))));

@@ -1,4 +1,4 @@
-//! What a run with programs has not tested, and whether it has tested anything at all.
+//! What a run has not tested, and whether it has tested anything at all.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,7 @@ use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 
 use super::ignored_settings::ignored_settings;
+use super::unmet_faults::UnmetFaults;
 
 /// The lowest statuses of HTTP that blame the request, and the server.
 const FIRST_CLIENT_ERROR: u16 = 400;
@@ -25,6 +26,8 @@ pub enum NothingTested {
     NoTraffic,
     /// The load got nothing but errors of HTTP, or no response.
     EveryRequestFailed,
+    /// No operation has met a fault that the scenario is about.
+    UnmetFault,
     /// The checkers could not judge enough of what the verdict depends on.
     TooLittleJudged,
     /// The nodes have not recovered, and the server of `never_worse_than` could not show whether its own do.
@@ -37,6 +40,7 @@ impl NothingTested {
         match self {
             NothingTested::NoTraffic => "no-traffic",
             NothingTested::EveryRequestFailed => "every-request-failed",
+            NothingTested::UnmetFault => "unmet-fault",
             NothingTested::TooLittleJudged => "too-little-judged",
             NothingTested::NotCompared => "not-compared",
         }
@@ -179,9 +183,9 @@ fn has_another_subject(scenario: &Scenario, record: &RunRecord) -> bool {
 
 /// Why the run has tested nothing, if that is so, and the same in words.
 pub(super) fn nothing_tested(scenario: &Scenario, record: &RunRecord) -> Option<(NothingTested, String)> {
-    // A file with only servers has always passed if they recover, and still does unless it is strict.
+    // A file with only servers passes if they recover, unless it is strict.
     let has_only_servers = scenario.programs.is_empty() && scenario.clients.is_empty();
-    if scenario.strict && has_only_servers && !has_another_subject(scenario, record) {
+    if scenario.is_strict() && has_only_servers && !has_another_subject(scenario, record) {
         return Some((
             NothingTested::NoTraffic,
             "no traffic reached Redis; add clients or a program".to_owned(),
@@ -243,8 +247,17 @@ fn untimed_machines(scenario: &Scenario) -> Option<String> {
 }
 
 /// The parts of the set-up about which the run says nothing, each in a sentence.
-pub(super) fn untested_parts(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> Vec<String> {
-    let mut parts = Vec::from_iter(untimed_machines(scenario));
+pub(super) fn untested_parts(
+    scenario: &Scenario,
+    record: &RunRecord,
+    measures: &Measures,
+    unmet: Option<UnmetFaults>,
+) -> Vec<String> {
+    let unmet = unmet.map(|UnmetFaults { first, count, .. }| match count {
+        1 => format!("a fault: {first}"),
+        _ => format!("a fault: {first}; nor has any met {} more", count - 1),
+    });
+    let mut parts = Vec::from_iter(unmet.into_iter().chain(untimed_machines(scenario)));
     if !record.is_in_real_time {
         parts.extend(ignored_settings(scenario));
     }

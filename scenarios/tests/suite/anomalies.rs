@@ -1,5 +1,6 @@
 //! What the anomalies of programs mean for verdicts, expectations and hunts. `calibration/programs.rs` checks the counts.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![allow(clippy::disallowed_methods, reason = "the program reads real files")]
 
 use serde_json::{Value, json};
 use squall_scenarios::{Scenario, SquallRules};
@@ -168,6 +169,64 @@ fn server_errors_of_http_are_an_outage() {
     for part in ["with 1 program not served at the end", "HTTP (1 × 200, 2 × 501)", "gets HTTP 501 from web"]
     {
         assert!(said.contains(part), "{part}\n{said}");
+    }
+}
+
+#[test]
+#[ignore = "slow, and needs ptrace and Python"]
+fn harm_to_a_program_fails_a_run_and_a_hunt_unless_the_file_accepts_it() {
+    let run = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/timetable.py");
+    let steps = "100 a PING; 1100 a RPUSH charges 17; 1500 a close; 1600 a RPUSH charges 17";
+    let folder = project(&format!(
+        "[[program]]\nname = 'p'\nrun = '{run}'\nenv.STEPS = '{steps}'\n[faults]\njitter = '0s'\n\
+         [[fault]]\nat = '900ms'\nfor = '550ms'\nfault = 'cut'\nfrom = ['a']\nto = ['p']\n"
+    ));
+    let path = folder.path().join("scenario.toml");
+    let file = std::fs::read_to_string(&path).expect("it was written");
+    require("python3 -V");
+    for (changed, status) in [
+        (file.clone(), 1),
+        (format!("strict = false\n{file}"), 0),
+        (file + &bound("doubled-writes", "at_most = 1"), 0),
+    ] {
+        std::fs::write(&path, changed).expect("a file");
+        for arguments in [["run", "scenario.toml", "--seed", "1"], ["hunt", "scenario.toml", "--seeds", "1"]]
+        {
+            let output = squall(&folder, &arguments);
+            assert_eq!(output.status.code(), Some(status), "{}", text(&output));
+            assert!(text(&output).contains("doubled"), "{}", text(&output));
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow, and needs ptrace and Python"]
+fn failed_requests_name_the_error_that_their_service_got() {
+    let web = "import socket
+db, server = socket.create_connection(('a', 6379)), socket.create_server(('', 80))
+while True:
+    client = server.accept()[0]
+    if client.recv(999):
+        db.sendall(b'SET k v\\r\\n')
+        status = 200 if db.recv(999).startswith(b'+') else 500
+        client.sendall(b'HTTP/1.0 %d X\\r\\nContent-Length: 0\\r\\n\\r\\n' % status)
+    client.close()";
+    let folder = project(&format!(
+        "[[node]]\nname = 'b'\nreplica_of = 'a'\n\
+         [[program]]\nname = 'web'\nrun = 'python3 -S -c \"$CODE\"'\nbackground = true\nready.port = 80\nenv.CODE = {web:?}\n\
+         [[program]]\nname = 'user'\nafter = ['web']\nrun = 'for n in 1 2 3 4 5; do curl -s web; sleep 3; done'\n\
+         [[operator]]\nat = '1s'\ndo = 'hand-over'\nnode = 'b'\nof = 'a'"
+    ));
+    require("python3 -V && curl -V");
+    let run = report(&folder, &["scenario.toml", "--no-replay-check"]);
+    let anomalies = run["anomalies"].as_array().expect("a list");
+    let outage = anomalies.iter().find(|it| it["program"] == "user").unwrap_or_else(|| panic!("{run:#}"));
+    for (field, part) in [
+        ("title", "4 failed requests (web got READONLY from a)"),
+        ("steps", "SET k v at a"),
+        ("conclusion", "reconnectOnError"),
+    ] {
+        assert!(outage[field].to_string().contains(part), "{part}\n{outage:#}");
     }
 }
 

@@ -110,7 +110,7 @@ fn a_folder_for_findings_that_cannot_be_made_is_refused_before_the_hunt() {
 }
 
 #[test]
-fn harm_is_saved_shrunk_and_reported_but_fails_only_a_strict_hunt() {
+fn harm_to_simulated_clients_is_saved_shrunk_and_reported_but_fails_only_a_strict_hunt() {
     // The holder of a lock stays with the old primary, while the other client takes it at the new one.
     let folder = project(&[
         PAIR,
@@ -178,7 +178,7 @@ fn a_program_without_a_timeout_is_found_and_its_twin_passes() {
         let writer = include_str!("../guests/writer.py");
         let path = folder.path().join("writer.py");
         std::fs::write(&path, writer.replace("TIMEOUT = 30", "TIMEOUT = None")).expect("a file");
-        let (status, summary) = hunt(&folder, &["--seeds", "1..20", "--strict", "--until-found"]);
+        let (status, summary) = hunt(&folder, &["--seeds", "1..20", "--until-found"]);
         assert_eq!(
             (status, &summary["harm"][0]["measure"]),
             (Some(1), &json!("unended-outages")),
@@ -186,7 +186,7 @@ fn a_program_without_a_timeout_is_found_and_its_twin_passes() {
         );
 
         std::fs::write(&path, writer).expect("a file");
-        let (status, summary) = hunt(&folder, &["--seeds", &format!("1..{}", summary["seeds"]), "--strict"]);
+        let (status, summary) = hunt(&folder, &["--seeds", &format!("1..{}", summary["seeds"])]);
         assert_eq!(status, Some(0), "{summary}");
     }
 }

@@ -29,11 +29,10 @@ fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
     require("python3 -V");
     let bound = |limit: u64| format!("[[expect]]\nmeasure = 'doubled-writes'\nat_most = {limit}");
     for (more, options, reason) in [
-        (String::new(), &[][..], Value::Null),
-        (String::new(), &["--strict"], json!("too-little-judged")),
-        (String::new(), &["--strict", "--min-judged", "0"], Value::Null),
+        (String::new(), &[][..], json!("too-little-judged")),
+        (String::new(), &["--min-judged", "0"], Value::Null),
         (bound(0), &[], json!("too-little-judged")),
-        (bound(1), &["--strict"], Value::Null),
+        (bound(1), &[], Value::Null),
     ] {
         let arguments = [&["scenario.toml", "--no-replay-check"], options].concat();
         let run = report(deaf_program(UNCLEAR_RETRY, &more), &arguments);

@@ -13,7 +13,7 @@ const ROLES_ARE_SWAPPED: &str = "[[operator]]\nat = '2s'\ndo = 'promote'\nnode =
                                  [[operator]]\nat = '2s'\ndo = 'replicate'\nnode = 'a'\nof = 'b'\n\
                                  [faults]\nduration = '10s'\n";
 
-/// A strict run of a service with these threads.
+/// A run of a service with these threads.
 fn run(course: &str, threads: [&str; 2]) -> Value {
     let program = concat!("python3 -S ", env!("CARGO_MANIFEST_DIR"), "/tests/guests/loops.py");
     let [one, other] = threads;
@@ -21,7 +21,7 @@ fn run(course: &str, threads: [&str; 2]) -> Value {
         "[[node]]\nname = 'b'\nreplica_of = 'a'\n[endpoint]\n{course}\
          [[program]]\nname = 'p'\nbackground = true\nrun = '{program} \"{one}\" \"{other}\"'"
     ));
-    report(folder, &["scenario.toml", "--strict", "--no-replay-check"])
+    report(folder, &["scenario.toml", "--no-replay-check"])
 }
 
 #[test]

@@ -127,3 +127,132 @@ fn as_redis_the_failures_of_redis_happen_again() {
         assert!(!played(&format!("compatible = 'redis'\n{text}")).passed(), "{name}");
     }
 }
+
+/// The sentinels' first look at the primary comes before this replica has connected.
+#[test]
+fn time_zero_waits_until_the_sentinels_know_a_distant_replica() {
+    let report = played(&format!(
+        "compatible = 'redis'{PAIR}sentinel = [{{ config.down-after-milliseconds = 1000 }}]\nclients = [{{}}]\n\
+         zone = [{{ name = 'x', machines = ['a', 's', 'c'] }}, {{ name = 'y', machines = ['b'] }}]\n\
+         route = [{{ between = ['x', 'y'], link.latency = '35ms' }}]\n\
+         fault = [{{ at = '1s', for = '5s', fault = 'crash', node = 'a' }}]"
+    ));
+    assert!((1.0..3.0).contains(&value(&report, "failover")), "{report}");
+}
+
+/// Its only client has a key in the second of three shards.
+const IDLE_SHARDS: &str = "cluster = { primaries = 3, replicas = 1 }\nfaults.duration = '3s'\n\
+                           server = { save = '', cluster-node-timeout = 500, repl-diskless-sync-delay = 0 }\n\
+                           clients = [{ work.slots = [6000, 6010] }]\n";
+
+#[test]
+fn a_fault_in_a_shard_without_traffic_is_inconclusive() {
+    let partition =
+        |sides: &str| format!("fault = [{{ at = '1s', for = '1s', fault = 'partition', {sides} }}]");
+    for course in [
+        partition("left = ['primary of shard 1'], right = ['a2', 'a3', 'b*']"),
+        partition("left = ['a2', 'a3', 'b*'], right = ['*']"),
+        partition("left = ['a1', 'c1'], right = ['*']"),
+        "operator = [{ at = '1s', do = 'failover', node = 'b1' }]".to_owned(),
+    ] {
+        let report = played(&format!("{IDLE_SHARDS}{course}"));
+        assert_eq!(report.to_json(None)["inconclusive"], "unmet-fault", "{report}");
+        let reason = "at 1.000 s, because nothing used shard 1 (a1, b1; slots 0 to 5460)";
+        assert!(report.verdict().contains(reason), "{report}");
+    }
+    let crash = "fault = [{ at = '1s', for = '1s', fault = 'crash', node = 'a1' }]";
+    let accepted = played(&format!("{IDLE_SHARDS}allow_unjudged = true\n{crash}"));
+    assert!(accepted.passed() && accepted.untested[0].contains("`a1 crashes`"), "{accepted}");
+}
+
+#[test]
+fn traffic_at_a_primary_meets_the_faults_of_its_helpers() {
+    let crash =
+        |node: &str| format!("fault = [{{ at = '1s', for = '1s', fault = 'crash', node = '{node}' }}]");
+    for text in [
+        format!("{IDLE_SHARDS}{}", crash("b2")),
+        format!("{IDLE_SHARDS}{}", crash("b*")),
+        format!("{PAIR}sentinel = [{{}}]\nclients = [{{}}]\n{}", crash("s1")),
+    ] {
+        let report = played(&text);
+        assert!(report.passed() && report.untested.is_empty(), "{report}");
+    }
+}
+
+#[test]
+fn a_fault_between_the_times_of_all_clients_is_inconclusive() {
+    let report = played(&format!(
+        "{PAIR}clients = [{{ name = 'x', work.until = '1s' }}, {{ name = 'y', work.from = '4s' }}]\n\
+         fault = [{{ at = '2s', for = '1s', fault = 'isolate', nodes = ['a'] }}]"
+    ));
+    assert!(
+        report.is_inconclusive() && report.verdict().contains("no client or program was at work"),
+        "{report}"
+    );
+}
+
+#[test]
+fn drawn_faults_are_inconclusive_only_if_no_operation_meets_any() {
+    let drawn =
+        |nodes: &str| played(&format!("{IDLE_SHARDS}random_faults = {{ steps = 6, nodes = {nodes} }}"));
+    let some = drawn("['b1', 'b2']");
+    assert!(some.passed() && some.untested[0].starts_with("a fault: no operation has met"), "{some}");
+    let none = drawn("['b1', 'b3']");
+    assert!(none.is_inconclusive(), "{none}");
+}
+
+#[test]
+fn a_story_tells_orders_and_faults_in_the_order_of_time() {
+    let pauses = (1..=6).map(|at| format!("{{ at = '{at}s', for = '10ms', fault = 'pause', node = 'b' }}"));
+    let report = played(&format!(
+        "{PAIR}clients = [{{}}]\nfault = [{}, {{ at = '12s', for = '1s', fault = 'isolate', nodes = ['b'] }}]\n\
+         operator = [{{ at = '9s', do = 'promote', node = 'b' }}, {{ at = '10s', do = 'replicate', node = 'a', of = 'b' }}]",
+        Vec::from_iter(pauses).join(", ")
+    ));
+    let mut rest = report.story.as_str();
+    for told in [
+        "From 6.0 s to 6.0 s b stood still.",
+        "At 9.0 s the operator gave an order: promote b.",
+        "b was promoted",
+        "an order: a replicates b.",
+        "20 writes that a acknowledged",
+        "From 12.0 s to 13.0 s",
+        "There were 4 more faults.",
+    ] {
+        rest = rest.split_once(told).unwrap_or_else(|| panic!("{told}: {}", report.story)).1;
+    }
+}
+
+#[test]
+fn a_summary_gives_its_results_before_its_caveats() {
+    let summary = played(&format!("{PAIR}faults.duration = '1s'")).to_string();
+    let place = |label: &str| summary.find(label).unwrap_or_else(|| panic!("{label}\n{summary}"));
+    assert!(place("  recovery") < place("  not tested"), "{summary}");
+}
+
+#[test]
+fn an_unmet_expectation_has_one_unit_for_both_figures() {
+    let report = played(
+        "node = [{ name = 'a' }]\nfaults.duration = '1s'\nlinks.latency = '10ms'\nclients = [{}]\n\
+         expect = [{ measure = 'latency-p50-before', at_most = '6ms' }]",
+    );
+    assert!(report.failures[0].text.ends_with(" ms; at most 6.000 ms expected"), "{report}");
+}
+
+#[test]
+fn a_report_that_would_take_gigabytes_is_announced_before_the_run() {
+    use std::io::{BufRead, BufReader};
+    use std::process::{Command, Stdio};
+
+    let folder = tempfile::tempdir().expect("a folder");
+    let text = format!("{PAIR}clients = [{{ count = 10, work.rate = 1000 }}]\nfaults.duration = '10m'");
+    #[allow(clippy::disallowed_methods, reason = "the program reads a real file")]
+    std::fs::write(folder.path().join("s.toml"), text).expect("a file");
+    let mut run = Command::new(env!("CARGO_BIN_EXE_squall"));
+    run.current_dir(&folder).args(["run", "s.toml", "--report", "s.html"]).stderr(Stdio::piped());
+    let mut run = run.spawn().expect("squall can be run");
+    let first = BufReader::new(run.stderr.take().expect("a pipe")).lines().next();
+    run.kill().and_then(|()| run.wait()).expect("it can be ended");
+    let first = first.expect("a warning").expect("text");
+    assert!(first.contains("6.0 million, which need about 6.6 GB"), "{first}");
+}

@@ -21,6 +21,10 @@ use crate::traffic::{Access, Command, HTTP, shown};
 
 const CONCLUSION: &str = "Unless an error says otherwise, time beyond the fault or the failover is the \
     client's own: its timeouts, its backoff, or a connection that it kept.";
+const READONLY_CONCLUSION: &str = "A client that gets READONLY has kept its connection to a former primary. It has \
+    to reconnect on that error, as ioredis does with `reconnectOnError`, or the node has to close its connections.";
+/// A service may get the error that fails a request this long before its response arrives.
+const RESPONSE_DELAY_MAX: Nanos = Nanos::from_secs(1);
 /// The prefixes of the errors with which a working server rejects a wrong request. They are not an outage.
 const ANSWERS: [&str; 6] = ["ERR", "WRONGTYPE", "BUSYGROUP", "BUSYKEY", "NOGROUP", "NOPROTO"];
 /// A program that closes a connection sooner has not waited for the reply.
@@ -366,6 +370,46 @@ fn step(calls: &Calls<'_>, program: usize, attempt: &Attempt<'_>, remark: &str) 
     Step::event(from, calls.machine(program), text)
 }
 
+/// The last failure at a node behind these failed HTTP requests, and the number of the program that had it. That is the
+/// service which got the requests, or one that it talks to, as a reverse proxy does.
+fn failure_behind<'a>(calls: &Calls<'a>, failed: &[&Attempt<'_>]) -> Option<(usize, Attempt<'a>)> {
+    let requests = || failed.iter().filter(|attempt| matches!(attempt.kind, Kind::Http(_)));
+    let (first, last) = (requests().next()?, requests().next_back()?);
+    let programs = &calls.record.programs;
+    let number_of = |machine: &str| programs.iter().position(|program| program.machine == machine);
+    let mut services = vec![number_of(last.peer)?];
+    let mut next = 0;
+    while let Some(&number) = services.get(next) {
+        next += 1;
+        let service = &programs[number];
+        let is_cause = |attempt: &Attempt<'_>| {
+            calls.scenario.nodes.iter().any(|node| node.get_ref().name == attempt.peer)
+                && (!attempt.is_served || error_code(calls, number, attempt).is_some())
+                && attempt.from <= last.to
+                && attempt.to + RESPONSE_DELAY_MAX >= first.from
+        };
+        let causes = attempts(service, calls.calm()).into_iter().filter(is_cause);
+        if let Some(cause) = causes.max_by_key(|attempt| attempt.from) {
+            return Some((number, cause));
+        }
+        for other in service.traffic.connections.iter().filter_map(|link| number_of(&link.peer)) {
+            if !services.contains(&other) {
+                services.push(other);
+            }
+        }
+    }
+    None
+}
+
+/// The first word of the error that the program has got for an attempt. The error of a script may wrap READONLY.
+fn error_code(calls: &Calls<'_>, program: usize, attempt: &Attempt<'_>) -> Option<String> {
+    let Kind::Command(position) = attempt.kind else { return None };
+    let command = &calls.traffic(program).commands[position];
+    let error = command.answered.and(command.error())?;
+    let code = if error.contains("READONLY") { "READONLY" } else { error.split(' ').next()? };
+    Some(shown(code.as_bytes()))
+}
+
 fn explain(
     calls: &Calls<'_>,
     program: usize,
@@ -393,9 +437,19 @@ fn explain(
         .map(|(count, noun)| format!(", {}", counted(*count, noun)))
         .collect();
     let ending = if end.is_some() { "" } else { ", up to its last attempt" };
-    let commands = failed().filter_map(|it| calls.traffic(program).commands.get(position(it)?));
-    let error = commands.rev().find_map(|it| it.answered.and(it.error())?.split(' ').next());
-    let error = error.map(|code| format!(" ({})", shown(code.as_bytes()))).unwrap_or_default();
+    let mut code = failed().rev().find_map(|attempt| error_code(calls, program, attempt));
+    let mut error = code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
+    if let Some((service, cause)) = failure_behind(calls, &Vec::from_iter(failed())) {
+        code = error_code(calls, service, &cause);
+        let what = match (&code, cause.kind) {
+            (Some(code), _) => format!("got {code} from"),
+            (None, Kind::Dial(_)) => "could not connect to".to_owned(),
+            (None, _) => "got no reply from".to_owned(),
+        };
+        error = format!(" ({} {what} {})", calls.machine(service), cause.peer);
+        steps.push(self::step(calls, service, &cause, ""));
+    }
+    let conclusion = if code.as_deref() == Some("READONLY") { READONLY_CONCLUSION } else { CONCLUSION };
     let title = format!(
         "{machine} {what} for {} from {} on{ending}{}{error}",
         Seconds(outage.length()),
@@ -404,5 +458,5 @@ fn explain(
     );
     let operations =
         failed().chain(end).filter_map(|attempt| Some(calls.id(program, position(attempt)?))).collect();
-    Anomaly { measure, program, title, steps, conclusion: CONCLUSION, operations }
+    Anomaly { measure, program, title, steps, conclusion, operations }
 }

@@ -1,7 +1,7 @@
 //! The harm of a run: damage to an application that is a finding although no `[[expect]]` asks about it.
 //!
 //! A measure counts as such if its row in [`MEASURES`] says `.finding()`. A hunt reports, saves and shrinks each kind,
-//! and `strict` makes a run fail on it. An expectation of the measure replaces this rule with its own bound.
+//! and `strict` says whether a run fails on it. An expectation of the measure replaces this rule with its own bound.
 
 use squall_scenario_format::file::Scenario;
 use squall_sim::OpId;

@@ -109,7 +109,7 @@ impl Cases {
 /// Why a run without a failure is inconclusive, if too little was judged for its verdict.
 pub fn why_inconclusive(scenario: &Scenario, measures: &Measures) -> Option<String> {
     let min_percent = scenario.min_judged_percent();
-    let dependences = dependences(scenario, measures, scenario.strict).into_iter();
+    let dependences = dependences(scenario, measures, false).into_iter();
     let mut open = dependences.filter(|dependence| dependence.is_open && min_percent > 0);
     open.find_map(|Dependence { measure, basis, .. }| {
         let doubt = basis.doubt.as_ref()?;
@@ -122,9 +122,9 @@ pub fn why_inconclusive(scenario: &Scenario, measures: &Measures) -> Option<Stri
     })
 }
 
-/// The bases on which a verdict depends. With `seeks_harm`, as in a hunt or a strict run, these include those of harm
-/// that no expectation bounds.
-fn dependences<'a>(scenario: &Scenario, measures: &'a Measures, seeks_harm: bool) -> Vec<Dependence<'a>> {
+/// The bases on which a verdict depends. They include those of harm that no expectation bounds, if it would fail
+/// the run. A hunt looks for all harm.
+fn dependences<'a>(scenario: &Scenario, measures: &'a Measures, is_hunt: bool) -> Vec<Dependence<'a>> {
     let mut dependences = Vec::new();
     for measure in MEASURES {
         for basis in measures.bases(measure.name) {
@@ -136,6 +136,7 @@ fn dependences<'a>(scenario: &Scenario, measures: &'a Measures, seeks_harm: bool
             let bounds: Vec<&Expectation> = expectations
                 .filter(|it| it.measure == measure.name && (is_of_programs || it.program.is_none()))
                 .collect();
+            let seeks_harm = is_hunt || scenario.fails_on_harm(is_of_programs);
             // An expectation for one program leaves the harm to all others unbounded.
             let is_sought = seeks_harm && measure.is_finding && bounds.iter().all(|it| it.program.is_some());
             if bounds.is_empty() && !is_sought {

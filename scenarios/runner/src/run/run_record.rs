@@ -35,7 +35,7 @@ pub type FaultKind = std::mem::Discriminant<Fault>;
 
 #[derive(Clone, Debug, Default)]
 pub struct RunRecord {
-    /// When all replicas were in sync for the first time. The times of a scenario count from here.
+    /// When the set-up was steady for the first time, and the programs at work. The times of a scenario count from here.
     pub begin: Mono,
     /// When the time of faults and orders was over.
     pub phase_end: Mono,

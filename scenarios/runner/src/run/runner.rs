@@ -1,4 +1,4 @@
-//! Runs a scenario in any testbed, in phases: the nodes get in sync; clients work during faults and orders; all
+//! Runs a scenario in any testbed, in phases: the set-up gets steady; clients work during faults and orders; all
 //! faults end and the nodes must agree again; the clients and programs stop; the final state is read.
 
 use std::any::Any;

@@ -69,18 +69,14 @@ async fn run(host: SimHost, first: String, tls: TlsPorts) {
     running.exited().await;
 }
 
-/// Why the sentinels do not agree with the nodes, if they do not: each has to know all others, and name the primary.
+/// Why the sentinels do not agree with the nodes, if they do not: each has to name the primary, and know its replicas
+/// and all other sentinels.
 pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
     host: &H,
     scenario: &Scenario,
     states: &[(String, NodeState)],
 ) -> Option<String> {
     let groups = || scenario.sentinels.iter().map(|group| group.get_ref());
-    let real = scenario.real_servers();
-    // On a slow core, the replicas connect only after a sentinel's first look. A primary that is lost for good would never
-    // tell it of them. Other scenarios do not wait for the second look, so their results stay as they were.
-    let awaits_replicas = scenario.fault_phase.permanent
-        || scenario.nodes.iter().any(|node| scenario.cpu_speed_of(node.get_ref()).is_some());
     for group in groups() {
         let others = groups().filter(|other| other.group() == group.group() && other.watch == group.watch);
         let count: u32 = others.map(|other| other.count).sum();
@@ -98,13 +94,13 @@ pub(crate) async fn sentinel_disagreement<H: TestbedHost>(
             let named = host.world().machine_name_at(address.split(':').next().unwrap_or_default());
             let is_primary =
                 states.iter().any(|(node, state)| state.is_primary && Some(node) == named.as_ref());
-            // A sentinel looks for replicas only every ten seconds, and cannot promote one before that.
+            // A sentinel looks for replicas only every ten seconds, and a distant or slow one connects after the first look.
+            // If the primary failed before the second, the sentinel would have nobody to promote.
             let follows = |state: &NodeState| {
                 !state.is_primary && host.world().machine_name_at(&state.primary) == named
             };
-            let misses_replicas = (awaits_replicas || real.iter().any(|(machine, _)| *machine == name))
-                && field("slaves").parse().unwrap_or(0)
-                    < states.iter().filter(|(_, state)| follows(state)).count();
+            let misses_replicas = field("slaves").parse().unwrap_or(0)
+                < states.iter().filter(|(_, state)| follows(state)).count();
             if field("status") != "ok"
                 || !is_primary
                 || misses_replicas

@@ -31,7 +31,8 @@ pub struct GuestArguments {
     /// Add faults and failovers that the seed draws for the set-up. A hunt does so if the file has no faults.
     #[arg(long)]
     pub random_faults: bool,
-    /// Fail on harm, such as doubled writes or two holders of a lock, as `strict = true` in the file does.
+    /// Fail on harm to simulated clients, such as two holders of a lock, as `strict = true` in the file does. Harm to a
+    /// program fails without this, unless the file has `strict = false`.
     #[arg(long, help_heading = None)]
     strict: bool,
     /// The share of the programs' traffic that the checkers must be able to judge where the verdict depends on it. Below
