@@ -205,6 +205,12 @@ impl Report {
             failures.truncate(possible_causes_of_no_start);
         }
         let mut harm = list_harm(scenario, &measures);
+        // The outage of a service that was never served is among the failures already, with its cause.
+        for program in measures.findings.programs.iter().filter(|program| program.never_served.is_some()) {
+            harm.retain(|it| {
+                it.measure != "unended-outages" || it.program.as_ref() != Some(&program.machine)
+            });
+        }
         let halt = record.guests.halt.clone();
         if let Some(halt) = &halt {
             // A halted run was cut short, so the halt is its only finding.

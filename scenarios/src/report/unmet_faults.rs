@@ -220,6 +220,10 @@ fn node_names(scenario: &Scenario) -> impl Iterator<Item = &str> {
 /// A fault between two sides is about the one with fewer nodes, which it takes away from the rest. Traffic among the rest
 /// does not test it.
 fn concerned_nodes<'a>(scenario: &'a Scenario, fault: &Fault) -> Vec<&'a str> {
+    // A message of the bus may be about any shard, as a vote or a report of a failure is.
+    if matches!(fault, Fault::Bus { .. }) {
+        return Vec::new();
+    }
     let (left, right) = fault.sides();
     let nodes_of = |side: &[&str], other: &[&str]| -> Vec<&'a str> {
         let is_on_it = |node: &&str| side.contains(node) || side.contains(&"*") && !other.contains(node);
@@ -228,8 +232,7 @@ fn concerned_nodes<'a>(scenario: &'a Scenario, fault: &Fault) -> Vec<&'a str> {
     let mut sides = [nodes_of(&left, &right), nodes_of(&right, &left)];
     sides.sort_by_key(Vec::len);
     let [fewer, more] = sides;
-    // Messages of the bus are about any shard, as a vote is.
-    if fewer.is_empty() || fewer.len() == more.len() || matches!(fault, Fault::Bus { .. }) {
+    if fewer.is_empty() || fewer.len() == more.len() {
         return [fewer, more].concat();
     }
     fewer
