@@ -114,7 +114,7 @@ latency = { min = "200us", max = "600us" }
 
 [[clients]]
 name = "w"
-count = 3
+count = 4
 work = { kind = "appends", rate = 20, timeout = "500ms" }
 
 [[fault]]

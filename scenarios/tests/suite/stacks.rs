@@ -59,6 +59,7 @@ fn a_service_that_ends_fails_unless_a_restart_cures_it() {
 #[ignore = "needs ptrace and redis-server"]
 fn programs_start_in_order_and_have_to_get_ready_again() {
     let folder = project("date = '2030-05-06'
+        min_judged = 0
         hosts = { 'db.example' = 'db' }
         recovery.within = '10s'
         fault = [{ at = '1s', for = '1s', fault = 'crash', node = 'w*' }]
