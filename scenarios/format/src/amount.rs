@@ -80,16 +80,6 @@ impl Amount {
         Column { symbol, size, decimals }
     }
 
-    /// Writes two amounts that a sentence compares. Both get the unit of the smaller one.
-    pub fn in_one_unit(pair: [Amount; 2]) -> [String; 2] {
-        let smaller = pair.iter().filter_map(|amount| amount.number()).filter(|number| *number > 0).min();
-        pair.map(|amount| match (amount, smaller) {
-            (Amount::Time(time), Some(smaller)) if smaller < MILLISECONDS_BELOW.0 => milliseconds(time),
-            (Amount::Bytes(bytes), Some(..BYTES_BELOW)) => format!("{bytes} bytes"),
-            _ => amount.to_string(),
-        })
-    }
-
     /// Returns the value for two groups of clients: counts add up, and of times the longer one counts.
     pub fn together(self, other: Amount) -> Amount {
         match (self, other) {
@@ -122,6 +112,18 @@ impl Amount {
             Amount::NotJudged => format!("{what} not judged"),
             _ => format!("an unknown number of {what}"),
         }
+    }
+
+    /// Writes two amounts that a sentence compares, both in the finer of their units.
+    pub fn in_one_unit(self, other: Amount) -> [String; 2] {
+        let both = [self, other];
+        let finest = both.into_iter().filter_map(Amount::number).filter(|number| *number > 0).min();
+        both.map(|amount| match (amount, finest) {
+            (Amount::Time(time), Some(finest)) if finest < MILLISECONDS_BELOW.0 => milliseconds(time),
+            (Amount::Bytes(bytes), Some(..BYTES_BELOW)) => format!("{bytes} bytes"),
+            (Amount::Bytes(bytes), Some(_)) => format!("{} kb", bytes >> 10),
+            _ => amount.to_string(),
+        })
     }
 
     /// Tells whether a checker has found anything, or may have in data that could not be read.

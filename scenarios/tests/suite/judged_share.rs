@@ -29,11 +29,10 @@ fn a_run_is_inconclusive_only_if_the_doubt_could_change_its_verdict() {
     require("python3 -V");
     let bound = |limit: u64| format!("[[expect]]\nmeasure = 'doubled-writes'\nat_most = {limit}");
     for (more, options, reason) in [
-        (String::new(), &[][..], Value::Null),
-        (String::new(), &["--strict"], json!("too-little-judged")),
-        (String::new(), &["--strict", "--min-judged", "0"], Value::Null),
+        (String::new(), &[][..], json!("too-little-judged")),
+        (String::new(), &["--min-judged", "0"], Value::Null),
         (bound(0), &[], json!("too-little-judged")),
-        (bound(1), &["--strict"], Value::Null),
+        (bound(1), &[], Value::Null),
     ] {
         let arguments = [&["scenario.toml", "--no-replay-check"], options].concat();
         let run = report(deaf_program(UNCLEAR_RETRY, &more), &arguments);
@@ -60,7 +59,8 @@ fn a_hunt_names_what_it_could_not_judge_and_does_not_pass() {
         assert!(said.contains(part), "{part}\n{said}");
     }
     let junit = read(&folder, "hunt.xml");
-    assert!(junit.contains("errors=\"1\"") && junit.contains("p: 1 connection"), "{junit}");
+    // The seed is inconclusive, and so is the hunt.
+    assert!(junit.contains("errors=\"2\"") && junit.contains("p: 1 connection"), "{junit}");
     assert_eq!(squall(&folder, &[&hunt[..], &["0"]].concat()).status.code(), Some(0));
 }
 

@@ -34,10 +34,6 @@ pub(super) fn limits(measure: &Measure, expectation: &Expectation) -> (Option<u6
 fn refutations(measure: &Measure, reading: &Reading, expectation: &Expectation) -> Vec<String> {
     let (minimum, maximum) = limits(measure, expectation);
     let amount = |number| measure.unit.amount(number);
-    let compare = |value, words: &str, limit| {
-        let [value, limit] = Amount::in_one_unit([value, amount(limit)]);
-        format!("{value}{words} {limit}")
-    };
     let doubtful =
         reading.basis.as_ref().filter(|it| it.doubt.is_some() && reading.amount != Amount::Unknown);
     let mut refutations = Vec::new();
@@ -45,20 +41,22 @@ fn refutations(measure: &Measure, reading: &Reading, expectation: &Expectation) 
         // A value in doubt refutes only a limit that lies beyond its bounds. The rest is inconclusive.
         let (least, most) = basis.bounds(reading.amount, measure.unit);
         if let Some((most, minimum)) = most.zip(minimum).filter(|(most, minimum)| most < minimum) {
-            refutations.push(compare(amount(most), " or less; at least", minimum));
+            let [most, minimum] = amount(most).in_one_unit(amount(minimum));
+            refutations.push(format!("{most} or less; at least {minimum}"));
         }
         if let Some(maximum) = maximum.filter(|maximum| least > *maximum) {
-            refutations.push(compare(amount(least), " or more; at most", maximum));
+            let [least, maximum] = amount(least).in_one_unit(amount(maximum));
+            refutations.push(format!("{least} or more; at most {maximum}"));
         }
         return refutations;
     }
     // Otherwise an amount that is no number breaks every limit.
     let found = reading.amount.number();
     if let Some(minimum) = minimum.filter(|minimum| found.is_none_or(|found| found < *minimum)) {
-        refutations.push(compare(reading.amount, "; at least", minimum));
+        refutations.push(reading.amount.in_one_unit(amount(minimum)).join("; at least "));
     }
     if let Some(maximum) = maximum.filter(|maximum| found.is_none_or(|found| found > *maximum)) {
-        refutations.push(compare(reading.amount, "; at most", maximum));
+        refutations.push(reading.amount.in_one_unit(amount(maximum)).join("; at most "));
     }
     refutations
 }
