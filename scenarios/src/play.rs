@@ -8,12 +8,14 @@ use squall_runner::run::trace_clock::with_scenario_clock;
 use squall_scenario_format::file::Scenario;
 use squall_sim::{RunFailure, TraceSink};
 
+use crate::generate::with_random_faults;
 use crate::report::html_report::page_data;
 use crate::report::inputs::fingerprints;
 use crate::report::{NothingTested, Report, jepsen};
 
 /// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
 pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<Report, RunFailure> {
+    let scenario = with_random_faults(scenario, options.seed);
     let scenario = &*scenario.scaled_down();
     let RunOptions { seed, is_in_range, html_report, history, detail, replay_check, .. } = options;
     let keep = |next| {

@@ -123,7 +123,7 @@ pub use {
     clock::ClockChanges,
     cluster_client::{ClusterClient, slot_of},
     datagram::Datagram,
-    fault::{FaultInjector, InjectedFault, RoleResolver, UndoFault, is_role},
+    fault::{FaultInjector, FaultKind, InjectedFault, RoleResolver, UndoFault, is_role},
     held_output::HeldOutput,
     network_paths::NetworkPaths,
     stream::AcceptorTap,

@@ -14,7 +14,7 @@ use crate::file::{Compatible, NodeSpec, Order, Scenario, Zone};
 use crate::names::Intervals;
 use crate::order::ServerFiles;
 use crate::programs::{ENDPOINT_NAMES, PROGRAM};
-use crate::roles::{GROUP, Role};
+use crate::roles::{GROUP, Role, RoleKind};
 use crate::rules::Rules;
 use crate::scenario_error::{ScenarioError, closest_name, line_number};
 
@@ -55,8 +55,10 @@ impl Scenario {
         if scenario.group && scenario.cluster.is_none() {
             scenario.form_group();
         }
+        // The time that random faults need follows from the set-up.
+        Checker { file, text, scenario: &scenario, rules }.check_setup()?;
         scenario.set_duration();
-        Checker { file, text, scenario: &scenario, rules }.check()?;
+        Checker { file, text, scenario: &scenario, rules }.check_course()?;
         Ok(scenario)
     }
 
@@ -137,14 +139,17 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
-    fn check(&self) -> Result<(), ScenarioError> {
+    fn check_setup(&self) -> Result<(), ScenarioError> {
         self.check_compatible()?;
         self.check_cluster()?;
         if let Some(message) = self.scenario.site_fault() {
             return Err(self.error_at(self.find_text("[[site]]"), message, None));
         }
         self.check_nodes()?;
-        self.check_sentinels()?;
+        self.check_sentinels()
+    }
+
+    fn check_course(&self) -> Result<(), ScenarioError> {
         self.check_zones()?;
         self.check_clients()?;
         self.check_times()?;
@@ -372,11 +377,11 @@ impl Checker<'_> {
         let zones = self.scenario.zones.iter().map(|zone| zone.get_ref().name.clone());
         let machines: Vec<String> = self.known_machines().into_iter().chain(zones).collect();
         if let Some(random) = &self.scenario.random_faults {
-            let place = self.find_text("[random_faults]");
+            let place = self.find_text("random_faults");
             for name in &random.nodes {
                 self.check_name(place.clone(), name, &machines, "machine")?;
             }
-            random.check(self.scenario).map_err(|message| self.error_at(place, message, None))?;
+            random.check(self.scenario).map_err(|message| self.field_error(place, message))?;
         }
         for step in &self.scenario.faults {
             let (left, right) = step.get_ref().fault.sides();
@@ -536,8 +541,12 @@ impl Checker<'_> {
         self.check_name(place, name, &nodes, "node")
     }
 
-    /// Roles are written as `primary of shard 2` or `primary of the group`.
+    /// Roles are written as `primary of shard 2`, `primary of the group` or `primary of set a`.
     fn check_role(&self, place: Range<usize>, name: &str) -> Result<(), ScenarioError> {
+        if let Some((_, member)) = RoleKind::parse_in_set(name) {
+            let nodes: Vec<String> = self.scenario.nodes.iter().map(node_name).collect();
+            return self.check_name(place, member, &nodes, "node");
+        }
         let shards = self.scenario.cluster.map_or(0, |spec| spec.primaries);
         match Role::parse(name) {
             Some(part) if (1..=shards).contains(&part.shard) => Ok(()),

@@ -130,7 +130,8 @@ pub struct Scenario {
     #[serde(default, rename = "fault", deserialize_with = "read_faults")]
     #[schemars(with = "Vec<FaultEntry>")]
     pub faults: Vec<Spanned<FaultStep>>,
-    /// Additional random faults, generated from the seed; `squall show NAME --seed N` prints them.
+    /// Faults that each seed draws, in addition to those above. [The kinds](hunts-reference.md#random-faults) cover
+    /// Jepsen's nemeses, and an empty section works. `squall show NAME --seed N` prints what a seed has drawn.
     pub random_faults: Option<RandomFaults>,
     /// An order of a person or a controller. It is sent over the network and repeated until the node accepts it; the next
     /// order waits for it.
@@ -301,7 +302,8 @@ pub struct OperatorStep {
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultPhase {
-    /// All faults end after this time. Default: five seconds after the last fault and the last order.
+    /// All faults end after this time. Default: five seconds after the last fault and the last order, or as long as
+    /// `[random_faults]` needs.
     #[serde(default = "open_end", skip_serializing_if = "is_open_end")]
     pub duration: Span,
     /// Faults without `for` never end, and the nodes have to recover in spite of them. A node that stays down belongs
@@ -517,7 +519,9 @@ impl Scenario {
         let orders = self.operator.iter().map(|step| step.get_ref().at.0.0);
         let backups = self.backups.iter().map(|step| step.get_ref().at.0.0);
         let last = faults.chain(orders).chain(backups).max().unwrap_or(0);
-        self.fault_phase.duration = Span(Nanos(last) + TIME_AFTER_LAST_STEP);
+        let of_random_faults = self.random_faults.as_ref().map(|random| random.usual_duration(self));
+        self.fault_phase.duration =
+            Span(Nanos(last) + TIME_AFTER_LAST_STEP).max(of_random_faults.unwrap_or_default());
     }
 
     /// Tells whether a zone or a fault names the user's program.

@@ -65,6 +65,7 @@ pub mod starter;
 pub mod system;
 mod system_check;
 mod to_toml;
+pub mod topology;
 pub mod variants;
 pub mod warnings;
 mod with_programs;

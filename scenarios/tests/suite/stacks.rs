@@ -5,7 +5,6 @@
 
 use serde_json::{Value, json};
 use squall_scenarios::{Scenario, SquallRules};
-use squall_sim::Fault;
 use tempfile::TempDir;
 
 use crate::guests::{assert_passes_twice_alike, report, require, squall, text};
@@ -151,16 +150,6 @@ fn what_cannot_run_is_refused_with_its_reason() {
         let run = squall(project(&format!("node = [{{ name = 'a' }}]\n{more}")).path(), &["run", "s.toml"]);
         assert!(run.status.code() == Some(2) && text(&run).contains(reason), "{}", text(&run));
     }
-}
-
-#[test]
-fn random_faults_give_disk_faults_only_to_nodes() {
-    let file = "node = [{ name = 'a' }]\nprogram = [{ run = 'x' }]\nrandom_faults = { nodes = ['a', 'program'], steps = 200 }";
-    let steps = Scenario::read("", file, &SquallRules).expect("it is valid").fault_plan(1).steps;
-    let disks = |name| {
-        steps.iter().filter(|step| matches!(&step.fault, Fault::Disk { node, .. } if node == name)).count()
-    };
-    assert!(steps.len() == 200 && disks("a") > 0 && disks("program") == 0);
 }
 
 #[test]

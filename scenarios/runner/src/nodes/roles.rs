@@ -1,13 +1,13 @@
 //! Roles of nodes. `primary of shard 2` is the node of a cluster that owns the middle of the second part of the slots
 //! at the time of the lookup, according to the nodes themselves. `primary of the group` is the member that was elected
-//! last.
+//! last. `primary of set a` is the primary that most nodes of the replica set of `a` follow.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use squall_scenario_format::file::ClusterSpec;
+use squall_scenario_format::file::{ClusterSpec, Scenario};
 use squall_scenario_format::roles::{GROUP, Role, RoleKind};
 use squall_sim::RoleResolver;
 use squall_sim::checkers::ClusterView;
@@ -20,6 +20,8 @@ pub(crate) const SLOT_COUNT: u32 = 16_384;
 #[derive(Clone, Default)]
 pub struct RoleDirectory {
     spec: Rc<Cell<Option<ClusterSpec>>>,
+    /// The members of each replica set.
+    sets: Rc<RefCell<Vec<Vec<String>>>>,
     running: Rc<RefCell<BTreeMap<String, StateReader>>>,
     machines: Rc<RefCell<BTreeMap<String, String>>>,
 }
@@ -51,9 +53,10 @@ pub fn slots_of_shard(primaries: u16, shard: u16) -> (u16, u16) {
 }
 
 impl RoleDirectory {
-    /// Sets the scenario's cluster, if it has one.
-    pub(crate) fn set_cluster(&self, spec: Option<ClusterSpec>) {
-        self.spec.set(spec);
+    /// Notes the scenario's cluster and replica sets.
+    pub(crate) fn set_topology(&self, scenario: &Scenario) {
+        self.spec.set(scenario.cluster);
+        self.sets.replace(scenario.replica_sets().into_iter().map(|set| set.members).collect());
     }
 
     pub(crate) fn is_clustered(&self) -> bool {
@@ -85,10 +88,23 @@ impl RoleDirectory {
 
     /// The machine that currently has the role; a machine's name stands for itself.
     pub(crate) fn resolve(&self, name: &str) -> Option<String> {
-        match Role::parse(name) {
-            Some(role) => self.machines_with(role).into_iter().next(),
+        match self.holders_of(name) {
+            Some(machines) => machines.into_iter().next(),
             None => Some(name.to_owned()),
         }
+    }
+
+    /// The machines that have the named role now; `None` if the name is no role.
+    fn holders_of(&self, name: &str) -> Option<Vec<String>> {
+        let Some((role, member)) = RoleKind::parse_in_set(name) else {
+            return Role::parse(name).map(|role| self.machines_with(role));
+        };
+        let sets = self.sets.borrow();
+        let members = sets.iter().find(|members| members.iter().any(|other| other == member));
+        let mut states = self.states();
+        states.retain(|(machine, _)| members.is_some_and(|members| members.contains(machine)));
+        let followers = |replid: &str| states.iter().filter(|(_, state)| state.replid == replid).count();
+        Some(members_with(&states, role, |state| (followers(&state.replid), state.replid.clone())))
     }
 
     /// The current state of each running node.
@@ -106,7 +122,8 @@ impl RoleDirectory {
     /// The machines that have this role now.
     pub(crate) fn machines_with(&self, part: Role) -> Vec<String> {
         if part.shard == GROUP {
-            return self.members_with(part.role);
+            // A primary that has been replaced may not know it yet, but its replication id begins with an earlier term.
+            return members_with(&self.states(), part.role, |state| state.replid.clone());
         }
         let Some(spec) = self.spec.get() else { return Vec::new() };
         let (first, last) = slots_of_shard(spec.primaries, part.shard);
@@ -125,25 +142,28 @@ impl RoleDirectory {
         }
     }
 
-    /// A primary that has been replaced may not know it yet, but its replication id begins with an earlier term.
-    fn members_with(&self, role: RoleKind) -> Vec<String> {
-        let states = self.states();
-        let leading = states.iter().filter(|(_, state)| state.is_primary);
-        let primary = leading.max_by_key(|(_, state)| &state.replid).map(|(machine, _)| machine.clone());
-        let others =
-            states.iter().map(|(machine, _)| machine).filter(|machine| Some(*machine) != primary.as_ref());
-        match role {
-            RoleKind::Primary => primary.into_iter().collect(),
-            RoleKind::Replica => others.take(1).cloned().collect(),
-            RoleKind::Replicas => others.cloned().collect(),
-            RoleKind::Nodes => states.iter().map(|(machine, _)| machine.clone()).collect(),
-        }
-    }
-
     /// The function that resolves roles in faults.
     pub(crate) fn resolver(&self) -> RoleResolver {
         let roles = self.clone();
-        Rc::new(move |name| Role::parse(name).map(|part| roles.machines_with(part)).unwrap_or_default())
+        Rc::new(move |name| roles.holders_of(name).unwrap_or_default())
+    }
+}
+
+/// The nodes that have this role among `states`. Of several primaries, the one with the highest `rank` counts.
+fn members_with<R: Ord>(
+    states: &[(String, NodeState)],
+    role: RoleKind,
+    rank: impl Fn(&NodeState) -> R,
+) -> Vec<String> {
+    let leading = states.iter().filter(|(_, state)| state.is_primary);
+    let primary = leading.max_by_key(|(_, state)| rank(state)).map(|(machine, _)| machine.clone());
+    let others =
+        states.iter().map(|(machine, _)| machine).filter(|machine| Some(*machine) != primary.as_ref());
+    match role {
+        RoleKind::Primary => primary.into_iter().collect(),
+        RoleKind::Replica => others.take(1).cloned().collect(),
+        RoleKind::Replicas => others.cloned().collect(),
+        RoleKind::Nodes => states.iter().map(|(machine, _)| machine.clone()).collect(),
     }
 }
 

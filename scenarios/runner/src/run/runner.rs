@@ -149,7 +149,7 @@ impl<W: Testbed> Runner<W> {
         reached: &ReachedProbes,
         program: impl Fn(&NodeSpec) -> Program<W::Host> + 'static,
     ) -> Runner<W> {
-        samples.roles.set_cluster(scenario.cluster);
+        samples.roles.set_topology(scenario);
         let starter = NodeStarter::new(&world, scenario, program);
         let nodes = starter.start_all();
         for group in &scenario.sentinels {

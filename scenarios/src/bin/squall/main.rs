@@ -193,13 +193,10 @@ fn main() -> ExitCode {
             Ok(source) => {
                 let found = source.scenario_for(seed.unwrap_or(1));
                 print_text(&found.text);
-                if let (Some(seed), Source::File(_)) = (seed, &source) {
-                    let plan = found.scenario.random_plan(seed);
-                    let plan = toml::to_string(&plan).expect("a plan can be written down");
-                    print_text(&format!(
-                        "\n# The random faults of seed {seed}. To change them, put these in place of [random_faults].\n{plan}"
-                    ));
-                }
+                let drawn = seed.zip(source.file()).and_then(|(seed, file)| {
+                    squall_scenarios::generate::random_faults_as_toml(&file.scenario, seed)
+                });
+                print_text(&drawn.unwrap_or_default());
                 ExitCode::SUCCESS
             }
             Err(error) => exit_with_error(EXIT_INVALID, &error),
