@@ -43,6 +43,7 @@ mod planting;
 mod procedures;
 mod proxies;
 mod python_races;
+mod random_faults;
 mod real;
 mod real_servers;
 mod refusals;
