@@ -15,7 +15,7 @@ use crate::generate::own_setup::invent_faults;
 use crate::generate::{
     add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_swarm, loss_age,
     managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm,
-    shard_swarm, site_swarm, swarm,
+    shard_swarm, site_swarm, swarm, with_random_faults,
 };
 use crate::report::recording::Recording;
 
@@ -517,7 +517,7 @@ impl Source {
             let message = "its zones differ from seed to seed, so --exec-in cannot name one".to_owned();
             return Err(refuse(message));
         }
-        self.scenario_for(1).with(&additions, &Rehearsal::default(), 1)?;
+        self.without_random_faults(1).with(&additions, &Rehearsal::default(), 1)?;
         Ok(Source::Extended(Box::new(self), additions, OnceLock::new()))
     }
 
@@ -604,12 +604,18 @@ impl Source {
         }
     }
 
-    /// The scenario for this seed.
+    /// The scenario for this seed, with its random faults. The text keeps `[random_faults]` in their place.
     pub fn scenario_for(&self, seed: u64) -> LoadedScenario {
+        let found = self.without_random_faults(seed);
+        LoadedScenario { scenario: with_random_faults(&found.scenario, seed).into_owned(), ..found }
+    }
+
+    /// Random faults are drawn last, because the additions decide which of them apply.
+    fn without_random_faults(&self, seed: u64) -> LoadedScenario {
         match self {
             Source::File(found) => (**found).clone().with_date(),
             Source::Extended(source, additions, _) => {
-                let mut found = source.scenario_for(seed);
+                let mut found = source.without_random_faults(seed);
                 if let Source::Generated(generated) = &**source
                     && !additions.binaries.is_empty()
                 {

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, is_role};
+use squall_sim::{Fault, FaultPlan, FaultStep, is_role};
 
-use crate::file::{RandomFaults, Scenario};
+use crate::file::Scenario;
 
 /// A target is the kind of process that runs on a machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -84,10 +84,9 @@ impl Scenario {
         }
     }
 
-    /// Returns all faults of a run, including the random ones of this seed.
-    pub fn fault_plan(&self, seed: u64) -> FaultPlan {
+    /// Returns all faults of a run, with machines in place of zones. Random ones have to be written out before.
+    pub fn fault_plan(&self, _seed: u64) -> FaultPlan {
         let mut steps: Vec<FaultStep> = self.faults.iter().map(|step| step.get_ref().clone()).collect();
-        steps.extend(self.random_plan(seed).steps);
         steps.iter_mut().for_each(|step| step.fault.expand(|name| self.zone(name).map(<[String]>::to_vec)));
         FaultPlan { steps }
     }
@@ -106,15 +105,5 @@ impl Scenario {
             calm.recovery.without.clear();
         }
         calm
-    }
-
-    /// Returns the random faults of this seed. A zone gets only those of the network.
-    pub fn random_plan(&self, seed: u64) -> FaultPlan {
-        let Some(RandomFaults { steps, nodes }) = &self.random_faults else { return FaultPlan::default() };
-        let options =
-            RandomPlanOptions { nodes: nodes.clone(), within: self.fault_phase.duration, steps: *steps };
-        FaultPlan::random_where(seed, &options, |fault| {
-            self.misapplied(fault).is_none() && fault.machine().is_none_or(|name| self.zone(name).is_none())
-        })
     }
 }

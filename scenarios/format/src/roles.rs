@@ -28,13 +28,24 @@ impl Role {
             Some((role, shard)) => (role, shard.parse().ok().filter(|shard| *shard != GROUP)?),
             None => (name.strip_suffix(" of the group")?, GROUP),
         };
-        let role = match role {
-            "primary" => RoleKind::Primary,
-            "replica" => RoleKind::Replica,
-            "replicas" => RoleKind::Replicas,
-            "nodes" => RoleKind::Nodes,
-            _ => return None,
-        };
-        Some(Role { role, shard })
+        Some(Role { role: RoleKind::parse(role)?, shard })
+    }
+}
+
+impl RoleKind {
+    /// Parses a role within a replica set, such as `primary of set a`. Returns it with the member that names the set.
+    pub fn parse_in_set(name: &str) -> Option<(RoleKind, &str)> {
+        let (role, member) = name.split_once(" of set ")?;
+        Some((RoleKind::parse(role)?, member))
+    }
+
+    fn parse(word: &str) -> Option<RoleKind> {
+        match word {
+            "primary" => Some(RoleKind::Primary),
+            "replica" => Some(RoleKind::Replica),
+            "replicas" => Some(RoleKind::Replicas),
+            "nodes" => Some(RoleKind::Nodes),
+            _ => None,
+        }
     }
 }

@@ -10,10 +10,10 @@ use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, NodeSpec, OperatorStep, Order, Scenario, Setting,
 };
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
+use squall_sim::{Fault, FaultKind, FaultStep, Size, Span, Workload, WorkloadKind};
 
-use super::group_swarm::node;
-use super::swarm::{draw_each, family_of, pick, promote_and_repoint, scenario_of_course, unspanned};
+use super::faults::steps::{crash, one_of, power_loss, send_once, step};
+use super::swarm::{draw_each, family_of, node, pick, promote_and_repoint, scenario_of_course, unspanned};
 
 const HOUR_MS: i64 = 3_600_000;
 const REQUESTS: [StoreRequest; 5] = [
@@ -281,7 +281,7 @@ impl Course {
         self.job(at, plain_backup(&node, None));
         self.job(at + 1_500, plain_backup(&node, None));
         // The power fails right after the first backup, before the next sync. The second backup finds the new end.
-        self.fault(at + 100, 100, Fault::PowerLoss { node, empty_disk: false });
+        self.fault(at + 100, 100, power_loss(&node));
     }
 
     /// A replica is cut off, and is backed up after its primary.
@@ -357,15 +357,11 @@ impl Course {
     }
 
     fn failing_machines(&mut self) {
+        use FaultKind::{Crash, Isolate, Pause, PowerLoss};
         for _ in 0..1 + below(&mut self.rng, 2) {
             let at = self.time();
             let node = self.node();
-            let fault = match below(&mut self.rng, 5) {
-                0 => Fault::Crash { node },
-                1 => Fault::Pause { node },
-                2 => Fault::Isolate { nodes: vec![node] },
-                _ => Fault::PowerLoss { node, empty_disk: false },
-            };
+            let fault = one_of(&mut self.rng, &[Crash, Pause, Isolate, PowerLoss, PowerLoss], &node);
             let lasting = 200 + below(&mut self.rng, 2_800);
             self.fault(at, lasting, fault);
         }
@@ -420,7 +416,7 @@ impl Course {
         self.order(promoted_at + 200, "b", &["SET", "successor", "b"]);
         // A server without a log saves each second, so both writes are on the disks by then.
         let dies_at = promoted_at + 1_500;
-        self.fault(dies_at, self.lasting_ms + 3_000 - dies_at, Fault::Crash { node: "a".to_owned() });
+        self.fault(dies_at, self.lasting_ms + 3_000 - dies_at, crash("a"));
         // The last two runs have no backup of the successor between them, so they would use up `--keep 2`.
         let keep = self.keep();
         let first = self.node();
@@ -564,18 +560,10 @@ impl Course {
     }
 
     fn fault(&mut self, at_ms: u64, lasting_ms: u64, fault: Fault) {
-        self.faults.push(FaultStep {
-            at: Span::from_millis(at_ms),
-            lasting: Some(Span::from_millis(lasting_ms)),
-            fault,
-        });
+        self.faults.push(step(at_ms, lasting_ms, fault));
     }
 
     fn order(&mut self, at_ms: u64, node: &str, words: &[&str]) {
-        let order = Order::SendOnce {
-            node: node.to_owned(),
-            words: words.iter().map(|word| (*word).to_owned()).collect(),
-        };
-        self.orders.push(OperatorStep { at: Span::from_millis(at_ms), order });
+        self.orders.push(send_once(at_ms, node, words));
     }
 }

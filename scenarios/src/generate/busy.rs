@@ -14,6 +14,11 @@ use super::swarm::{expect_zero, family_of, pick, unspanned};
 
 /// The share of the families whose servers are busy.
 pub(super) const BUSY_SHARE: f64 = 0.3;
+/// A stall of this module lasts at most this long.
+const STALL_MAX_MS: u64 = 1_500;
+/// How late a busy server may obey an order: after a stall, and after a burst that takes the slowest core a second. A
+/// generator whose limits count on the time of an order leaves this much room for it.
+pub(super) const HOLDUP_MAX_MS: u64 = STALL_MAX_MS + 1_500;
 const LIVENESS: [&str; 5] =
     ["late-replies", "needless-elections", "metastable-failures", "hidden-outages", "false-alarms"];
 
@@ -140,7 +145,7 @@ pub(super) fn burst(rng: &mut ChaCha8Rng, scenario: &Scenario) -> Option<Workloa
 fn heavy_request(rng: &mut ChaCha8Rng, scenario: &Scenario, speed: f64) -> Option<Workload> {
     let mut work = copy_of_a_workload(rng, scenario)?;
     // The longer stalls outlast the usual `group-timeout` and the shortest `cluster-node-timeout`.
-    let stall_ms = (*pick(rng, &[100, 600, 1_500])).min(longest_stall_ms(scenario));
+    let stall_ms = (*pick(rng, &[100, 600, STALL_MAX_MS])).min(longest_stall_ms(scenario));
     let command = *pick(rng, &["EVAL", "EVAL_RO"]);
     // The key takes the script to the node that serves the operation.
     work.preceded_by = [command, &stalling_script(stall_ms, speed), "1", "{key}"].map(str::to_owned).into();

@@ -3,13 +3,13 @@
 
 use squall_scenario_format::file::{ClusterFormation, ClusterSpec, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, FaultStep, Span};
+use squall_sim::{Fault, FaultKind, Span};
 
 use super::cluster_swarm::{
-    cancelled_slot_transfer, client_groups, configuration, disks, faults, moved_slots, orders, scenario_of,
-    slot_migration_orders,
+    DISK_SHARE, cancelled_slot_transfer, client_groups, configuration, moved_slots, orders, random_faults,
+    scenario_of, slot_migration_orders,
 };
-use super::group_swarm::breaks_promise;
+use super::faults::steps::{lost_disk, step};
 use super::lasting;
 use super::swarm::{expect_zero, family_of, links};
 use super::templates::ClusterDraft;
@@ -36,19 +36,16 @@ pub fn draw(seed: u64) -> Scenario {
     let clients = client_groups(&mut family, moved);
     let mut variant = seeded_rng(seed, "cluster group swarm course", 0);
     let lasting = Span::from_secs(8 + below(&mut variant, 12));
-    let mut faults = faults(&mut variant, seed, spec, lasting);
-    faults.extend(disks(&mut variant, spec, lasting));
-    faults.retain(|step| !breaks_promise(&step.fault) && !matches!(step.fault, Fault::ChangeAddress { .. }));
+    // A group relies on clocks that are right to one per cent, and a cluster finds its nodes by their addresses.
+    let without = [FaultKind::ClockDrift, FaultKind::ChangeAddress];
+    let mut faults = random_faults(&mut variant, seed, spec, lasting, &without, DISK_SHARE);
     if chance(&mut seeded_rng(seed, "cluster group swarm losses", 0), 0.2) {
         // One member returns without its files. No other process ends and no other disk fails, so the two other members
         // of its group still have each committed write.
         faults.retain(|step| {
             !matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::Disk { .. })
         });
-        let at = Span::from_millis(2_000);
-        let lasting = Some(Span::from_millis(500));
-        let fault = Fault::PowerLoss { node: "b1".to_owned(), empty_disk: true };
-        faults.push(FaultStep { at, lasting, fault });
+        faults.push(step(2_000, 500, lost_disk("b1")));
     }
     let mut operator = orders(&mut variant, spec, lasting, moved);
     operator.extend(slot_migration_orders(&mut variant, spec, lasting));

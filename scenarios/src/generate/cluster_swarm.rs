@@ -11,18 +11,20 @@ use squall_scenario_format::file::{
     Setting,
 };
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{
-    Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind, slot_of,
-};
+use squall_sim::{FaultKind, FaultStep, Size, Span, Workload, WorkloadKind, slot_of};
 
+use super::faults::scatter::{Tolerance, scatter};
+use super::faults::steps::send_once;
 use super::lasting;
 use super::swarm::{
-    disk_faults, draw_each, expect_zero, family_of, kind_number, links, maybe_wait_for_replicas,
-    mixed_command_clients, pick, scenario_of_course, spread_over_databases, unspanned,
+    draw_each, expect_zero, family_of, links, maybe_wait_for_replicas, mixed_command_clients, pick,
+    scenario_of_course, spread_over_databases, unspanned,
 };
 use super::templates::{self, ClusterDraft};
 
 const FAULTS_MAX: u64 = 8;
+/// The share of the variants with further faults of disks.
+pub(super) const DISK_SHARE: f64 = 0.2;
 const ORDERS_MAX: u64 = 4;
 /// Limits the number of migrated slots, as each takes an operator several round trips.
 const MOVED_SLOTS_MAX: u64 = 12;
@@ -90,8 +92,7 @@ fn random_draft(seed: u64) -> ClusterDraft {
     clients.extend(mixed_command_clients(&mut seeded_rng(family_of(seed), "cluster swarm medley", 0), &[]));
     let mut variant = seeded_rng(seed, "cluster swarm course", 0);
     let lasting = Span::from_secs(8 + below(&mut variant, 12));
-    let mut faults = faults(&mut variant, seed, spec, lasting);
-    faults.extend(disks(&mut seeded_rng(seed, "cluster swarm disks", 0), spec, lasting));
+    let faults = random_faults(&mut variant, seed, spec, lasting, &[], DISK_SHARE);
     let mut operator = orders(&mut variant, spec, lasting, moved);
     operator.extend(slot_migration_orders(
         &mut seeded_rng(seed, "cluster swarm servers' own", 0),
@@ -201,21 +202,26 @@ pub(super) fn client_groups(rng: &mut ChaCha8Rng, moved: Option<[u16; 2]>) -> Ve
     groups
 }
 
-pub(super) fn faults(rng: &mut ChaCha8Rng, seed: u64, spec: ClusterSpec, lasting: Span) -> Vec<FaultStep> {
-    let steps = below(rng, FAULTS_MAX) as usize;
-    let parts = (1..=spec.primaries)
-        .flat_map(|shard| ["primary", "replica"].map(|role| format!("{role} of shard {shard}")));
-    let nodes = spec.member_names().into_iter().chain(parts).collect();
-    let plan = FaultPlan::random(seed, &RandomPlanOptions { nodes, within: lasting, steps });
-    let left_out: Vec<_> = (0..3).map(|_| below(rng, 20)).collect();
-    plan.steps.into_iter().filter(|step| !left_out.contains(&kind_number(&step.fault))).collect()
-}
-
-/// In some variants disks fail, fill up or stall. None is erased, because a node without data waits for an operator.
-pub(super) fn disks(rng: &mut ChaCha8Rng, spec: ClusterSpec, lasting: Span) -> Vec<FaultStep> {
-    let wanted = chance(rng, 0.5);
-    let steps = disk_faults(rng, &spec.member_names(), lasting);
-    steps.into_iter().filter(|step| wanted && matches!(step.fault, Fault::Disk { .. })).collect()
+/// Faults of the members, by name or by role. No disk is erased, because a node without data waits for an operator.
+pub(super) fn random_faults(
+    rng: &mut ChaCha8Rng,
+    seed: u64,
+    spec: ClusterSpec,
+    lasting: Span,
+    without: &[FaultKind],
+    disk_share: f64,
+) -> Vec<FaultStep> {
+    let mut setup = Scenario { cluster: Some(ClusterSpec { spares: 0, ..spec }), ..Scenario::default() };
+    setup.add_cluster_nodes();
+    let without = &[without, &[FaultKind::LostDisk]].concat();
+    let count = below(rng, FAULTS_MAX);
+    scatter(
+        seed,
+        setup,
+        lasting,
+        &Tolerance { count, without, has_roles: true, disk_share, failovers_max: 0 },
+    )
+    .0
 }
 
 pub(super) fn orders(
@@ -257,7 +263,6 @@ pub(super) fn slot_migration_orders(
 ) -> Vec<OperatorStep> {
     let mut steps = Vec::new();
     let millis = lasting.0.as_millis();
-    let mut give = |at: u64, node: String, words: &[&str]| steps.push(send_once(at, node, words));
     let shard = 1 + below(rng, u64::from(spec.primaries)) as u16;
     let next = 1 + shard % spec.primaries;
     let (primary, target) = (format!("primary of shard {shard}"), format!("{{id primary of shard {next}}}"));
@@ -270,9 +275,9 @@ pub(super) fn slot_migration_orders(
     let later = 1 + below(rng, 400);
     if moves {
         let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &range[0], &range[1], "NODE", &target];
-        give(at, primary.clone(), &words);
+        steps.push(send_once(at, &primary, &words));
         if cancels {
-            give(at + later, primary, &["CLUSTER", "CANCELSLOTMIGRATIONS"]);
+            steps.push(send_once(at + later, &primary, &["CLUSTER", "CANCELSLOTMIGRATIONS"]));
         }
     }
     steps
@@ -297,7 +302,7 @@ fn migration_under_mixed_commands(
     let moves = [(1, 1, 2), (2, 2, 1)].map(|(turn, from, to)| {
         let target = format!("{{id primary of shard {to}}}");
         let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &first, &last, "NODE", &target];
-        send_once(turn * quarter + below(variant, quarter), format!("primary of shard {from}"), &words)
+        send_once(turn * quarter + below(variant, quarter), &format!("primary of shard {from}"), &words)
     });
     moves.to_vec()
 }
@@ -308,7 +313,7 @@ fn saves(rng: &mut ChaCha8Rng, spec: ClusterSpec, lasting: Span) -> Vec<Operator
     let count = if chance(rng, 0.3) { 1 + below(rng, 3) } else { 0 };
     let steps = (0..count).map(|_| {
         let at = below(rng, lasting.0.as_millis());
-        send_once(at, pick(rng, &names).clone(), &["BGSAVE"])
+        send_once(at, pick::<String>(rng, &names), &["BGSAVE"])
     });
     steps.collect()
 }
@@ -319,7 +324,7 @@ fn first_key(spec: ClusterSpec, shard: u16) -> OperatorStep {
     let (first, last) = slots_of_shard(spec.primaries, shard);
     let mut keys = (0..u32::MAX).map(|number| format!("first:{number}"));
     let key = keys.find(|key| (first.midpoint(last)..=last).contains(&slot_of(key.as_bytes())));
-    send_once(0, format!("primary of shard {shard}"), &["SET", &key.expect("each slot has keys"), "1"])
+    send_once(0, &format!("primary of shard {shard}"), &["SET", &key.expect("each slot has keys"), "1"])
 }
 
 /// In some variants replicas are taken out of the cluster, or only from their primary, and come back. A node that is a
@@ -336,11 +341,11 @@ fn resets(rng: &mut ChaCha8Rng, spec: ClusterSpec, lasting: Span) -> Vec<Operato
         let at = below(rng, lasting.0.as_millis() / 2);
         let shard = 1 + below(rng, u64::from(spec.primaries));
         let primary = format!("{{id primary of shard {shard}}}");
-        steps.push(send_once(at, node.clone(), leaves));
-        steps.push(send_once(at + below(rng, 500), node.clone(), &["CLUSTER", "MEET", "{ip a1}", "6379"]));
+        steps.push(send_once(at, &node, leaves));
+        steps.push(send_once(at + below(rng, 500), &node, &["CLUSTER", "MEET", "{ip a1}", "6379"]));
         // The node may not know the primary yet, or the command may be lost.
         for later in [500, 1_500, 3_000] {
-            steps.push(send_once(at + later, node.clone(), &["CLUSTER", "REPLICATE", &primary]));
+            steps.push(send_once(at + later, &node, &["CLUSTER", "REPLICATE", &primary]));
         }
     }
     steps
@@ -384,14 +389,8 @@ pub(super) fn cancelled_slot_transfer(
     let target = format!("{{id primary of shard {next}}}");
     let words = ["CLUSTER", "SETSLOT", &slot, "STABLE"].map(str::to_owned).to_vec();
     let later = Span::from_millis(at + 100 + below(rng, 2_000));
-    let opens = send_once(at, primary.clone(), &["CLUSTER", "SETSLOT", &slot, "MIGRATING", &target]);
+    let opens = send_once(at, &primary, &["CLUSTER", "SETSLOT", &slot, "MIGRATING", &target]);
     let closes = OperatorStep { at: later, order: Order::Send { node: primary, words } };
     let tidies = OperatorStep { at: lasting, order: Order::Close { slot: number } };
     if wanted { vec![opens, closes, tidies] } else { Vec::new() }
-}
-
-/// A command that is sent once, whatever the reply.
-pub(super) fn send_once(at_ms: u64, node: String, words: &[&str]) -> OperatorStep {
-    let words = words.iter().map(|word| (*word).to_owned()).collect();
-    OperatorStep { at: Span::from_millis(at_ms), order: Order::SendOnce { node, words } }
 }

@@ -6,8 +6,9 @@ use squall_scenario_format::file::{Bound, ClusterSpec, Expectation, Scenario, Se
 use squall_sim::random::{below, chance};
 use squall_sim::{Fault, FaultStep, Span};
 
+use super::faults::steps::{crash, lost_disk, power_loss, step};
 use super::lasting::{set, start_afresh};
-use super::swarm::{expect_zero, pick, unspanned};
+use super::swarm::{at_most, expect_zero, pick, unspanned};
 
 /// The longest period whose writes a cut may lose. Replicas lag by milliseconds, or by a retransmission. Clients have
 /// written for several seconds before the cut, so a shard that is emptied exceeds this limit.
@@ -27,14 +28,10 @@ pub(super) fn power_cut(
     let share = *pick(rng, &[0.3, 0.7, 1.0]);
     let restarted: Vec<&String> =
         others.iter().filter(|node| !wiped.contains(node) && chance(rng, share)).collect();
-    let hit = wiped.iter().map(|node| (node, true)).chain(restarted.into_iter().map(|node| (node, false)));
-    let step = |(node, empty_disk): (&String, bool)| FaultStep {
-        // The wiped machines fail a millisecond earlier, while the others still run and can tell who has which role.
-        at: Span::from_millis(at_ms + u64::from(!empty_disk)),
-        lasting: Some(Span::from_millis(2 + below(rng, DOWNTIME_MAX_MS))),
-        fault: Fault::PowerLoss { node: node.clone(), empty_disk },
-    };
-    hit.map(step).collect()
+    // The wiped machines fail a millisecond earlier, while the others still run and can tell who has which role.
+    let first = wiped.iter().map(|node| (at_ms, lost_disk(node)));
+    let hit = first.chain(restarted.into_iter().map(|node| (at_ms + 1, power_loss(node))));
+    hit.map(|(at, fault)| step(at, 2 + below(rng, DOWNTIME_MAX_MS), fault)).collect()
 }
 
 /// In some runs the machines that keep their disks return much later. Returns by how much.
@@ -60,10 +57,6 @@ pub(super) fn loss_limit(spec: ClusterSpec) -> Expectation {
 
 pub(super) fn lost_window_limit(span: &str) -> Expectation {
     at_most("lost-window", Bound::Text(span.to_owned()))
-}
-
-fn at_most(measure: &str, bound: Bound) -> Expectation {
-    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(bound) }
 }
 
 /// Replaces the faults of a cluster without a manager by a power cut in which some primaries lose their disks.
@@ -106,11 +99,11 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let mut faults = match chance(rng, 0.7) {
         true => power_cut(rng, at, wiped, &[servers.clone(), sentinels].concat()),
         false => {
-            let at = Span::from_millis(at);
             // The sentinels reach no server for at least twice the highest `down-after-milliseconds`.
-            let lasting = Some(Span::from_millis(6_000 + below(rng, 6_000)));
-            let loss = Fault::PowerLoss { node: servers[0].clone(), empty_disk: true };
-            [loss, Fault::Isolate { nodes: sentinels }].map(|fault| FaultStep { at, lasting, fault }).to_vec()
+            let lasting = 6_000 + below(rng, 6_000);
+            [lost_disk(&servers[0]), Fault::Isolate { nodes: sentinels }]
+                .map(|fault| step(at, lasting, fault))
+                .to_vec()
         }
     };
     // The longest of the faults above ends after 12 s, and the sentinels need up to 3 s to notice a change.
@@ -123,18 +116,10 @@ pub(super) fn with_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
         // The second crash comes at most 7 s after the cut, so the intact replicas stay away for another 5 s. That is
         // longer than the sentinels need to declare the primary down.
         let downtime_ms = 12_000 + below(rng, 3_000);
-        let step = |at, lasting, node: &String| FaultStep {
-            at: Span::from_millis(at),
-            lasting: Some(Span::from_millis(lasting)),
-            fault: Fault::Crash { node: node.clone() },
-        };
         let intact = &servers[wiped.len()..];
         faults = power_cut(rng, at, wiped, &group.machine_names().collect::<Vec<_>>());
-        faults.extend(intact.iter().map(|node| step(at, downtime_ms, node)).chain([step(
-            second_crash_at,
-            downtime_ms,
-            &servers[0],
-        )]));
+        faults.extend(intact.iter().map(|node| step(at, downtime_ms, crash(node))));
+        faults.push(step(second_crash_at, downtime_ms, crash(&servers[0])));
         end = second_crash_at + downtime_ms + 1_000;
     }
     scenario.faults.extend(faults.into_iter().map(unspanned));

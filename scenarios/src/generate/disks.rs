@@ -2,14 +2,14 @@
 //! at any subset of the servers, and a log that an operator shortens while the others who have its writes are away.
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{
-    Bound, Expectation, LogShortening, OperatorStep, Order, Scenario, Setting,
-};
+use squall_scenario_format::file::{Bound, LogShortening, Order, Scenario, Setting};
+use squall_scenario_format::topology::Leadership;
 use squall_sim::random::{below, chance};
-use squall_sim::{DiskFault, Fault, FaultStep, Size, Span};
+use squall_sim::{DiskFault, Size, Span};
 
+use super::faults::steps::{crash, disk, order_at, send_once, stalled_disk, step};
 use super::lasting::{has_groups, set, start_afresh};
-use super::swarm::{expect_zero, pick, unspanned};
+use super::swarm::{at_most, expect_zero, pick, unspanned};
 
 /// When the disks begin to fail.
 const STUCK_FROM_MS: u64 = 1_000;
@@ -25,7 +25,7 @@ pub(super) fn replace_course(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, 
     if has_groups(scenario) || !scenario.sites.is_empty() {
         scenario.expectations.push(unspanned(expect_zero("lost-writes")));
     }
-    if has_any_group(scenario) && chance(family, 0.4) {
+    if scenario.has_any_group() && chance(family, 0.4) {
         shortened_log(variant, scenario);
     } else {
         stuck_disks(family, variant, scenario);
@@ -38,7 +38,7 @@ fn stuck_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut
     set(scenario, "appendfsync", Setting::Text(fsync.to_owned()));
     let busy_timeout_ms = *pick(family, &[3_000, 10_000]);
     let mut lasting_ms = 9_000;
-    if has_any_group(scenario) {
+    if scenario.has_any_group() {
         set(scenario, "group-busy-timeout", Setting::Number(busy_timeout_ms as i64));
         lasting_ms += busy_timeout_ms;
     }
@@ -56,27 +56,24 @@ fn stuck_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut
             .iter()
             .all(|group| 2 * group.iter().filter(|it| nodes.contains(it)).count() < group.len());
     if keeps_majorities {
-        let at_most = Some(Bound::Text(format!("{}ms", busy_timeout_ms + HAND_OVER_MS)));
-        scenario.expectations.push(unspanned(Expectation { at_most, ..expect_zero("longest-outage") }));
+        let limit = Bound::Text(format!("{}ms", busy_timeout_ms + HAND_OVER_MS));
+        scenario.expectations.push(unspanned(at_most("longest-outage", limit)));
     }
-    let at = Span::from_millis(STUCK_FROM_MS);
-    let lasting = Span::from_millis(lasting_ms);
     let mut without_syncs = Vec::new();
     for node in nodes {
-        let state = match below(variant, 3) {
-            0 => DiskFault { stalled: true, ..DiskFault::default() },
-            1 => DiskFault { capacity: Some(Size(1)), ..DiskFault::default() },
+        let fault = match below(variant, 3) {
+            0 => stalled_disk(&node),
+            1 => disk(&node, DiskFault { capacity: Some(Size(1)), ..DiskFault::default() }),
             _ => {
                 without_syncs.push(node);
                 continue;
             }
         };
-        let fault = Fault::Disk { node, state };
-        scenario.faults.push(unspanned(FaultStep { at, lasting: Some(lasting), fault }));
+        scenario.faults.push(unspanned(step(STUCK_FROM_MS, lasting_ms, fault)));
     }
     if !without_syncs.is_empty() {
-        let order = Order::HoldSyncs { nodes: without_syncs, lasting };
-        scenario.operator.push(unspanned(OperatorStep { at, order }));
+        let order = Order::HoldSyncs { nodes: without_syncs, lasting: Span::from_millis(lasting_ms) };
+        scenario.operator.push(unspanned(order_at(STUCK_FROM_MS, order)));
     }
 }
 
@@ -88,26 +85,15 @@ fn shortened_log(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let mut up_to_date = groups(scenario).swap_remove(0);
     let behind = up_to_date.split_off(up_to_date.len() / 2 + 1);
     let shortened = up_to_date.remove(below(variant, up_to_date.len() as u64) as usize);
-    let at = Span::from_secs(7);
-    for node in behind {
-        let lasting = Some(Span::from_secs(6));
-        scenario.faults.push(unspanned(FaultStep {
-            at: Span::from_secs(1),
-            lasting,
-            fault: Fault::Crash { node },
-        }));
-    }
-    for node in up_to_date {
-        let lasting = Some(Span::from_secs(6));
-        scenario.faults.push(unspanned(FaultStep { at, lasting, fault: Fault::Crash { node } }));
-    }
+    let at = 7_000;
+    scenario.faults.extend(behind.iter().map(|node| unspanned(step(1_000, 6_000, crash(node)))));
+    scenario.faults.extend(up_to_date.iter().map(|node| unspanned(step(at, 6_000, crash(node)))));
     // Those that are behind have to keep their votes through their crash, and so their synced logs.
     set(scenario, "appendfsync", Setting::Text("always".to_owned()));
     // A server whose log is gone loads its older snapshot.
-    let save = Order::SendOnce { node: shortened.clone(), words: vec!["SAVE".to_owned()] };
-    scenario.operator.push(unspanned(OperatorStep { at: Span::from_secs(1), order: save }));
+    scenario.operator.push(unspanned(send_once(1_000, &shortened, &["SAVE"])));
     let how = *pick(variant, &[LogShortening::Repair, LogShortening::Cut, LogShortening::Remove]);
-    scenario.operator.push(unspanned(OperatorStep { at, order: Order::ShortenLog { node: shortened, how } }));
+    scenario.operator.push(unspanned(order_at(at, Order::ShortenLog { node: shortened, how })));
     scenario.fault_phase.duration = Span::from_secs(14);
 }
 
@@ -115,21 +101,11 @@ fn node_names(scenario: &Scenario) -> Vec<String> {
     scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect()
 }
 
-/// Unlike [`has_groups`], this also counts the groups that are sites.
-pub(super) fn has_any_group(scenario: &Scenario) -> bool {
-    !groups(scenario).is_empty()
-}
-
 /// The members of each group, whether that is the whole set-up, a shard or a site.
 fn groups(scenario: &Scenario) -> Vec<Vec<String>> {
-    if let Some(spec) = scenario.cluster.filter(|spec| spec.groups) {
-        // A cluster lists its nodes as a1, a2, ..., b1, b2, ...
-        let shards = usize::from(spec.primaries);
-        let members_of = |shard| spec.member_names().into_iter().skip(shard).step_by(shards).collect();
-        (0..shards).map(members_of).collect()
-    } else if scenario.has_group() {
-        vec![node_names(scenario)]
-    } else {
-        scenario.sites.iter().filter(|site| site.group).map(|site| site.nodes.clone()).collect()
-    }
+    let has_groups = scenario.cluster.is_some_and(|spec| spec.groups);
+    let sets = scenario.replica_sets().into_iter();
+    sets.filter(|set| has_groups || matches!(set.leadership, Leadership::Group))
+        .map(|set| set.members)
+        .collect()
 }

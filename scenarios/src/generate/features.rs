@@ -10,7 +10,7 @@ use squall_scenario_format::file::{Bound, ClientGroup, OperatorStep, Order, Scen
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, Span, Workload, WorkloadKind, slot_of};
 
-use super::cluster_swarm::send_once;
+use super::faults::steps::send_once;
 use super::lasting::set;
 use super::swarm::{expect_zero, family_of, pick, unspanned};
 
@@ -104,7 +104,7 @@ fn move_whole_database(seed: u64, scenario: &mut Scenario) {
     let slot = slot.to_string();
     let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &slot, &slot, "NODE", &target];
     let at_ms = below(rng, scenario.fault_phase.duration.0.as_millis() / 2);
-    let step = send_once(at_ms, format!("primary of shard {owner}"), &words);
+    let step = send_once(at_ms, &format!("primary of shard {owner}"), &words);
     let position = scenario.operator.partition_point(|other| other.get_ref().at <= step.at);
     scenario.operator.insert(position, unspanned(step));
 }

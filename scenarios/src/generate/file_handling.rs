@@ -11,8 +11,7 @@ use squall_scenario_format::file::{ClientGroup, OperatorStep, Order, Scenario, S
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Span, Workload, WorkloadKind};
 
-use super::group_swarm::node;
-use super::swarm::{expect_zero, pick, scenario_of_course, unspanned};
+use super::swarm::{expect_zero, node, pick, scenario_of_course, unspanned};
 
 const SHARE_OF_SWARM: f64 = 0.06;
 const SHARE_OF_GROUP_SWARM: f64 = 0.12;

@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
+use squall_scenario_format::file::{ClientGroup, NodeSpec, OperatorStep, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{
-    DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind,
-};
+use squall_sim::{DiskFault, Fault, FaultKind, FaultStep, Size, Span, Workload, WorkloadKind};
 
+use super::faults::scatter::{Tolerance, scatter};
+use super::faults::steps::{crash, disk, ends_process, lost_disk, send_once, stalled_disk, step};
 use super::swarm::{
-    disk_faults, draw_each, expect_zero, family_of, links, maintenance, mixed_command_clients, pick,
+    draw_each, expect_zero, family_of, links, maintenance, mixed_command_clients, node, pick,
     scenario_of_course, spread_over_databases, unspanned,
 };
 use super::{lasting, templates};
@@ -33,8 +33,18 @@ pub fn draw(seed: u64) -> Scenario {
     clients.extend(mixed_command_clients(&mut seeded_rng(family_of(seed), "group swarm medley", 0), &names));
     let mut variant = seeded_rng(seed, "group swarm course", 0);
     let mut lasting = Span::from_secs(8 + below(&mut variant, 18));
-    let mut faults = faults(&mut variant, seed, &names, lasting, &server);
-    let mut operator = hand_overs(&mut variant, &names, lasting);
+    let members = nodes.iter().cloned().map(unspanned).collect();
+    let setup = Scenario { nodes: members, server: server.clone(), ..Scenario::default() };
+    let tolerance = Tolerance {
+        count: below(&mut variant, FAULTS_MAX),
+        // A group relies on synced data, and on clocks that are right to one per cent.
+        without: &[FaultKind::LostDisk, FaultKind::ClockDrift],
+        has_roles: true,
+        disk_share: if keeps_all { 0.4 } else { 0.0 },
+        failovers_max: 2,
+    };
+    let (mut faults, mut operator) = scatter(seed, setup, lasting, &tolerance);
+    keep_committed_writes(&mut variant, &mut faults, &names, lasting, &server);
     operator.extend(maintenance(&mut seeded_rng(seed, "group swarm maintenance", 0), &names, lasting));
     operator.sort_by_key(|step| step.at);
     let draft = templates::of_group(seed, &names, &mut lasting);
@@ -85,18 +95,6 @@ pub fn draw(seed: u64) -> Scenario {
         ..scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(20))
     };
     if is_template { scenario } else { lasting::vary(seed, scenario) }
-}
-
-pub(super) fn node(name: &str) -> NodeSpec {
-    NodeSpec {
-        name: name.to_owned(),
-        replica_of: None,
-        keys: 0,
-        config: BTreeMap::new(),
-        binary: None,
-        cpu_speed: None,
-        is_generated: false,
-    }
 }
 
 fn configuration(rng: &mut ChaCha8Rng, names: &[String], keeps_all: bool) -> BTreeMap<String, Setting> {
@@ -156,47 +154,33 @@ fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
     groups
 }
 
-/// Draws faults after which a majority of the members still has each committed write.
+/// Keeps only faults after which a majority of the members still has each committed write.
 ///
 /// With `appendfsync always`, any number of members may crash or lose power. A log that is synced less often survives
 /// any number of crashes, but only one member may lose power or have a faulty disk. Without a log, only one process may
 /// end. One member may also lose its whole disk, if no other fault ends a process or affects a disk.
-fn faults(
+fn keep_committed_writes(
     rng: &mut ChaCha8Rng,
-    seed: u64,
+    faults: &mut Vec<FaultStep>,
     names: &[String],
     lasting: Span,
     server: &BTreeMap<String, Setting>,
-) -> Vec<FaultStep> {
+) {
     let has_log = server.contains_key("appendonly");
     let keeps_all = server.get("appendfsync") == Some(&Setting::Text("always".to_owned()));
-    let steps = below(rng, FAULTS_MAX) as usize;
-    let plan = FaultPlan::random(seed, &RandomPlanOptions { nodes: names.to_vec(), within: lasting, steps });
-    let mut faults = plan.steps;
-    if keeps_all {
-        faults.extend(disk_faults(rng, names, lasting));
-    }
+    let is_of_disk = |fault: &Fault| matches!(fault, Fault::Disk { .. });
     // Without synced logs, only the first fault that may take data from a member is kept.
     let mut may_end = true;
     faults.retain(|step| match &step.fault {
-        fault if breaks_promise(fault) => false,
         Fault::Crash { .. } if has_log => true,
-        Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. } | Fault::Disk { .. } => {
-            keeps_all || std::mem::take(&mut may_end)
-        }
+        fault if ends_process(fault) || is_of_disk(fault) => keeps_all || std::mem::take(&mut may_end),
         _ => true,
     });
-    let loses_disk = chance(rng, 0.2);
-    if loses_disk && may_end && !faults.iter().any(|step| matches!(step.fault, Fault::Disk { .. })) {
-        let at = Span::from_millis(below(rng, lasting.0.as_millis() / 2));
-        let node = pick(rng, names).clone();
-        let lasting = Some(Span::from_millis(1 + below(rng, 2_000)));
-        faults.retain(|step| {
-            !matches!(step.fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. })
-        });
-        faults.push(FaultStep { at, lasting, fault: Fault::PowerLoss { node, empty_disk: true } });
+    if chance(rng, 0.2) && may_end && !faults.iter().any(|step| is_of_disk(&step.fault)) {
+        faults.retain(|step| !ends_process(&step.fault));
+        let at = below(rng, lasting.0.as_millis() / 2);
+        faults.push(step(at, 1 + below(rng, 2_000), lost_disk(pick::<String>(rng, names))));
     }
-    faults
 }
 
 /// In some variants the run goes on with disks that hang or are full at any of the members, for longer than the default
@@ -209,14 +193,12 @@ fn stalls(rng: &mut ChaCha8Rng, names: &[String], lasting: &mut Span) -> Vec<Fau
     *lasting = Span::from_millis(begin_ms + 16_000);
     let mut faults = Vec::new();
     for node in names {
-        let state = match below(rng, 4) {
-            0 => DiskFault { stalled: true, ..DiskFault::default() },
-            1 => DiskFault { capacity: Some(Size(1 << 10)), ..DiskFault::default() },
+        let fault = match below(rng, 4) {
+            0 => stalled_disk(node),
+            1 => disk(node, DiskFault { capacity: Some(Size(1 << 10)), ..DiskFault::default() }),
             _ => continue,
         };
-        let at = Span::from_millis(begin_ms + below(rng, 1_000));
-        let lasting = Some(Span::from_millis(11_000 + below(rng, 4_000)));
-        faults.push(FaultStep { at, lasting, fault: Fault::Disk { node: node.clone(), state } });
+        faults.push(step(begin_ms + below(rng, 1_000), 11_000 + below(rng, 4_000), fault));
     }
     faults
 }
@@ -231,12 +213,8 @@ fn losses(
     let is_wanted = chance(rng, 0.15);
     let millis = lasting.0.as_millis();
     let ends = |rng: &mut ChaCha8Rng, node: &String, at: u64| {
-        let fault = match chance(rng, 0.3) {
-            true => Fault::PowerLoss { node: node.clone(), empty_disk: true },
-            false => Fault::Crash { node: node.clone() },
-        };
-        let lasting = Some(Span::from_millis(100 + below(rng, 2_000)));
-        FaultStep { at: Span::from_millis(at), lasting, fault }
+        let fault = if chance(rng, 0.3) { lost_disk(node) } else { crash(node) };
+        step(at, 100 + below(rng, 2_000), fault)
     };
     let mut faults = Vec::new();
     for _ in 0..below(rng, 4) {
@@ -247,33 +225,7 @@ fn losses(
     // The single failures begin in the first half of the run and last at most 2.1 s, so they are over by then.
     let at = millis / 2 + 2_500;
     faults.extend(names.iter().map(|node| ends(rng, node, at)));
-    let saves = names.iter().filter(|_| chance(rng, 0.5)).map(|node| {
-        let words = vec!["SAVE".to_owned()];
-        OperatorStep {
-            at: Span::from_millis(millis / 4),
-            order: Order::SendOnce { node: node.clone(), words },
-        }
-    });
-    let saves = saves.collect();
+    let saving = names.iter().filter(|_| chance(rng, 0.5));
+    let saves = saving.map(|node| send_once(millis / 4, node, &["SAVE"])).collect();
     is_wanted.then_some((faults, saves))
-}
-
-/// Whether the fault takes something that a group relies on: synced data, or clocks that are right to one per cent.
-pub(super) fn breaks_promise(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::FlipBit { .. } | Fault::PowerLoss { empty_disk: true, .. } | Fault::ClockDrift { .. }
-    )
-}
-
-fn hand_overs(rng: &mut ChaCha8Rng, names: &[String], lasting: Span) -> Vec<OperatorStep> {
-    let mut steps = Vec::new();
-    for _ in 0..below(rng, 3) {
-        let at = Span::from_millis(below(rng, lasting.0.as_millis()));
-        let order =
-            |node: &String| Order::SendOnce { node: node.clone(), words: vec!["FAILOVER".to_owned()] };
-        steps.extend(names.iter().map(|node| OperatorStep { at, order: order(node) }));
-    }
-    steps.sort_by_key(|step| step.at);
-    steps
 }

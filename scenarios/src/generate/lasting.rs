@@ -8,10 +8,11 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario, Setting};
+use squall_scenario_format::file::{Bound, ClientGroup, Expectation, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
+use squall_sim::{Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
+use super::faults::steps::{crash, lost_disk, open_step, order_at, power_loss, slow_disk, step};
 use super::loss_age::{EVERY_SECOND_MS, REPLICATED_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, pick, unspanned};
 use super::{correlated, disks, own_setup};
@@ -125,14 +126,10 @@ fn slow_failover(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &m
     // eighth of the timeout for each of these six delays, a slow node still answers in time.
     let eighth = detection_timeout_ms(scenario) / 8;
     slow_down(variant, scenario, Slowness { disk, link: eighth, stall: eighth });
-    let at = Span::from_millis(2_000 + below(variant, 1_000));
-    for node in primaries.iter().cloned() {
-        let fault = if chance(variant, 0.5) {
-            Fault::Crash { node }
-        } else {
-            Fault::PowerLoss { node, empty_disk: false }
-        };
-        scenario.faults.push(unspanned(FaultStep { at, lasting: None, fault }));
+    let at = 2_000 + below(variant, 1_000);
+    for node in &primaries {
+        let fault = if chance(variant, 0.5) { crash(node) } else { power_loss(node) };
+        scenario.faults.push(unspanned(open_step(at, fault)));
     }
     expect_at_least(scenario, "promotions", primaries.len() as u64);
     if has_groups(scenario) {
@@ -152,7 +149,7 @@ fn slow_sites(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     for (from, to) in [(near.clone(), far.clone()), (far, near)] {
         let reset = Fault::Reset { from: from.clone(), to: to.clone() };
         scenario.faults.push(permanent(slow_link(from, to, latency)));
-        scenario.faults.push(unspanned(FaultStep { at: Span::from_secs(2), lasting: None, fault: reset }));
+        scenario.faults.push(unspanned(open_step(2_000, reset)));
     }
     slow_down(variant, scenario, Slowness { disk: 100, link: 0, stall: 40 });
     scenario.expectations.extend(["lost-writes", "diverging-nodes"].map(expect_zero).map(unspanned));
@@ -171,9 +168,8 @@ fn rolling_restart(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: 
     let mut waiting: Vec<String> = all.step_by(shards).collect();
     let nodes =
         (1..=waiting.len() as u64).rev().map(|left| waiting.remove(below(variant, left) as usize)).collect();
-    let at = Span::from_millis(2_000 + below(variant, 1_000));
     let order = Order::RollingRestart { nodes, config: BTreeMap::new() };
-    scenario.operator.push(unspanned(OperatorStep { at, order }));
+    scenario.operator.push(unspanned(order_at(2_000 + below(variant, 1_000), order)));
     scenario.expectations.push(unspanned(expect_zero("unfinished-orders")));
     // Sentinels may replace a primary that has just returned, which loses the writes that it has accepted since.
     if scenario.sentinels.is_empty() {
@@ -190,9 +186,7 @@ fn empty_return(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let node = node.expect("a scenario has nodes").get_ref().name.clone();
     let at = 2_000 + below(variant, 1_000);
     // The downtime is below the shortest timeout of these set-ups, a `down-after-milliseconds` of 500.
-    let lasting = Some(Span::from_millis(1 + below(variant, 300)));
-    let fault = Fault::PowerLoss { node, empty_disk: true };
-    scenario.faults.push(unspanned(FaultStep { at: Span::from_millis(at), lasting, fault }));
+    scenario.faults.push(unspanned(step(at, 1 + below(variant, 300), lost_disk(&node))));
     // The others notice the empty process only at their next ping, and until then they seem to agree. So the recovery
     // is judged only after a whole timeout, and 2 s for the downtime and the failover.
     scenario.fault_phase.duration = Span::from_millis(at + 2_000 + detection_timeout_ms(scenario));
@@ -233,19 +227,14 @@ pub(super) fn start_afresh(scenario: &mut Scenario, timeout_ms: u64) {
 /// Makes some disks, links and processors of nodes and sentinels slow for the rest of the run.
 fn slow_down(rng: &mut ChaCha8Rng, scenario: &mut Scenario, limits: Slowness) {
     scenario.fault_phase.permanent = true;
-    let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
-    let sentinels = scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
-    let machines: Vec<String> = nodes.chain(sentinels).collect();
+    let machines = scenario.server_names();
     let [disks, links, processors] = [[0.5, 1.0], [0.0, 0.7], [0.0, 0.5]].map(|shares| *pick(rng, &shares));
     for node in &machines {
         let mut up_to = |share: f64, limit: u64| {
             let millis = limit - below(rng, limit / 2 + 1);
             (chance(rng, share) && millis > 0).then_some(millis)
         };
-        let disk = up_to(disks, limits.disk).map(|millis| {
-            let state = DiskFault { latency: Some(Span::from_millis(millis)), ..DiskFault::default() };
-            Fault::Disk { node: node.clone(), state }
-        });
+        let disk = up_to(disks, limits.disk).map(|millis| slow_disk(node, millis));
         let others = machines.iter().filter(|other| *other != node).cloned().collect();
         let link = up_to(links, limits.link).map(|millis| slow_link(vec![node.clone()], others, millis));
         let processor = up_to(processors, limits.stall).map(|millis| {
@@ -267,7 +256,7 @@ fn slow_link(from: Vec<String>, to: Vec<String>, latency_ms: u64) -> Fault {
 }
 
 fn permanent(fault: Fault) -> toml::Spanned<FaultStep> {
-    unspanned(FaultStep { at: Span::from_millis(SLOW_FROM_MS), lasting: None, fault })
+    unspanned(open_step(SLOW_FROM_MS, fault))
 }
 
 pub(super) fn has_groups(scenario: &Scenario) -> bool {

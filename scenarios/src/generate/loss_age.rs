@@ -7,7 +7,7 @@ use squall_runner::measures::subject::Subject;
 use squall_scenario_format::file::{Bound, Expectation, Order, Scenario};
 use squall_sim::{DiskFault, Fault};
 
-use super::swarm::unspanned;
+use super::swarm::{at_most, unspanned};
 
 /// The age of the oldest write that may be lost with a sync or a snapshot each second. A write that just misses one
 /// waits a second for the next, which gets another second to finish. The third second is for replicas that lag.
@@ -16,8 +16,7 @@ pub(super) const EVERY_SECOND_MS: u64 = 3_000;
 pub(super) const REPLICATED_MS: u64 = 1_000;
 
 pub(super) fn oldest_lost_write(at_most_ms: u64) -> Expectation {
-    let at_most = Some(Bound::Text(format!("{at_most_ms}ms")));
-    Expectation { measure: "oldest-lost-write".to_owned(), program: None, at_least: None, at_most }
+    at_most("oldest-lost-write", Bound::Text(format!("{at_most_ms}ms")))
 }
 
 /// Adds the bound, if the set-up promises one.

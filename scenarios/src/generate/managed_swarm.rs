@@ -9,11 +9,11 @@ use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, Condition, OperatorStep, Order, Scenario, Setting, Zone,
 };
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
+use squall_sim::{Fault, FaultKind, FaultStep, Size, Span, Workload, WorkloadKind};
 
-use super::cluster_swarm::{client_groups, configuration, faults, scenario_of};
+use super::cluster_swarm::{client_groups, configuration, random_faults, scenario_of};
 use super::correlated::{LOST_WINDOW_MAX, delay_returns, loss_limit, lost_window_limit, power_cut};
-use super::group_swarm::breaks_promise;
+use super::faults::steps::{crash, lost_disk, one_of, open_step, order_at, power_loss, send, step};
 use super::swarm::{cache_clients, expect_zero, family_of, links, pick, unspanned};
 use super::templates::{self, ClusterDraft};
 
@@ -154,10 +154,6 @@ fn heavy_keys(rng: &mut ChaCha8Rng) -> ClientGroup {
     ClientGroup { name: "heavy".to_owned(), count: 1, work }
 }
 
-fn step(at_ms: u64, lasting_ms: Option<u64>, fault: Fault) -> FaultStep {
-    FaultStep { at: Span::from_millis(at_ms), lasting: lasting_ms.map(Span::from_millis), fault }
-}
-
 fn starts(rng: &mut ChaCha8Rng, spec: ClusterSpec, nodes: &[String]) -> Vec<FaultStep> {
     let mut steps = Vec::new();
     if spec.formed != ClusterFormation::ByItself {
@@ -165,16 +161,12 @@ fn starts(rng: &mut ChaCha8Rng, spec: ClusterSpec, nodes: &[String]) -> Vec<Faul
     }
     for node in nodes {
         let latest = if node.starts_with('x') { LASTING_MS - 4_000 } else { STARTED_MS };
-        let late = step(0, Some(1 + below(rng, latest)), Fault::Crash { node: node.clone() });
+        let late = step(0, 1 + below(rng, latest), crash(node));
         steps.extend(chance(rng, 0.5).then_some(late));
     }
     let (left, right): (Vec<String>, Vec<String>) = nodes.iter().cloned().partition(|_| chance(rng, 0.5));
     if !left.is_empty() && !right.is_empty() && chance(rng, 0.3) {
-        steps.push(step(
-            below(rng, 1_000),
-            Some(1 + below(rng, STARTED_MS)),
-            Fault::Partition { left, right },
-        ));
+        steps.push(step(below(rng, 1_000), 1 + below(rng, STARTED_MS), Fault::Partition { left, right }));
     }
     steps
 }
@@ -191,7 +183,6 @@ fn trouble(
     let any_time = below(rng, FORMED_MS);
     let formed = FORMED_MS + below(rng, 4_000);
     let manager = || vec!["primary of shard 1".to_owned()];
-    let power_loss = |node: &String, empty_disk| Fault::PowerLoss { node: node.clone(), empty_disk };
     // Plain replicas cannot replace one of fewer than three primaries.
     let survives_loss = spec.replicas > 0
         && (spec.groups || spec.formed == ClusterFormation::FromFiles || spec.primaries > 2);
@@ -203,33 +194,25 @@ fn trouble(
                 .iter()
                 .zip(0..)
                 .flat_map(|(zone, turn)| zone.machines.iter().map(move |node| (node, turn)));
-            outages
-                .map(|(node, turn)| step(3_000 + turn * 4_300, Some(3_000), power_loss(node, false)))
-                .collect()
+            outages.map(|(node, turn)| step(3_000 + turn * 4_300, 3_000, power_loss(node))).collect()
         }
         // The node is away for longer than `cluster-replace-after`, so the cluster forgets it.
-        2 => vec![step(any_time, Some(7_000), Fault::Crash { node })],
+        2 => vec![step(any_time, 7_000, crash(&node))],
         3 => vec![step(
             any_time,
-            Some(7_000),
+            7_000,
             Fault::Isolate { nodes: if chance(rng, 0.5) { manager() } else { vec![node] } },
         )],
-        4 if survives_loss => vec![step(formed, Some(500), power_loss(&node, true))],
-        5 if survives_loss => return (vec![step(formed, None, power_loss(&node, false))], vec![node]),
-        6 => nodes
-            .iter()
-            .map(|node| step(formed, Some(1), Fault::ChangeAddress { node: node.clone() }))
-            .collect(),
+        4 if survives_loss => vec![step(formed, 500, lost_disk(&node))],
+        5 if survives_loss => return (vec![open_step(formed, power_loss(&node))], vec![node]),
+        6 => nodes.iter().map(|node| step(formed, 1, Fault::ChangeAddress { node: node.clone() })).collect(),
         // The former manager goes on beside the next one.
         7 => {
             let from = nodes.iter().filter(|_| chance(rng, 0.6)).cloned().chain([node]).collect();
-            vec![step(any_time, Some(6_000), Fault::Cut { from, to: manager() })]
+            vec![step(any_time, 6_000, Fault::Cut { from, to: manager() })]
         }
-        _ => {
-            let mut steps = faults(rng, seed, spec, Span::from_millis(LASTING_MS));
-            steps.retain(|step| !breaks_promise(&step.fault));
-            steps
-        }
+        // A group relies on clocks that are right to one per cent.
+        _ => random_faults(rng, seed, spec, Span::from_millis(LASTING_MS), &[FaultKind::ClockDrift], 0.0),
     };
     (steps, Vec::new())
 }
@@ -246,18 +229,9 @@ fn drains(
     let count = below(rng, most.saturating_sub(without.len() as u64) + 1);
     let drain = |_| {
         let node = candidates.swap_remove(below(rng, candidates.len() as u64) as usize).clone();
-        let words = ["CLUSTER", "DRAIN"].map(str::to_owned).to_vec();
-        OperatorStep {
-            at: Span::from_millis(FORMED_MS + below(rng, 4_000)),
-            order: Order::Send { node, words },
-        }
+        send(FORMED_MS + below(rng, 4_000), &node, &["CLUSTER", "DRAIN"])
     };
     (0..count).map(drain).collect()
-}
-
-fn send(at_ms: u64, node: &str, words: &[&str]) -> OperatorStep {
-    let words = words.iter().map(|word| (*word).to_owned()).collect();
-    OperatorStep { at: Span::from_millis(at_ms), order: Order::Send { node: node.to_owned(), words } }
 }
 
 /// Some drains are cancelled: before they have begun, in the middle, or when the node has left.
@@ -314,12 +288,11 @@ fn correlated_failure(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, nodes: &[S
 
 /// The primary is away until after the node that then has its role has lost its disk.
 fn successor_returns_empty(rng: &mut ChaCha8Rng, at: u64) -> Vec<FaultStep> {
-    let primary = || "primary of shard 1".to_owned();
+    let primary = "primary of shard 1";
     let later = 1_000 + below(rng, 3_000);
-    let absences = [Fault::Crash { node: primary() }, Fault::Isolate { nodes: vec![primary()] }];
-    let absence = step(at, Some(later + 1 + below(rng, 2_000)), pick(rng, &absences).clone());
-    let loss = Fault::PowerLoss { node: primary(), empty_disk: true };
-    vec![absence, step(at + later, Some(1 + below(rng, 1_000)), loss)]
+    let away = later + 1 + below(rng, 2_000);
+    let absence = step(at, away, one_of(rng, &[FaultKind::Crash, FaultKind::Isolate], primary));
+    vec![absence, step(at + later, 1 + below(rng, 1_000), lost_disk(primary))]
 }
 
 /// Every shard is at its `maxmemory` and evicts when nodes are drained.
@@ -343,7 +316,7 @@ fn index_dropped_during_a_drain(rng: &mut ChaCha8Rng, draft: &mut ClusterDraft, 
     draft.operator = vec![
         send(at, primary, &["FT.CREATE", "old", "SCHEMA", "t", "TAG"]),
         send(at, node, &["CLUSTER", "DRAIN"]),
-        OperatorStep { at: Span::from_millis(at), order: left },
+        order_at(at, left),
         send(at + 4_000, primary, &["FT.DROPINDEX", "old"]),
         send(at + 4_000, node, &["CLUSTER", "DRAIN", "CANCEL"]),
     ];

@@ -3,6 +3,7 @@
 //! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients, [`shard_swarm`] with `shards`,
 //! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards,
 //! [`backup_swarm`] with backups, [`procedure_swarm`] with an operator who follows the manual.
+//! All draw their random faults from the library `faults`, as `[random_faults]` and the hunts of `own_setup` do.
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
 //! and impatient clients, and `features` the features that need clients or orders of their own. `disks` makes disks
@@ -16,6 +17,7 @@ pub mod cluster_group_swarm;
 pub mod cluster_swarm;
 mod correlated;
 mod disks;
+mod faults;
 mod features;
 pub(crate) mod file_handling;
 pub mod group_swarm;
@@ -40,6 +42,8 @@ mod templates;
 pub(crate) mod threads;
 
 use squall_scenario_format::file::Scenario;
+
+pub use self::faults::section::{random_faults_as_toml, with_random_faults};
 
 /// Adds to the scenario of a swarm's seed what all swarms share, and what needs Squall's simulated servers.
 pub(crate) fn add_shared_draws(seed: u64, scenario: &mut Scenario) {

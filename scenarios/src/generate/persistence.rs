@@ -6,14 +6,12 @@
 use squall_scenario_format::file::{Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
 
-use super::disks::has_any_group;
-
 /// Of the seeds whose servers have the log that is their default, this share does not name it.
 const SHARE_OF_DEFAULTS: f64 = 0.25;
 
 /// The seed's expectations stay as they are, so the defaults have to keep what the named settings promise.
 pub(super) fn name_or_leave_to_defaults(seed: u64, scenario: &mut Scenario) {
-    let is_group = has_any_group(scenario);
+    let is_group = scenario.has_any_group();
     let usual_sync = Setting::Text(if is_group { "always" } else { "everysec" }.to_owned());
     let mut of_nodes = scenario.nodes.iter().flat_map(|node| node.get_ref().config.keys());
     let server = &mut scenario.server;

@@ -13,10 +13,12 @@ use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting,
 };
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, FaultStep, Size, Span, Workload, WorkloadKind};
+use squall_sim::{FaultStep, Size, Span, Workload, WorkloadKind};
 
+use super::busy;
 use super::cluster_swarm::scenario_of;
 use super::correlated::lost_window_limit;
+use super::faults::steps::{crash, order_at, power_loss, send, send_once, step};
 use super::loss_age::{EVERY_SECOND_MS, oldest_lost_write};
 use super::swarm::{expect_zero, family_of, links, pick};
 use super::templates::ClusterDraft;
@@ -99,6 +101,10 @@ pub fn draw(seed: u64) -> Scenario {
     // A cluster that founds itself is ready later, and the times count from the start of its processes.
     let delay = if spec.formed == ClusterFormation::ByItself { 4_000 } else { 0 };
 
+    // The limit also counts on saves that a busy server obeys late.
+    let moved_at =
+        delay + MOVED_MS + if persistence.saving_command().is_some() { busy::HOLDUP_MAX_MS } else { 0 };
+
     let course = &mut seeded_rng(seed, "power cut swarm course", 0);
     let spares = (1..=spec.spares).map(|number| format!("x{number}"));
     let nodes: Vec<String> = spec.member_names().into_iter().chain(spares).collect();
@@ -106,25 +112,25 @@ pub fn draw(seed: u64) -> Scenario {
     let (old_nodes, new_nodes) = nodes.split_at(nodes.len() - new_count);
     let save = |node: &String| Some(send(delay + SAVED_MS, node, &[persistence.saving_command()?]));
     let mut operator: Vec<OperatorStep> = old_nodes.iter().filter_map(save).collect();
-    operator.extend(orders(course, how, spec, delay + MOVED_MS));
+    operator.extend(orders(course, how, spec, moved_at));
     // An operator's move takes milliseconds, and a drain seconds. Either may be long over.
     let windows: &[u64] = if is_managed { &[500, 2_000, 6_000] } else { &[15, 60, 250, 1_500] };
     let within = *pick(course, windows);
     // New nodes start just after the old ones have been told to leave.
-    let arrival = delay + MOVED_MS + 100;
+    let arrival = moved_at + 100;
     if persistence == Persistence::ManualSnapshots {
         // A node that has neither save points nor a snapshot is configured to keep nothing.
         operator.extend(new_nodes.iter().map(|node| send(arrival + 1, node, &["SAVE"])));
     }
     // New nodes get 50 ms to start and to save before the power can fail.
-    let cut = if has_new_nodes { arrival + 50 } else { delay + MOVED_MS } + below(course, within);
+    let cut = if has_new_nodes { arrival + 50 } else { moved_at } + below(course, within);
     let is_owner_replaced = replicas > 0 && chance(course, 0.3);
     let mut faults = if is_owner_replaced {
         power_cut_with_a_late_owner(course, cut, &nodes)
     } else {
         power_cuts(course, cut, &nodes, !has_new_nodes)
     };
-    faults.extend(new_nodes.iter().map(|node| absence(node, arrival)));
+    faults.extend(new_nodes.iter().map(|node| step(0, arrival, crash(node))));
     let last_cut = faults.iter().map(|step| step.at.0.as_millis()).max().unwrap_or(cut);
     let lasting = last_cut + if is_owner_replaced { REPLACED_AFTER_MS } else { 2_000 };
     let limit_ms = match persistence {
@@ -245,35 +251,24 @@ fn writers(spec: ClusterSpec) -> Vec<ClientGroup> {
     vec![group("m", u32::from(MOVED_SLOTS), Some(moved_slots(spec))), group("w", 8, None)]
 }
 
-fn send(at_ms: u64, node: &str, words: &[&str]) -> OperatorStep {
-    let words = words.iter().map(|word| (*word).to_owned()).collect();
-    OperatorStep { at: Span::from_millis(at_ms), order: Order::Send { node: node.to_owned(), words } }
-}
-
 fn orders(rng: &mut ChaCha8Rng, how: Move, spec: ClusterSpec, at_ms: u64) -> Vec<OperatorStep> {
     let from = "primary of shard 1";
     let to = "primary of shard 2";
     let slots = moved_slots(spec);
-    let at = Span::from_millis(at_ms);
     // A snapshot at either end has the keys in part, or a record of the move.
     let snapshot = chance(rng, 0.3).then(|| {
-        let node = (*pick(rng, &[from, to])).to_owned();
-        let words = vec!["BGSAVE".to_owned()];
-        OperatorStep { at: Span::from_millis(at_ms + below(rng, 10)), order: Order::SendOnce { node, words } }
+        let node = *pick(rng, &[from, to]);
+        send_once(at_ms + below(rng, 10), node, &["BGSAVE"])
     });
     let mut steps = match how {
         Move::Atomic => {
             let range = slots.map(|slot| slot.to_string());
             let target = format!("{{id {to}}}");
             let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &range[0], &range[1], "NODE", &target];
-            let words = words.map(str::to_owned).to_vec();
-            vec![OperatorStep { at, order: Order::SendOnce { node: from.to_owned(), words } }]
+            vec![send_once(at_ms, from, &words)]
         }
         Move::KeyByKey => {
-            vec![OperatorStep {
-                at,
-                order: Order::Reshard { from: from.to_owned(), to: to.to_owned(), slots },
-            }]
+            vec![order_at(at_ms, Order::Reshard { from: from.to_owned(), to: to.to_owned(), slots })]
         }
         Move::ReplaceShard => {
             // The writers of the group `m` have their keys in this shard.
@@ -290,15 +285,6 @@ fn orders(rng: &mut ChaCha8Rng, how: Move, spec: ClusterSpec, at_ms: u64) -> Vec
     steps
 }
 
-/// A node that starts for the first time at `until_ms`.
-fn absence(node: &str, until_ms: u64) -> FaultStep {
-    FaultStep {
-        at: Span::from_millis(0),
-        lasting: Some(Span::from_millis(until_ms)),
-        fault: Fault::Crash { node: node.to_owned() },
-    }
-}
-
 /// All nodes lose their power at once, and return in any order. Sometimes that happens again while they recover.
 fn power_cuts(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String], may_repeat: bool) -> Vec<FaultStep> {
     let downtime_max = *pick(rng, &[10, 1_000, 4_000]);
@@ -306,24 +292,14 @@ fn power_cuts(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String], may_repeat: bo
     let again = (may_repeat && chance(rng, 0.2)).then(|| at_ms + downtime_max + 1 + below(rng, 4_000));
     let mut steps = Vec::new();
     for at in [at_ms].into_iter().chain(again) {
-        steps.extend(nodes.iter().map(|node| FaultStep {
-            at: Span::from_millis(at),
-            lasting: Some(Span::from_millis(1 + below(rng, downtime_max))),
-            fault: Fault::PowerLoss { node: node.clone(), empty_disk: false },
-        }));
+        steps.extend(nodes.iter().map(|node| step(at, 1 + below(rng, downtime_max), power_loss(node))));
     }
     steps
 }
 
 /// All nodes lose their power at once. The new owner of the slots returns long after the others.
 fn power_cut_with_a_late_owner(rng: &mut ChaCha8Rng, at_ms: u64, nodes: &[String]) -> Vec<FaultStep> {
-    let step = |node: &String| {
-        let downtime_ms = if node == NEW_OWNER { REPLACED_AFTER_MS } else { 1 + below(rng, 1_000) };
-        FaultStep {
-            at: Span::from_millis(at_ms),
-            lasting: Some(Span::from_millis(downtime_ms)),
-            fault: Fault::PowerLoss { node: node.clone(), empty_disk: false },
-        }
-    };
-    nodes.iter().map(step).collect()
+    let mut downtime_ms =
+        |node: &str| if node == NEW_OWNER { REPLACED_AFTER_MS } else { 1 + below(rng, 1_000) };
+    nodes.iter().map(|node| step(at_ms, downtime_ms(node), power_loss(node))).collect()
 }

@@ -4,7 +4,6 @@
 use squall_scenario_format::file::{Order, Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
 
-use super::disks::has_any_group;
 use super::swarm::pick;
 
 /// A parameter, the values to which it may be changed, and the set-ups in which it may.
@@ -15,17 +14,17 @@ const CHANGES: &[Change] = &[
     ("appenddirname", &["log"], keeps_no_dataset),
     ("appendfilename", &["other.aof"], keeps_no_dataset),
     ("backupdirname", &["backups"], anywhere),
-    ("cluster-databases", &["32"], |scenario| scenario.cluster.is_some()),
+    ("cluster-databases", &["32"], |scenario| scenario.cluster.is_some() && may_add_databases(scenario)),
     ("cluster-drain-persistent", &["no"], |scenario| scenario.cluster.is_some()),
     ("cluster-port", &["17000"], |scenario| scenario.cluster.is_some()),
-    ("databases", &["32"], anywhere),
+    ("databases", &["32"], may_add_databases),
     ("enable-debug-command", &["yes"], anywhere),
     ("enable-module-command", &["yes"], anywhere),
     ("enable-protected-configs", &["yes"], anywhere),
-    ("group-busy-timeout", &["0", "3000", "30000"], has_any_group),
-    ("group-name", &["renamed"], has_any_group),
+    ("group-busy-timeout", &["0", "3000", "30000"], Scenario::has_any_group),
+    ("group-name", &["renamed"], Scenario::has_any_group),
     ("group-sentinel-port", &["26379"], Scenario::has_group),
-    ("group-timeout", &["200", "400", "1000", "2500"], has_any_group),
+    ("group-timeout", &["200", "400", "1000", "2500"], Scenario::has_any_group),
     ("hash-seed", &["7"], anywhere),
     ("memcached-database", &["1"], may_move_items),
     // This opens the port that the simulator's clients use.
@@ -108,6 +107,12 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
 
 fn anywhere(_: &Scenario) -> bool {
     true
+}
+
+/// A client of a database that does not exist yet counts on the order that creates it, with all its settings.
+fn may_add_databases(scenario: &Scenario) -> bool {
+    const DEFAULT_DATABASES: u32 = 16;
+    scenario.clients.iter().all(|group| group.get_ref().work.database < DEFAULT_DATABASES)
 }
 
 /// A site refuses to start with Memcached's port.

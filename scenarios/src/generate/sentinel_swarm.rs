@@ -5,16 +5,20 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{ClientGroup, NodeSpec, OperatorStep, Order, Scenario, Setting};
+use squall_scenario_format::file::{ClientGroup, NodeSpec, Scenario, Setting};
 use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Fault, FaultPlan, FaultStep, RandomPlanOptions, Span, Workload, WorkloadKind};
+use squall_sim::{FaultKind, Span, Workload, WorkloadKind};
 
-use super::group_swarm::node;
+use super::faults::scatter::{Tolerance, scatter};
+use super::faults::steps::{crash, step};
 use super::lasting;
-use super::swarm::{draw_each, family_of, links, pick, scenario_of_course, unspanned};
+use super::swarm::{draw_each, family_of, links, node, pick, scenario_of_course, unspanned};
 
 const FAULTS_MAX: u64 = 10;
+/// Disks and addresses stay as they are. Servers that return empty are drawn by [`lasting`], with expectations of their own.
+const UNBEARABLE: [FaultKind; 4] =
+    [FaultKind::ChangeAddress, FaultKind::SlowDisk, FaultKind::StalledDisk, FaultKind::FullDisk];
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
@@ -34,14 +38,25 @@ pub fn draw(seed: u64) -> Scenario {
     let clients = vec![ClientGroup { name: "w".to_owned(), count: 1 + below(&mut family, 4) as u32, work }];
     let mut variant = seeded_rng(seed, "sentinel swarm course", 0);
     let lasting = Span::from_secs(10 + below(&mut variant, 20));
-    let machines: Vec<String> = names.iter().cloned().chain(sentinels.machine_names()).collect();
-    let mut faults = faults(&mut variant, seed, &machines, &names, lasting);
-    faults.sort_by_key(|step| step.at);
-    let operator = failovers(&mut variant, &sentinels, lasting);
+    let nodes = nodes.into_iter().map(unspanned).collect();
+    let setup = Scenario { nodes, sentinels: vec![unspanned(sentinels)], ..Scenario::default() };
+    let count = below(&mut variant, FAULTS_MAX);
+    let tolerance =
+        Tolerance { count, without: &UNBEARABLE, has_roles: true, disk_share: 0.0, failovers_max: 2 };
+    let (mut faults, operator) = scatter(seed, setup.clone(), lasting, &tolerance);
+    if chance(&mut variant, 0.5) {
+        // The fault that Sentinel is for.
+        let at = below(&mut variant, lasting.0.as_millis() / 2);
+        faults.push(step(
+            at,
+            1_000 + below(&mut variant, 20_000),
+            crash(pick::<String>(&mut variant, &names)),
+        ));
+    }
     let scenario = Scenario {
         server,
-        sentinels: vec![unspanned(sentinels)],
-        nodes: nodes.into_iter().map(unspanned).collect(),
+        sentinels: setup.sentinels,
+        nodes: setup.nodes,
         links,
         ..scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(180))
     };
@@ -72,47 +87,4 @@ fn sentinels(rng: &mut ChaCha8Rng) -> SentinelGroup {
         number("parallel-syncs", *pick(rng, &[1, 3])),
     ]);
     SentinelGroup { count, config, ..SentinelGroup::default() }
-}
-
-/// Draws faults of the network, of processes and of clocks, for servers and sentinels. Disks and addresses stay as they
-/// are. Servers that return empty are drawn by [`lasting`], with expectations of their own.
-fn faults(
-    rng: &mut ChaCha8Rng,
-    seed: u64,
-    machines: &[String],
-    servers: &[String],
-    lasting: Span,
-) -> Vec<FaultStep> {
-    let steps = below(rng, FAULTS_MAX) as usize;
-    let options = RandomPlanOptions { nodes: machines.to_vec(), within: lasting, steps };
-    let mut faults = FaultPlan::random(seed, &options).steps;
-    faults.retain(|step| match &step.fault {
-        Fault::FlipBit { .. } | Fault::ChangeAddress { .. } | Fault::Disk { .. } => false,
-        Fault::PowerLoss { empty_disk, .. } => !empty_disk,
-        _ => true,
-    });
-    if chance(rng, 0.5) {
-        // The fault that Sentinel is for.
-        let at = Span::from_millis(below(rng, lasting.0.as_millis() / 2));
-        let downtime = Some(Span::from_millis(1_000 + below(rng, 20_000)));
-        faults.push(FaultStep {
-            at,
-            lasting: downtime,
-            fault: Fault::Crash { node: pick(rng, servers).clone() },
-        });
-    }
-    faults
-}
-
-/// In some variants an operator asks a sentinel for a failover.
-fn failovers(rng: &mut ChaCha8Rng, sentinels: &SentinelGroup, lasting: Span) -> Vec<OperatorStep> {
-    let names: Vec<String> = sentinels.machine_names().collect();
-    let steps = (0..below(rng, 3)).map(|_| {
-        let at = Span::from_millis(below(rng, lasting.0.as_millis()));
-        let words = ["SENTINEL", "FAILOVER", "mymaster"].map(str::to_owned).to_vec();
-        OperatorStep { at, order: Order::SendOnce { node: pick(rng, &names).clone(), words } }
-    });
-    let mut steps: Vec<OperatorStep> = steps.collect();
-    steps.sort_by_key(|step| step.at);
-    steps
 }

@@ -5,16 +5,13 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{
-    Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Scenario, Setting,
-};
+use squall_scenario_format::file::{Bound, ClientGroup, NodeSpec, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{
-    DiskFault, DiskOp, Fault, FaultStep, Size, Span, Workload, WorkloadKind, WriteConfirmation,
-};
+use squall_sim::{DiskFault, DiskOp, Fault, Size, Span, Workload, WorkloadKind, WriteConfirmation};
 
+use super::faults::steps::{crash, disk, lost_disk, order_at, power_loss, send, step};
 use super::loss_age;
-use super::swarm::{self, expect_zero, pick, unspanned};
+use super::swarm::{self, at_most, expect_zero, node, pick, unspanned};
 
 /// The duration of the faults in the seeds with a single server. It holds three restarts that are 3.5 s apart.
 const LASTING_MS: u64 = 12_000;
@@ -49,18 +46,17 @@ fn cluster_of_one(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
         ("cluster-replicas", "0"),
         ("appendonly", "yes"),
     ]);
-    let faults = vec![step(6_000 + below(rng, 2_000), 200, Fault::Crash { node: "a".to_owned() })];
+    let faults = vec![step(6_000 + below(rng, 2_000), 200, crash("a"))];
     let lasting = Span::from_millis(LASTING_MS);
     Scenario {
         server,
-        nodes: vec![unspanned(node_named("a"))],
+        nodes: vec![unspanned(node("a"))],
         expectations: vec![unspanned(expect_zero("memory-limit-violations"))],
         ..swarm::scenario_of_course(seed, Vec::new(), faults, Vec::new(), lasting, Span::from_secs(30))
     }
 }
 
 fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
-    let node = || "a".to_owned();
     let names = ["a".to_owned()];
     let lasting = Span::from_millis(LASTING_MS);
     let threads =
@@ -81,10 +77,13 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     for round in 0..3 {
         let at = 1_000 + round * 3_500 + below(rng, 1_000);
         let order = match chance(rng, 0.8) {
-            true => Order::Restart { node: node(), config: threads(rng) },
-            false => Order::SendOnce { node: node(), words: vec!["DEBUG".to_owned(), "RESTART".to_owned()] },
+            true => Order::Restart { node: "a".to_owned(), config: threads(rng) },
+            false => Order::SendOnce {
+                node: "a".to_owned(),
+                words: vec!["DEBUG".to_owned(), "RESTART".to_owned()],
+            },
         };
-        operator.push(OperatorStep { at: Span::from_millis(at), order });
+        operator.push(order_at(at, order));
         // With a slow disk, the crash falls between the steps of the start.
         let mut state =
             DiskFault { latency: Some(Span::from_millis(1 + below(rng, 10))), ..DiskFault::default() };
@@ -93,16 +92,16 @@ fn alone(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
             1 => state.fails = vec![*pick(rng, &[DiskOp::Sync, DiskOp::Append])],
             _ => {}
         }
-        faults.push(step(at, 1_500, Fault::Disk { node: node(), state }));
+        faults.push(step(at, 1_500, disk("a", state)));
         if chance(rng, 0.7) {
-            faults.push(step(at + 1 + below(rng, 800), 200, crash(rng, node(), is_synced)));
+            faults.push(step(at + 1 + below(rng, 800), 200, crash_or_power_loss(rng, "a", is_synced)));
         }
     }
     operator.sort_by_key(|step| step.at);
     let zeros = ["lost-writes", "missing-deliveries", "non-linearizable-keys", "memory-limit-violations"];
     Scenario {
         server,
-        nodes: vec![unspanned(NodeSpec { keys: *pick(rng, &[0, 500]), ..node_named("a") })],
+        nodes: vec![unspanned(NodeSpec { keys: *pick(rng, &[0, 500]), ..node("a") })],
         expectations: zeros.map(expect_zero).map(unspanned).into(),
         ..swarm::scenario_of_course(seed, clients, faults, operator, lasting, Span::from_secs(30))
     }
@@ -115,8 +114,7 @@ fn full_cache(mut scenario: Scenario, rng: &mut ChaCha8Rng) -> Scenario {
     scenario.clients = vec![unspanned(swarm::cache_clients(vec!["a".to_owned()], 500))];
     if policy == "noeviction" {
         // Then all shards have to take writes again.
-        let order = Order::Send { node: "a".to_owned(), words: vec!["FLUSHALL".to_owned()] };
-        scenario.operator.push(unspanned(OperatorStep { at: Span::from_millis(LASTING_MS), order }));
+        scenario.operator.push(unspanned(send(LASTING_MS, "a", &["FLUSHALL"])));
     }
     scenario
 }
@@ -141,20 +139,20 @@ fn cluster(rng: &mut ChaCha8Rng, seed: u64) -> Scenario {
     let wait = chance(rng, 0.5).then_some(wait);
     let expected = match wait {
         Some(_) => expect_zero("lost-writes"),
-        None => Expectation { at_most: Some(Bound::Text("10s".to_owned())), ..expect_zero("longest-outage") },
+        None => at_most("longest-outage", Bound::Text("10s".to_owned())),
     };
     let clients = vec![writers(&names, wait)];
-    let node = pick(rng, &names).clone();
+    let victim = pick(rng, &names);
     let fault = match below(rng, 4) {
-        0 => Fault::Pause { node },
-        1 => Fault::PowerLoss { node, empty_disk: true },
-        _ => crash(rng, node, true),
+        0 => Fault::Pause { node: victim.clone() },
+        1 => lost_disk(victim),
+        _ => crash_or_power_loss(rng, victim, true),
     };
     // The server is away for 12 s. Clients that had to wait for its return would exceed the outage of 10 s.
     let faults = vec![step(1_000 + below(rng, 2_000), 12_000, fault)];
     Scenario {
         server,
-        nodes: names.iter().map(|name| unspanned(node_named(name))).collect(),
+        nodes: names.iter().map(|name| unspanned(node(name))).collect(),
         expectations: vec![unspanned(expected)],
         ..swarm::scenario_of_course(
             seed,
@@ -178,29 +176,10 @@ fn writers(names: &[String], wait: Option<WriteConfirmation>) -> ClientGroup {
     ClientGroup { name: "w".to_owned(), count: 3, work }
 }
 
-fn crash(rng: &mut ChaCha8Rng, node: String, may_lose_power: bool) -> Fault {
-    match may_lose_power && chance(rng, 0.5) {
-        true => Fault::PowerLoss { node, empty_disk: false },
-        false => Fault::Crash { node },
-    }
-}
-
-fn step(at_ms: u64, lasting_ms: u64, fault: Fault) -> FaultStep {
-    FaultStep { at: Span::from_millis(at_ms), lasting: Some(Span::from_millis(lasting_ms)), fault }
+fn crash_or_power_loss(rng: &mut ChaCha8Rng, node: &str, may_lose_power: bool) -> Fault {
+    if may_lose_power && chance(rng, 0.5) { power_loss(node) } else { crash(node) }
 }
 
 fn settings<const N: usize>(lines: [(&str, &str); N]) -> BTreeMap<String, Setting> {
     lines.map(|(name, value)| (name.to_owned(), Setting::Text(value.to_owned()))).into()
-}
-
-fn node_named(name: &str) -> NodeSpec {
-    NodeSpec {
-        name: name.to_owned(),
-        replica_of: None,
-        keys: 0,
-        config: BTreeMap::new(),
-        binary: None,
-        cpu_speed: None,
-        is_generated: false,
-    }
 }

@@ -2,12 +2,12 @@
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Nanos;
-use squall_scenario_format::file::{Bound, ClientGroup, Expectation, OperatorStep, Order, Scenario};
+use squall_scenario_format::file::{Bound, ClientGroup, OperatorStep, Order, Scenario};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, Span, Workload, WorkloadKind};
 
 use super::site_swarm::configure;
-use super::swarm::{pick, unspanned};
+use super::swarm::{at_most, pick, unspanned};
 
 /// `site-log-max-size` while many keys expire together. Their tentative expiries would not fit into it at once.
 const MASS_EXPIRY_LIMIT: &str = "2mb";
@@ -101,8 +101,5 @@ fn send_in_turns(scenario: &mut Scenario, script: &str, from_ms: u64, turns: u64
 }
 
 fn expect_memory_at_most(scenario: &mut Scenario, size: String) {
-    let at_most = Some(Bound::Text(size));
-    let expectation =
-        Expectation { measure: "site-memory".to_owned(), program: None, at_least: None, at_most };
-    scenario.expectations.push(unspanned(expectation));
+    scenario.expectations.push(unspanned(at_most("site-memory", Bound::Text(size))));
 }

@@ -6,6 +6,7 @@ use squall_scenario_format::file::{Order, Scenario, SiteSpec};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, FaultStep, Span};
 
+use super::faults::steps::{ends_process, partition, power_loss};
 use super::site_swarm::configure;
 use super::swarm::{family_of, unspanned};
 
@@ -29,7 +30,7 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario, has_failover: bool) {
 fn lose_replaced_primary(scenario: &mut Scenario) {
     let step = scenario.operator.pop().expect("a failover has orders").into_inner();
     let Order::Restart { node, .. } = step.order else { unreachable!("a failover ends with a restart") };
-    let fault = Fault::PowerLoss { node: node.clone(), empty_disk: false };
+    let fault = power_loss(&node);
     lose(scenario, node, step.at, fault);
 }
 
@@ -38,11 +39,8 @@ fn lose_primary_of_group(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let can_lose_primary = |site: &&SiteSpec| site.group && !is_restarted(scenario, &site.nodes[0]);
     let Some(site) = scenario.sites.iter().find(can_lose_primary) else { return };
     let node = site.nodes[0].clone();
-    let fault = if chance(rng, 0.5) {
-        Fault::PowerLoss { node: node.clone(), empty_disk: false }
-    } else {
-        Fault::Partition { left: vec![node.clone()], right: site.nodes[1..].to_vec() }
-    };
+    let fault =
+        if chance(rng, 0.5) { power_loss(&node) } else { partition(&site.nodes[..1], &site.nodes[1..]) };
     // If the lost member and one that forgets unsynced writes were the only ones with a committed write, no election
     // would be safe. So a group in which another member loses power syncs each write, as it does by default.
     let members = site.nodes.clone();
@@ -56,12 +54,8 @@ fn lose_primary_of_group(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
 
 /// Whether the end of another fault would bring the node back.
 fn is_restarted(scenario: &Scenario, name: &str) -> bool {
-    scenario.faults.iter().any(|step| match &step.get_ref().fault {
-        Fault::Crash { node } | Fault::PowerLoss { node, .. } | Fault::ChangeAddress { node, .. } => {
-            node == name
-        }
-        _ => false,
-    })
+    let mut faults = scenario.faults.iter().map(|step| &step.get_ref().fault);
+    faults.any(|fault| ends_process(fault) && fault.machine() == Some(name))
 }
 
 fn lose(scenario: &mut Scenario, node: String, at: Span, fault: Fault) {

@@ -6,15 +6,16 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{ClientGroup, OperatorStep, Order, Scenario, Setting};
+use squall_scenario_format::file::{ClientGroup, Order, Scenario, Setting};
 use squall_scenario_format::sentinel_group::{DEFAULT_GROUP, SentinelGroup};
 use squall_scenario_format::site_spec::SiteSpec;
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{
-    DiskFault, Fault, FaultPlan, FaultStep, RandomPlanOptions, Size, Span, Workload, WorkloadKind,
-};
+use squall_sim::{Fault, FaultKind, FaultStep, Size, Span, Workload, WorkloadKind};
 
-use super::group_swarm::breaks_promise;
+use super::faults::scatter::{Tolerance, scatter};
+use super::faults::steps::{
+    crash, lost_disk, order_at, partition, power_loss, slow_disk, stalled_disk, step,
+};
 use super::swarm::{draw_each, expect_zero, family_of, pick, scenario_of_course, unspanned};
 use super::{lasting, site_expiry, site_lost_primary};
 
@@ -108,7 +109,7 @@ struct Shape {
     /// With `site-refuse-writes-at-risk`, as by default.
     refuses: bool,
     /// No site loses a write of the counting and appending clients by itself. A site that the story lets fail has no
-    /// such clients, and without `appendfsync always` a crash takes the place of a power loss.
+    /// such clients, and without `appendfsync always` no machine loses power.
     keeps_writes: bool,
 }
 
@@ -168,7 +169,7 @@ pub fn draw(seed: u64) -> Scenario {
     if story == Story::OneWrite {
         write_once(course, &mut scenario);
     } else {
-        scenario.faults = faults(course, seed, &scenario, shape).into_iter().map(unspanned).collect();
+        scenario.faults = random_faults(course, seed, &scenario, shape).into_iter().map(unspanned).collect();
         tell(course, story, &mut scenario);
         move_slots(course, &mut scenario);
     }
@@ -373,34 +374,25 @@ pub(super) fn configure(scenario: &mut Scenario, nodes: &[String], lines: &[(&st
     }
 }
 
-fn step(at: u64, lasting: u64, fault: Fault) -> FaultStep {
-    FaultStep { at: Span::from_millis(at), lasting: Some(Span::from_millis(lasting)), fault }
-}
-
-fn faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, shape: Shape) -> Vec<FaultStep> {
+/// Draws what the story can bear, and partitions between whole sites and clocks that are off by up to a minute.
+fn random_faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, shape: Shape) -> Vec<FaultStep> {
+    use FaultKind::{ChangeAddress, ClockDrift, Crash, FullDisk, PowerLoss, SlowDisk, StalledDisk};
     let story = shape.story;
-    let (sites, sentinels) =
-        (&scenario.sites, scenario.sentinels.iter().flat_map(|it| it.get_ref().machine_names()));
-    let nodes: Vec<String> = sites.iter().flat_map(|site| site.nodes.clone()).chain(sentinels).collect();
-    let is_rough = matches!(story, Story::None | Story::Sentinels | Story::Caches | Story::LargeValues);
-    let (within, steps) = (Span::from_millis(LASTING_MS), below(rng, if is_rough { 12 } else { 3 }) as usize);
-    let mut faults =
-        FaultPlan::random(seed, &RandomPlanOptions { nodes: nodes.clone(), within, steps }).steps;
-    // A restart would undo an order.
-    let has_orders = matches!(story, Story::Failover | Story::TwoPrimaries | Story::LostSite | Story::Backup);
-    faults.retain(|step| match &step.fault {
-        // Sentinels and clusters know servers by their addresses.
-        Fault::ChangeAddress { .. } if story == Story::Sentinels || shape.has_clusters => false,
-        Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::ChangeAddress { .. } | Fault::Disk { .. } => {
-            !has_orders
-        }
-        other => !breaks_promise(other),
-    });
-    for step in faults.iter_mut().filter(|_| shape.keeps_writes && !shape.syncs_always) {
-        if let Fault::PowerLoss { node, .. } = &step.fault {
-            step.fault = Fault::Crash { node: node.clone() };
-        }
+    let sites = &scenario.sites;
+    let nodes = scenario.server_names();
+    // A site may be a group, which relies on clocks that are right to one per cent.
+    let mut without = vec![ClockDrift];
+    if matches!(story, Story::Failover | Story::TwoPrimaries | Story::LostSite | Story::Backup) {
+        // A restart would undo an order.
+        without.extend([Crash, PowerLoss, ChangeAddress, SlowDisk, StalledDisk, FullDisk]);
     }
+    // Sentinels and clusters know servers by their addresses.
+    without.extend((story == Story::Sentinels || shape.has_clusters).then_some(ChangeAddress));
+    without.extend((shape.keeps_writes && !shape.syncs_always).then_some(PowerLoss));
+    let is_rough = matches!(story, Story::None | Story::Sentinels | Story::Caches | Story::LargeValues);
+    let count = below(rng, if is_rough { 12 } else { 3 });
+    let tolerance = Tolerance { count, without: &without, ..Tolerance::default() };
+    let (mut faults, _) = scatter(seed, scenario.clone(), Span::from_millis(LASTING_MS), &tolerance);
     for _ in 0..below(rng, 3) {
         let (one, other) = (pick(rng, sites), pick(rng, sites));
         let fault = match one.name == other.name {
@@ -408,7 +400,7 @@ fn faults(rng: &mut ChaCha8Rng, seed: u64, scenario: &Scenario, shape: Shape) ->
                 node: pick(rng, &nodes).clone(),
                 by_ms: below(rng, 120_000) as i64 - 60_000,
             },
-            false => Fault::Partition { left: one.nodes.clone(), right: other.nodes.clone() },
+            false => partition(&one.nodes, &other.nodes),
         };
         faults.push(step(below(rng, LASTING_MS / 2), 200 + below(rng, 4_000), fault));
     }
@@ -426,8 +418,6 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
     let (node, at) = (last.nodes[0].clone(), 2_500 + below(rng, 1_500));
     let (before, after) = (300 + below(rng, 1_500), 100 + below(rng, 3_000));
     let other_nodes: Vec<String> = others.iter().flat_map(|site| site.nodes.clone()).collect();
-    let cut =
-        |left: &[String], right: &[String]| Fault::Partition { left: left.to_vec(), right: right.to_vec() };
     let send = |node: &String, words: &str| Order::Send {
         node: node.clone(),
         words: words.split(' ').map(str::to_owned).collect(),
@@ -436,19 +426,17 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
     let (mut faults, mut orders, mut config) = (Vec::new(), Vec::new(), None);
     if !matches!(story, Story::None | Story::MassExpiry) && others.len() > 1 {
         // The first site misses the last one's last writes, and then the second one, which has them, is away.
-        faults.push(step(at - before, before, cut(&last.nodes, &others[0].nodes)));
-        faults.extend(
-            chance(rng, 0.6).then(|| {
-                step(at, after, cut(&others[1].nodes, &[&others[0].nodes[..], &last.nodes].concat()))
-            }),
-        );
+        faults.push(step(at - before, before, partition(&last.nodes, &others[0].nodes)));
+        faults.extend(chance(rng, 0.6).then(|| {
+            step(at, after, partition(&others[1].nodes, &[&others[0].nodes[..], &last.nodes].concat()))
+        }));
     }
     match story {
         Story::None | Story::OneWrite | Story::Caches | Story::LargeValues | Story::MassExpiry => {}
         Story::Sentinels => {
             // It may return before, during or after the failover.
-            faults.push(step(at - 1_500, 500 + after, Fault::Crash { node }));
-            let again = step(at + below(rng, 3_000), 2_000, Fault::Crash { node: last.nodes[1].clone() });
+            faults.push(step(at - 1_500, 500 + after, crash(&node)));
+            let again = step(at + below(rng, 3_000), 2_000, crash(&last.nodes[1]));
             faults.extend(chance(rng, 0.6).then_some(again));
         }
         Story::LongAbsence
@@ -456,17 +444,20 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
         | Story::ManyKeys { .. }
         | Story::ManyEdits
         | Story::ManySessions => {
-            faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)));
+            faults.push(step(1_000, 7_000, partition(&last.nodes, &other_nodes)));
             orders = overflow(story, &scenario.sites);
         }
         Story::LostWrites => {
             config = Some(("appendfsync", "everysec"));
-            let state = DiskFault { latency: Some(Span::from_millis(before / 2)), ..DiskFault::default() };
-            faults.push(step(at - before - 500, before + 500, Fault::Disk { node: node.clone(), state }));
-            faults.push(step(at - 1, 50, Fault::PowerLoss { node, empty_disk: false }));
+            faults.push(step(at - before - 500, before + 500, slow_disk(&node, before / 2)));
+            faults.push(step(at - 1, 50, power_loss(&node)));
         }
         Story::Failover => {
-            faults.push(step(at - before - 500, before + 1_500, cut(&last.nodes[..1], &last.nodes[1..])));
+            faults.push(step(
+                at - before - 500,
+                before + 1_500,
+                partition(&last.nodes[..1], &last.nodes[1..]),
+            ));
             orders.push((at, Order::Promote { node: last.nodes[1].clone() }));
             let config = line("replicaof", &format!("{} 6379", last.nodes[1]));
             orders.push((at + *pick(rng, &[0, 0, 900]), Order::Restart { node, config }));
@@ -475,15 +466,13 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
             faults.push(step(
                 at - before - 500,
                 before + after + 500,
-                cut(&last.nodes[..1], &last.nodes[1..]),
+                partition(&last.nodes[..1], &last.nodes[1..]),
             ));
             orders = two_primaries(rng, &last.nodes, [at - before, at, at + after]);
         }
-        Story::LostDisk | Story::EarlyReaders => {
-            faults.push(step(at, 50, Fault::PowerLoss { node, empty_disk: true }))
-        }
+        Story::LostDisk | Story::EarlyReaders => faults.push(step(at, 50, lost_disk(&node))),
         Story::LostSite => {
-            faults.push(step(at, LASTING_MS - at, Fault::Crash { node }));
+            faults.push(step(at, LASTING_MS - at, crash(&node)));
             let remove = format!("SITES REMOVE {}", last.name);
             let times = (0..).map(|turn| at - before + turn * after / 2);
             orders.extend(times.zip(other_nodes.iter().map(|node| send(node, &remove))));
@@ -496,14 +485,12 @@ fn tell(rng: &mut ChaCha8Rng, story: Story, scenario: &mut Scenario) {
         }
         Story::FullLog => {
             config = Some(("site-log-max-size", "32kb"));
-            faults.push(step(1_000, 7_000, cut(&last.nodes, &other_nodes)));
+            faults.push(step(1_000, 7_000, partition(&last.nodes, &other_nodes)));
         }
     }
     configure(scenario, &last.nodes.clone(), config.as_slice());
     scenario.faults.extend(faults.into_iter().map(unspanned));
-    scenario.operator.extend(
-        orders.into_iter().map(|(at, order)| unspanned(OperatorStep { at: Span::from_millis(at), order })),
-    );
+    scenario.operator.extend(orders.into_iter().map(|(at, order)| unspanned(order_at(at, order))));
 }
 
 /// Each cluster moves some slots from its first shard to its second one.
@@ -515,9 +502,7 @@ fn move_slots(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
             node: site.nodes[1].clone(),
             words: words.split(' ').map(str::to_owned).collect(),
         };
-        scenario
-            .operator
-            .push(unspanned(OperatorStep { at: Span::from_millis(below(rng, LASTING_MS)), order }));
+        scenario.operator.push(unspanned(order_at(below(rng, LASTING_MS), order)));
     }
     if scenario.has_cluster_sites() {
         scenario.operator.sort_by_key(|step| step.get_ref().at);
@@ -579,30 +564,26 @@ fn write_once(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let [a, b, c] = ["a1", "b1", "c1"];
     let at = 1_000 + below(rng, 1_500);
     let cut = |from: u64, until: u64, one: &str, other: &str| {
-        step(
-            at + from,
-            until - from,
-            Fault::Partition { left: vec![one.to_owned()], right: vec![other.to_owned()] },
-        )
+        step(at + from, until - from, partition(&[one.to_owned()], &[other.to_owned()]))
     };
-    let ends =
-        |after: u64, empty_disk| step(at + after, 200, Fault::PowerLoss { node: c.to_owned(), empty_disk });
     let (faults, orders) = match below(rng, 3) {
         // It loses the write, which only the second site has.
         0 => {
-            let stall = Fault::Disk {
-                node: c.to_owned(),
-                state: DiskFault { stalled: true, ..DiskFault::default() },
-            };
             let cuts = [cut(0, 2_000, a, c), cut(1_200, 6_000, a, b), cut(1_800, 6_000, b, c)];
             (
-                [&cuts[..], &[step(at + 1_300, 700, stall), ends(1_900, false)]].concat(),
+                [&cuts[..], &[step(at + 1_300, 700, stalled_disk(c)), step(at + 1_900, 200, power_loss(c))]]
+                    .concat(),
                 vec![(1_400, c, "INCR once")],
             )
         }
         // It has lost its disk, and the second site does not know.
         1 => (
-            vec![cut(0, 3_500, a, b), cut(1_000, 6_500, b, c), ends(1_100, true), cut(3_200, 6_500, a, c)],
+            vec![
+                cut(0, 3_500, a, b),
+                cut(1_000, 6_500, b, c),
+                step(at + 1_100, 200, lost_disk(c)),
+                cut(3_200, 6_500, a, c),
+            ],
             vec![(3_300, c, "INCR once")],
         ),
         // Only the first site has given it up.
@@ -618,6 +599,6 @@ fn write_once(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     for (after, node, words) in orders {
         let order =
             Order::SendOnce { node: node.to_owned(), words: words.split(' ').map(str::to_owned).collect() };
-        scenario.operator.push(unspanned(OperatorStep { at: Span::from_millis(at + after), order }));
+        scenario.operator.push(unspanned(order_at(at + after, order)));
     }
 }

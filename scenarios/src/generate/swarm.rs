@@ -17,11 +17,13 @@ use squall_scenario_format::file::{
 };
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
-    DiskFault, DiskOp, Fault, FaultPlan, FaultStep, Latency, LinkChange, LinkSettings, LogNormal,
-    RandomPlanOptions, Size, Span, Workload, WorkloadKind, WriteConfirmation,
+    DiskFault, Fault, FaultStep, Latency, LinkChange, LinkSettings, LogNormal, Size, Span, Workload,
+    WorkloadKind, WriteConfirmation,
 };
 use toml::Spanned;
 
+use super::faults::scatter::{Tolerance, scatter};
+use super::faults::steps::{disk, ends_process, lost_disk, order_at, send_once, step};
 use super::{lasting, templates};
 
 const FAMILY_BITS: u32 = 48;
@@ -56,8 +58,10 @@ pub fn draw(seed: u64) -> Scenario {
     clients.extend(mixed_command_clients(&mut seeded_rng(family_of(seed), "swarm medley", 0), &names));
     let mut variant = seeded_rng(seed, "swarm course", 0);
     let lasting = Span::from_secs(8 + below(&mut variant, 18));
-    let mut faults = faults(&mut variant, seed, &names, lasting);
-    faults.extend(disk_faults(&mut seeded_rng(seed, "swarm disks", 0), &names, lasting));
+    let setup = Scenario { nodes: nodes.iter().cloned().map(unspanned).collect(), ..Scenario::default() };
+    let tolerance =
+        Tolerance { count: below(&mut variant, FAULTS_MAX), disk_share: 0.4, ..Tolerance::default() };
+    let (mut faults, _) = scatter(seed, setup, lasting, &tolerance);
     faults.extend(corrupt_transfers(
         &mut seeded_rng(family_of(seed), "swarm damage", 0),
         &mut server,
@@ -103,22 +107,32 @@ pub(super) fn scenario_of_course(
 ) -> Scenario {
     Scenario {
         title: format!("What seed {seed} draws"),
-        about: String::new(),
-        server: BTreeMap::new(),
-        cluster: None,
-        sentinels: Vec::new(),
-        nodes: Vec::new(),
-        links: LinkSettings::default(),
-        zones: Vec::new(),
-        routes: Vec::new(),
+        links: local_links(),
         observe: observe(&clients),
         clients: clients.into_iter().map(unspanned).collect(),
         faults: faults.into_iter().map(unspanned).collect(),
-        random_faults: None,
         operator: operator.into_iter().map(unspanned).collect(),
         fault_phase: FaultPhase { duration: lasting, ..FaultPhase::default() },
         recovery: RecoveryPhase { within: recovers_within, ..RecoveryPhase::default() },
         ..Scenario::default()
+    }
+}
+
+/// The links of a seed that draws none. Their window is small enough for a stalled reader to fill it.
+pub(super) fn local_links() -> LinkSettings {
+    LinkSettings { window: Size(256 << 10), ..LinkSettings::default() }
+}
+
+/// A primary without keys or settings of its own.
+pub(super) fn node(name: &str) -> NodeSpec {
+    NodeSpec {
+        name: name.to_owned(),
+        replica_of: None,
+        keys: 0,
+        config: BTreeMap::new(),
+        binary: None,
+        cpu_speed: None,
+        is_generated: false,
     }
 }
 
@@ -138,20 +152,12 @@ fn node_names(rng: &mut ChaCha8Rng) -> Vec<String> {
 
 fn topology(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<NodeSpec> {
     let chains = chance(rng, 0.4);
-    let node = |(number, name): (usize, &String)| {
+    let spec = |(number, name): (usize, &String)| {
         let above = if chains { below(rng, number as u64) as usize } else { 0 };
         let replica_of = (number > 0).then(|| names[above].clone());
-        NodeSpec {
-            name: name.clone(),
-            replica_of,
-            keys: 0,
-            config: BTreeMap::new(),
-            binary: None,
-            cpu_speed: None,
-            is_generated: false,
-        }
+        NodeSpec { replica_of, ..node(name) }
     };
-    names.iter().enumerate().map(node).collect()
+    names.iter().enumerate().map(spec).collect()
 }
 
 /// Half of the directives keep their defaults.
@@ -335,10 +341,8 @@ pub(super) fn maintenance(rng: &mut ChaCha8Rng, names: &[String], lasting: Span)
     ];
     let count = if chance(rng, 0.3) { 1 + below(rng, 4) } else { 0 };
     let steps = (0..count).map(|_| {
-        let at = Span::from_millis(below(rng, lasting.0.as_millis()));
-        let node = pick(rng, names).clone();
-        let words = pick(rng, &ORDERS).iter().map(|word| (*word).to_owned()).collect();
-        OperatorStep { at, order: Order::SendOnce { node, words } }
+        let at = below(rng, lasting.0.as_millis());
+        send_once(at, pick::<String>(rng, names), pick::<&[&str]>(rng, &ORDERS))
     });
     steps.collect()
 }
@@ -348,9 +352,7 @@ fn lazy_expiry(rng: &mut ChaCha8Rng, names: &[String], clients: &[ClientGroup]) 
     if !chance(rng, 0.5) || clients.iter().all(|group| group.work.kind != WorkloadKind::MixedCommands) {
         return Vec::new();
     }
-    let words = ["DEBUG", "SET-ACTIVE-EXPIRE", "0"].map(str::to_owned).to_vec();
-    let order = |node: &String| Order::SendOnce { node: node.clone(), words: words.clone() };
-    names.iter().map(|node| OperatorStep { at: Span::from_millis(1), order: order(node) }).collect()
+    names.iter().map(|node| send_once(1, node, &["DEBUG", "SET-ACTIVE-EXPIRE", "0"])).collect()
 }
 
 /// Differences caused by `mixed-commands` may soon be overwritten, so digests are sampled more often.
@@ -380,62 +382,6 @@ pub(super) fn maybe_wait_for_replicas(rng: &mut ChaCha8Rng, work: &mut Workload)
     }
 }
 
-fn faults(rng: &mut ChaCha8Rng, seed: u64, names: &[String], lasting: Span) -> Vec<FaultStep> {
-    let steps = below(rng, FAULTS_MAX) as usize;
-    let plan = FaultPlan::random(seed, &RandomPlanOptions { nodes: names.to_vec(), within: lasting, steps });
-    // A variant leaves out some kinds of faults.
-    let left_out: Vec<_> = (0..3).map(|_| below(rng, 20)).collect();
-    let kept = |step: &FaultStep| !left_out.contains(&kind_number(&step.fault));
-    plan.steps.into_iter().filter(kept).collect()
-}
-
-/// In some variants disks fill up, fail, stall or corrupt data. A machine with corrupted files gets another disk at
-/// the end.
-pub(super) fn disk_faults(rng: &mut ChaCha8Rng, names: &[String], lasting: Span) -> Vec<FaultStep> {
-    let mut steps = Vec::new();
-    if !chance(rng, 0.4) {
-        return steps;
-    }
-    let millis = lasting.0.as_millis();
-    for _ in 0..1 + below(rng, 3) {
-        let node = pick(rng, names).clone();
-        let at = below(rng, millis / 2);
-        let mut step = |at: u64, lasting: u64, fault| {
-            let at = Span::from_millis(at);
-            let lasting = Some(Span::from_millis(lasting));
-            steps.push(FaultStep { at, lasting, fault });
-        };
-        let lasting = 50 + below(rng, 4_000);
-        let broken = |state| Fault::Disk { node: node.clone(), state };
-        let failing = |op| DiskFault { fails: vec![op], ..DiskFault::default() };
-        match below(rng, 6) {
-            0 => {
-                let capacity = Some(Size(below(rng, 64 << 10)));
-                step(at, lasting, broken(DiskFault { capacity, ..DiskFault::default() }));
-            }
-            1 => step(at, lasting, broken(failing(DiskOp::Sync))),
-            2 => step(at, lasting, broken(failing(DiskOp::Append))),
-            3 => step(at, lasting, broken(DiskFault { read_only: true, ..DiskFault::default() })),
-            4 => {
-                let latency = Some(Span::from_millis(500 + below(rng, 3_000)));
-                step(at, lasting, broken(DiskFault { latency, ..DiskFault::default() }));
-            }
-            _ => {
-                let files = ["dump.rdb", "appendonlydir/appendonly.aof.1.incr.aof"];
-                let path = (*pick(rng, &files)).to_owned();
-                let offset = below(rng, 600);
-                // The crash makes the server read the damaged file. It may refuse to start, so it gets a new disk
-                // later.
-                step(at, 0, Fault::FlipBit { node: node.clone(), path, offset });
-                step(at + 1, 100, Fault::Crash { node: node.clone() });
-                // By then the server has had more than two seconds in which it could have served damaged data.
-                step(at + 2_500, 500, Fault::PowerLoss { node, empty_disk: true });
-            }
-        }
-    }
-    steps
-}
-
 /// In some families, snapshots pass a disk that corrupts them on their way to a replica without data.
 fn corrupt_transfers(
     rng: &mut ChaCha8Rng,
@@ -450,40 +396,11 @@ fn corrupt_transfers(
     }
     server.insert("repl-diskless-sync".to_owned(), Setting::Flag(false));
     let state = DiskFault { rots: "temp-repl-".to_owned(), ..DiskFault::default() };
-    let rotten = |node: &String| FaultStep {
-        at: Span::from_millis(1),
-        lasting: Some(lasting),
-        fault: Fault::Disk { node: node.clone(), state: state.clone() },
-    };
+    let rotten = |node: &String| step(1, lasting.0.as_millis(), disk(node, state.clone()));
     let mut steps: Vec<FaultStep> = names.iter().map(rotten).collect();
     // The replica loses its data while all disks corrupt snapshots, so its full sync meets one.
-    let lost = Fault::PowerLoss { node: replica, empty_disk: true };
-    let at = Span::from_millis(2_000);
-    let lasting = Some(Span::from_millis(500));
-    steps.push(FaultStep { at, lasting, fault: lost });
+    steps.push(step(2_000, 500, lost_disk(&replica)));
     steps
-}
-
-pub(super) fn kind_number(fault: &Fault) -> u64 {
-    match fault {
-        Fault::Partition { .. } => 0,
-        Fault::Cut { .. } => 1,
-        Fault::Crash { .. } => 2,
-        Fault::PowerLoss { .. } => 3,
-        Fault::Pause { .. } => 4,
-        Fault::Link { .. } => 5,
-        Fault::Reset { .. } => 6,
-        Fault::Disk { .. } => 7,
-        Fault::ClockJump { .. } => 8,
-        Fault::Flapping { .. } => 9,
-        Fault::CpuStall { .. } => 10,
-        Fault::ChangeAddress { .. } => 11,
-        Fault::Blackhole { .. } => 12,
-        Fault::Isolate { .. } => 13,
-        Fault::Ring { .. } | Fault::Bridge { .. } => 14,
-        Fault::ClockDrift { .. } => 15,
-        Fault::FlipBit { .. } | Fault::Bus { .. } | Fault::SourceNat { .. } => 16,
-    }
 }
 
 /// Up to two failovers during the faults. After a failover the roles are set again at the end, because a restarted
@@ -502,17 +419,13 @@ fn operator(
     let mut times: Vec<u64> = (0..failovers).map(|_| below(rng, millis * 4 / 5)).collect();
     times.sort_unstable();
     let mut steps = Vec::new();
-    let mut given_up = Vec::new();
     let mut chosen = names[0].clone();
     for at in times {
         if chance(rng, 0.3) {
             // The current primary hands over to a replica of its choice, or the failover times out. Until then it
             // accepts no other order.
             let patience = if chance(rng, 0.5) { "1500" } else { "15000" };
-            let words = ["FAILOVER", "TIMEOUT", patience].map(str::to_owned).to_vec();
-            let order = |node: &String| Order::SendOnce { node: node.clone(), words: words.clone() };
-            let at = Span::from_millis(at);
-            steps.extend(names.iter().map(|node| OperatorStep { at, order: order(node) }));
+            steps.extend(names.iter().map(|node| send_once(at, node, &["FAILOVER", "TIMEOUT", patience])));
             continue;
         }
         chosen = pick(rng, names).clone();
@@ -520,17 +433,14 @@ fn operator(
         promote_and_repoint(&mut steps, Span::from_millis(at), &chosen, others);
     }
     // Replicas reject an empty primary after its restart, so each has to be told to discard its data.
-    let afterwards = Span::from_millis(millis + 500);
-    for node in names.iter().filter(|_| steps.iter().any(|step| matches!(step.order, Order::SendOnce { .. })))
-    {
-        let words = ["FAILOVER", "ABORT"].map(str::to_owned).to_vec();
-        given_up.push(OperatorStep { at: afterwards, order: Order::SendOnce { node: node.clone(), words } });
+    let afterwards = millis + 500;
+    if steps.iter().any(|step| matches!(step.order, Order::SendOnce { .. })) {
+        steps.extend(names.iter().map(|node| send_once(afterwards, node, &["FAILOVER", "ABORT"])));
     }
-    steps.append(&mut given_up);
     for node in names.iter().filter(|node| failovers > 0 && **node != chosen) {
-        steps.push(OperatorStep { at: afterwards, order: Order::Promote { node: node.clone() } });
+        steps.push(order_at(afterwards, Order::Promote { node: node.clone() }));
     }
-    promote_and_repoint(&mut steps, afterwards, &chosen, names.iter().collect());
+    promote_and_repoint(&mut steps, Span::from_millis(afterwards), &chosen, names.iter().collect());
     steps
 }
 
@@ -549,12 +459,11 @@ pub(super) fn promote_and_repoint(
 
 fn ends_process_of(step: &FaultStep, name: &str) -> bool {
     match &step.fault {
-        Fault::Crash { node } | Fault::ChangeAddress { node } | Fault::PowerLoss { node, .. } => node == name,
         // A server that cannot sync its log exits.
         Fault::Disk { node, state } => {
             node == name && *state != DiskFault { latency: state.latency, ..DiskFault::default() }
         }
-        _ => false,
+        other => ends_process(other) && other.machine() == Some(name),
     }
 }
 
@@ -592,7 +501,11 @@ fn expectations(
 }
 
 pub(super) fn expect_zero(measure: &str) -> Expectation {
-    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(Bound::Count(0)) }
+    at_most(measure, Bound::Count(0))
+}
+
+pub(super) fn at_most(measure: &str, bound: Bound) -> Expectation {
+    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(bound) }
 }
 
 /// Whether the node recovers every acknowledged write after a restart: all writes were synced, or the machine never

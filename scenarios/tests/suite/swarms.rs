@@ -119,6 +119,50 @@ fn the_proxy_swarm_draws_the_features_of_the_proxy() {
     assert_draws(&find_source("proxy-swarm").expect("it is built in"), &features);
 }
 
+#[test]
+fn swarms_draw_every_kind_of_fault_that_they_can_bear() {
+    type Draw = fn(u64) -> Scenario;
+    let of_all = [
+        "partition",
+        "isolate",
+        "bridge",
+        "cut",
+        "flapping",
+        "link",
+        "reset",
+        "blackhole",
+        "crash",
+        "power-loss",
+        "pause",
+        "cpu-stall",
+        "clock-jump",
+    ];
+    let swarms: [(Draw, &[&str]); 6] = [
+        (swarm::draw, &["ring", "clock-drift", "change-address", "disk", "flip-bit"]),
+        (cluster_swarm::draw, &["ring", "clock-drift", "change-address", "disk", "primary of shard 1"]),
+        (cluster_group_swarm::draw, &["ring", "disk", "replica of shard 1"]),
+        (group_swarm::draw, &["change-address", "disk", "primary of the group", "FAILOVER"]),
+        (sentinel_swarm::draw, &["ring", "clock-drift", "primary of set a", "FAILOVER"]),
+        (site_swarm::draw, &["ring", "change-address", "disk"]),
+    ];
+    for (number, (draw, own)) in swarms.into_iter().enumerate() {
+        let texts: String = (1..=200).map(|seed| draw(seed).to_toml(&SquallRules)).collect();
+        for word in of_all.iter().chain(own) {
+            assert!(texts.contains(&format!("\"{word}\"")), "swarm {number} never draws {word}");
+        }
+    }
+}
+
+#[test]
+fn no_rolling_restart_creates_a_database_before_it_is_whole() {
+    let swarm = find_source("proxy-swarm").expect("it is built in");
+    let texts = (90_002..90_500).step_by(5).map(|seed| swarm.scenario_for(seed).text);
+    let both =
+        Vec::from_iter(texts.filter(|it| it.contains("rolling-restart") && it.contains("database = 16")));
+    assert!(!both.is_empty());
+    assert!(both.iter().all(|text| !text.contains("databases = \"32\"")));
+}
+
 fn assert_proxy_swarm_passes(seed: u64) {
     let scenario = find_source("proxy-swarm").expect("it is built in").scenario_for(seed).scenario;
     let report = play("proxy-swarm", &scenario, RunOptions::verdict(seed)).expect("nothing panics");

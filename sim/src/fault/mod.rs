@@ -1,9 +1,10 @@
 //! Faults as data. A plan says which faults occur, when and for how long. It can be written by hand, generated from a
-//! seed ([`random_plan`]), printed, edited and replayed. [`injector`] carries it out without further randomness;
+//! seed ([`random_plan`], [`kinds`]), printed, edited and replayed. [`injector`] carries it out without further randomness;
 //! [`network`] and [`process`] apply each fault to a world.
 
 mod duty_cycle;
 mod injector;
+mod kinds;
 mod network;
 mod process;
 mod random_plan;
@@ -22,6 +23,7 @@ use crate::quantity::Span;
 use crate::testbed::Testbed;
 
 pub use injector::{FaultInjector, InjectedFault, UndoFault};
+pub use kinds::FaultKind;
 pub use random_plan::RandomPlanOptions;
 pub use roles::{RoleResolver, is_role};
 

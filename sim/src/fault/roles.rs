@@ -23,6 +23,12 @@ impl Fault {
         if let Some(node) = fault.node_mut().filter(|node| is_role(node)) {
             *node = roles(node).into_iter().next()?;
         }
+        // A machine that has the role may also be named among the others, where it does not belong.
+        match &mut fault {
+            Fault::Bridge { nodes, bridge } => nodes.retain(|name| !bridge.contains(name)),
+            Fault::Partition { left, right } if left.len() == 1 => right.retain(|name| *name != left[0]),
+            _ => {}
+        }
         let has_machines_on_each_side = fault.name_lists().iter().all(|list| !list.is_empty());
         has_machines_on_each_side.then_some(fault)
     }
@@ -62,5 +68,11 @@ mod tests {
             right: vec!["*".to_owned()],
         };
         assert_eq!(apart(&["primary of shard 1", "w1"]).resolve_roles(&roles), Some(apart(&["b1", "w1"])));
+        let bridge = |nodes: &[&str], bridge: &str| Fault::Bridge {
+            nodes: nodes.iter().map(|name| (*name).to_owned()).collect(),
+            bridge: vec![bridge.to_owned()],
+        };
+        let resolved = bridge(&["a1", "b1", "c1"], "primary of shard 1").resolve_roles(&roles);
+        assert_eq!(resolved, Some(bridge(&["a1", "c1"], "b1")));
     }
 }

@@ -17,10 +17,9 @@ use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::{chance, seeded_rng};
 use squall_sim::{Span, Workload, WorkloadKind};
 
-use super::group_swarm::node;
 use super::lasting::set;
 use super::loss_age::{EVERY_SECOND_MS, REPLICATED_MS, oldest_lost_write};
-use super::swarm::{expect_zero, family_of, pick, scenario_of_course, unspanned};
+use super::swarm::{expect_zero, family_of, node, pick, scenario_of_course, unspanned};
 use story::{DOWN_AFTER_MS, Installation, Origin, Persistence, Promise, Story};
 
 /// The name under which `.ci/peers` installs the release that Squall is held against.

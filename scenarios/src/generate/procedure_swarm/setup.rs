@@ -8,9 +8,8 @@ use squall_scenario_format::sentinel_group::SentinelGroup;
 use squall_sim::random::chance;
 use squall_sim::{Workload, WorkloadKind};
 
-use crate::generate::group_swarm::node;
 use crate::generate::lasting::set;
-use crate::generate::swarm::{links, pick, unspanned};
+use crate::generate::swarm::{links, node, pick, unspanned};
 
 /// No restart takes this long, so the sentinels have no reason for a failover of their own.
 pub(super) const DOWN_AFTER_MS: u64 = 4_000;

@@ -3,9 +3,10 @@
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::Setting;
 use squall_sim::random::{below, chance};
-use squall_sim::{DiskFault, DiskOp, Fault, Size, Span, TornTail, Workload, WorkloadKind};
+use squall_sim::{DiskFault, DiskOp, Size, Span, TornTail, Workload, WorkloadKind};
 
-use super::{Draft, appending_clients, client_group, coin_flip, disk, large_values, step, text};
+use super::{Draft, appending_clients, client_group, coin_flip, large_values, text};
+use crate::generate::faults::steps::{crash, disk, power_loss, step};
 use crate::generate::swarm::{pick, promote_and_repoint};
 
 /// Limits the number of crashes and power losses.
@@ -71,11 +72,7 @@ pub(super) fn power_losses(
             let error_at = ends_at.saturating_sub(if error.capacity.is_some() { 1_500 } else { 100 });
             faults.push(step(error_at, ends_at + 50 - error_at, disk(primary, error)));
         }
-        let node = primary.clone();
-        let end = match loses_power {
-            true => Fault::PowerLoss { node, empty_disk: false },
-            false => Fault::Crash { node },
-        };
+        let end = if loses_power { power_loss(primary) } else { crash(primary) };
         faults.push(step(ends_at, 100 + below(variant, 500), end));
     }
     let mut operator = Vec::new();

@@ -4,9 +4,10 @@
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{ClientGroup, Setting};
 use squall_sim::random::{below, seeded_rng};
-use squall_sim::{DiskFault, Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
+use squall_sim::{Fault, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind};
 
-use super::{Draft, Template, attempt, client_group, coin_flip, disk, step, text};
+use super::{Draft, Template, client_group, coin_flip, text};
+use crate::generate::faults::steps::{crash, partition, send_once, slow_disk, step};
 use crate::generate::swarm::{family_of, pick};
 
 const TEMPLATES: [Template; 6] = [
@@ -39,18 +40,13 @@ fn others(rng: &mut ChaCha8Rng, names: &[String]) -> (String, Vec<String>) {
 }
 
 fn apart(at_ms: u64, lasting_ms: u64, left: &[String], right: &[String]) -> FaultStep {
-    step(at_ms, lasting_ms, Fault::Partition { left: left.to_vec(), right: right.to_vec() })
+    step(at_ms, lasting_ms, partition(left, right))
 }
 
 fn slow(at_ms: u64, lasting_ms: u64, from: &[String], to: &[String], latency_ms: u64) -> FaultStep {
     let latency = Some(Latency::Fixed(Span::from_millis(latency_ms)));
     let change = LinkChange { latency, ..LinkChange::default() };
     step(at_ms, lasting_ms, Fault::Link { from: from.to_vec(), to: to.to_vec(), change })
-}
-
-fn slow_disk(at_ms: u64, lasting_ms: u64, node: &str, latency_ms: u64) -> FaultStep {
-    let latency = Some(Span::from_millis(latency_ms));
-    step(at_ms, lasting_ms, disk(node, DiskFault { latency, ..DiskFault::default() }))
 }
 
 fn persistence(appendfsync: Option<&str>) -> Vec<(&'static str, Option<Setting>)> {
@@ -85,7 +81,7 @@ fn lost_data(_family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, names: &[String
     let appendfsync = *pick(variant, &[None, Some("everysec"), Some("always")]);
     let empty_disk = coin_flip(variant);
     let loss = match appendfsync {
-        None => Fault::Crash { node: loser.clone() },
+        None => crash(&loser),
         Some(_) => Fault::PowerLoss { node: loser.clone(), empty_disk },
     };
     // The first partition lets the loser complete the majority that commits writes. The second begins at the moment of
@@ -98,7 +94,7 @@ fn lost_data(_family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, names: &[String
     ];
     if appendfsync.is_some() && !empty_disk {
         // A slow disk leaves writes unsynced when the power fails.
-        faults.push(slow_disk(cut_at, loss_at - cut_at, &loser, 20 + below(variant, 60)));
+        faults.push(step(cut_at, loss_at - cut_at, slow_disk(&loser, 20 + below(variant, 60))));
     }
     let clients = vec![client_group("w", 8, appends(names, 60.0, 0, 500))];
     Draft { server: persistence(appendfsync), clients, faults, ..Draft::default() }
@@ -141,13 +137,13 @@ fn reads_of_the_past(
             let restart = at + TIMEOUT_MS + below(variant, TIMEOUT_MS / 2);
             faults.push(apart(at, 3_000, primary, candidate));
             faults.push(apart(restart, 2_500, primary, &voters));
-            let crash = |node: &String| step(restart, 5, Fault::Crash { node: node.clone() });
-            faults.extend(voters.iter().map(crash));
+            let restarts = |node: &String| step(restart, 5, crash(node));
+            faults.extend(voters.iter().map(restarts));
         }
         // The primary learns late that another one has taken over.
         2 => {
             faults.push(slow(1_500, 4_000, all, primary, 50 + below(variant, 150)));
-            operator.push(attempt(at, &names[0], &["FAILOVER"]));
+            operator.push(send_once(at, &names[0], &["FAILOVER"]));
         }
         // The answers to the primary's last heartbeats come late. Its lease must count from when it sent them.
         _ => {
@@ -182,7 +178,7 @@ fn longest_log(
     let crash_at = cut_at + cut_ms + *pick(variant, &[0, 500]);
     let faults = vec![
         apart(cut_at, cut_ms, &near, &far),
-        step(crash_at, 500 + below(variant, 1_500), Fault::Crash { node: failing }),
+        step(crash_at, 500 + below(variant, 1_500), crash(&failing)),
     ];
     Draft { server: persistence(Some("everysec")), clients, faults, ..Draft::default() }
 }
@@ -210,9 +206,9 @@ fn forgotten_votes(
     ];
     let has_slow_disks = coin_flip(variant);
     for node in &voters {
-        faults.push(step(crash_at, 1, Fault::Crash { node: node.clone() }));
+        faults.push(step(crash_at, 1, crash(node)));
         if has_slow_disks {
-            faults.push(slow_disk(cut_at, 2_000, node, 60));
+            faults.push(step(cut_at, 2_000, slow_disk(node, 60)));
         }
     }
     let clients = vec![client_group("w", 8, appends(&order, 50.0, VALUE_BYTES, 500))];
@@ -240,11 +236,15 @@ fn removals_without_a_majority(
     let mut operator = Vec::new();
     for (number, name) in names[1..].iter().enumerate() {
         // The removals come just after the cut, while the primary still has its lease and accepts them.
-        operator.push(attempt(at + 20 + 10 * number as u64, &names[0], &["GROUP", "REMOVE", &address(name)]));
+        operator.push(send_once(
+            at + 20 + 10 * number as u64,
+            &names[0],
+            &["GROUP", "REMOVE", &address(name)],
+        ));
     }
     for (number, name) in names.iter().enumerate() {
         let at = lasting.0.as_millis() + 1_000 * (1 + number as u64);
-        operator.push(attempt(at, "primary of the group", &["GROUP", "ADD", &address(name)]));
+        operator.push(send_once(at, "primary of the group", &["GROUP", "ADD", &address(name)]));
     }
     Draft { server: persistence(Some("everysec")), clients, faults, operator, ..Draft::default() }
 }

@@ -10,9 +10,9 @@ mod replication;
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{Bound, ClientGroup, Expectation, NodeSpec, OperatorStep, Order, Setting};
+use squall_scenario_format::file::{ClientGroup, Expectation, NodeSpec, OperatorStep, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{DiskFault, Fault, FaultStep, LinkChange, Size, Span, Workload, WorkloadKind};
+use squall_sim::{Fault, FaultStep, LinkChange, Size, Span, Workload, WorkloadKind};
 
 use crate::generate::swarm::family_of;
 
@@ -105,25 +105,8 @@ fn large_values(names: &[String], rate: f64, keys: u64, value: u64) -> Workload 
     }
 }
 
-fn at_most(measure: &str, bound: Bound) -> Expectation {
-    Expectation { measure: measure.to_owned(), program: None, at_least: None, at_most: Some(bound) }
-}
-
-fn step(at_ms: u64, lasting_ms: u64, fault: Fault) -> FaultStep {
-    FaultStep { at: Span::from_millis(at_ms), lasting: Some(Span::from_millis(lasting_ms)), fault }
-}
-
-fn disk(node: &str, state: DiskFault) -> Fault {
-    Fault::Disk { node: node.to_owned(), state }
-}
-
 fn path(from: &str, change: LinkChange) -> Fault {
     Fault::Link { from: vec![from.to_owned()], to: vec!["*".to_owned()], change }
-}
-
-fn attempt(at_ms: u64, node: &str, words: &[&str]) -> OperatorStep {
-    let words = words.iter().map(|word| (*word).to_owned()).collect();
-    OperatorStep { at: Span::from_millis(at_ms), order: Order::SendOnce { node: node.to_owned(), words } }
 }
 
 /// True with probability one half.

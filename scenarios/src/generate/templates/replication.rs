@@ -7,10 +7,9 @@ use squall_sim::{
     DiskFault, Fault, Latency, LinkChange, Rate, Span, TornTail, Workload, WorkloadKind, WriteConfirmation,
 };
 
-use super::{
-    Draft, appending_clients, at_most, attempt, client_group, coin_flip, disk, large_values, path, step, text,
-};
-use crate::generate::swarm::{expect_zero, pick, promote_and_repoint};
+use super::{Draft, appending_clients, client_group, coin_flip, large_values, path, text};
+use crate::generate::faults::steps::{crash, disk, lost_disk, power_loss, send_once, step};
+use crate::generate::swarm::{at_most, expect_zero, pick, promote_and_repoint};
 
 /// Replicas without data receive a large dataset over a slow link, while writes continue, links break and processes
 /// pause. A dataset is sent again only after a fault has interrupted it.
@@ -55,7 +54,7 @@ pub(super) fn large_datasets(
     let losses = below(variant, 3);
     let breaks = if coin_flip(family) { below(variant, 6) } else { 0 };
     for _ in 0..losses {
-        let lost = Fault::PowerLoss { node: pick(variant, &names[1..]).clone(), empty_disk: true };
+        let lost = lost_disk(pick::<String>(variant, &names[1..]));
         faults.push(step(millis / 4 + below(variant, millis / 4), 300, lost));
     }
     for _ in 0..breaks {
@@ -137,7 +136,7 @@ pub(super) fn planned_failovers(
     let mut times: Vec<u64> = (0..1 + below(variant, 3)).map(|_| 1_500 + below(variant, millis)).collect();
     times.sort_unstable();
     // The current primary executes the command; all others reject it.
-    let all = |at: &u64| names.iter().map(|node| attempt(*at, node, &["FAILOVER"])).collect::<Vec<_>>();
+    let all = |at: &u64| names.iter().map(|node| send_once(*at, node, &["FAILOVER"])).collect::<Vec<_>>();
     let operator = times.iter().flat_map(all).collect();
     let expectations = vec![expect_zero("lost-writes")];
     Draft { server, clients, is_flat: true, faults, operator, expectations }
@@ -162,7 +161,7 @@ pub(super) fn empty_primary_restart(
     // The crash comes so late that losing the whole dataset exceeds the limit of `lost-window`. The primary is back
     // before the promotion, so the replicas have time to sync from it by mistake.
     let crash_at = lasting.0.as_millis() * 2 / 3 + below(variant, 1_000);
-    let faults = vec![step(crash_at, 50 + below(variant, 500), Fault::Crash { node: first.clone() })];
+    let faults = vec![step(crash_at, 50 + below(variant, 500), crash(first))];
     let mut operator = Vec::new();
     promote_and_repoint(
         &mut operator,
@@ -228,13 +227,13 @@ pub(super) fn confirmed_writes(
         faults.push(step(cut_at, 500 + below(variant, 2_500), apart));
         if on_disks {
             // The successor restarts between the cut and its promotion, so it has only what it had synced.
-            let lost = Fault::PowerLoss { node: successor.clone(), empty_disk: false };
+            let lost = power_loss(&successor);
             faults.push(step(cut_at + 10, 100, lost));
         }
         if coin_flip(variant) {
             // The successor is paused across the cut. What it confirms meanwhile has to survive its promotion.
-            operator.push(attempt(cut_at - 1_000, &successor, &["CLIENT", "PAUSE", "60000", "WRITE"]));
-            operator.push(attempt(promoted_at - 100, &successor, &["CLIENT", "UNPAUSE"]));
+            operator.push(send_once(cut_at - 1_000, &successor, &["CLIENT", "PAUSE", "60000", "WRITE"]));
+            operator.push(send_once(promoted_at - 100, &successor, &["CLIENT", "UNPAUSE"]));
         }
         let followers = names.iter().filter(|node| **node != primary).chain([&primary]).collect();
         promote_and_repoint(&mut operator, Span::from_millis(promoted_at), &successor, followers);
@@ -283,14 +282,14 @@ pub(super) fn flushed_datasets(
         let at = below(variant, millis);
         let how = *pick(variant, &["ASYNC", "SYNC"]);
         // Replicas refuse it.
-        operator.extend(names.iter().map(|node| attempt(at, node, &["FLUSHALL", how])));
+        operator.extend(names.iter().map(|node| send_once(at, node, &["FLUSHALL", how])));
     }
     let faults = (0..below(variant, 6)).map(|_| {
         let at = below(variant, millis);
         let node = pick(variant, &names[1..]).clone();
         match coin_flip(variant) {
             true => step(at, 0, Fault::Reset { from: vec![node], to: vec!["*".to_owned()] }),
-            false => step(at, 100 + below(variant, 500), Fault::Crash { node }),
+            false => step(at, 100 + below(variant, 500), crash(&node)),
         }
     });
     Draft {

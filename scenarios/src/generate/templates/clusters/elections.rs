@@ -5,9 +5,10 @@ use squall_scenario_format::file::Bound;
 use squall_sim::random::below;
 use squall_sim::{BusMessage, Fault, LinkChange, Rate, Size, Span, Workload, WorkloadKind};
 
-use super::super::{at_most, client_group};
-use super::{ClusterDraft, appending, bus_delay, power_loss};
-use crate::generate::swarm::{expect_zero, pick};
+use super::super::client_group;
+use super::{ClusterDraft, appending, bus_delay};
+use crate::generate::faults::steps::power_loss;
+use crate::generate::swarm::{at_most, expect_zero, pick};
 
 /// The longest outage by a failover with delayed messages. A primary is suspected after up to one and a half node
 /// timeouts, and the rest of four timeouts is for the delayed reports and the election. After a lost election, a

@@ -6,8 +6,9 @@ use squall_scenario_format::file::Setting;
 use squall_sim::random::below;
 use squall_sim::{BusMessage, DiskFault, Fault, Size, Span, Workload, WorkloadKind};
 
-use super::super::{client_group, coin_flip, disk};
-use super::{ClusterDraft, NODE_TIMEOUT, bus_delay, command, crash, fail_over_to, power_loss};
+use super::super::{client_group, coin_flip};
+use super::{ClusterDraft, NODE_TIMEOUT, bus_delay, command, fail_over_to};
+use crate::generate::faults::steps::{crash, disk, power_loss};
 use crate::generate::swarm::expect_zero;
 
 /// The longest outage by a manual failover. It leaves room for a client's timeout and a retry, but not for a failover

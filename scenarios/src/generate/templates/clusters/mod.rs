@@ -16,8 +16,9 @@ use squall_scenario_format::file::{
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{BusMessage, Fault, FaultStep, LinkSettings, Span, Workload, WorkloadKind};
 
-use super::{at_most, client_group, coin_flip, step};
-use crate::generate::swarm::{family_of, links, pick};
+use super::{client_group, coin_flip};
+use crate::generate::faults::steps::{order_at, step};
+use crate::generate::swarm::{at_most, family_of, links, local_links, pick};
 
 /// A cluster with its faults, and the expected results.
 pub(in super::super) struct ClusterDraft {
@@ -84,7 +85,7 @@ impl ClusterDraft {
                 groups: false,
             },
             server,
-            links: LinkSettings { latency: links(family).latency, ..LinkSettings::default() },
+            links: LinkSettings { latency: links(family).latency, ..local_links() },
             clients: vec![client_group("w", 6, appending(20.0))],
             lasting: Span::from_secs(0),
             faults: Vec::new(),
@@ -121,7 +122,7 @@ impl ClusterDraft {
     }
 
     fn add_order(&mut self, at_ms: u64, order: Order) {
-        self.operator.push(OperatorStep { at: Span::from_millis(at_ms), order });
+        self.operator.push(order_at(at_ms, order));
     }
 
     fn expect_at_most(&mut self, measure: &str, at_most_ms: u64) {
@@ -142,14 +143,6 @@ impl ClusterDraft {
 /// Cluster clients that each append to a key of their own.
 fn appending(rate: f64) -> Workload {
     Workload { rate, ..Workload::on_nodes(WorkloadKind::Appends, Vec::new(), 500) }
-}
-
-fn power_loss(node: &str) -> Fault {
-    Fault::PowerLoss { node: node.to_owned(), empty_disk: false }
-}
-
-fn crash(node: &str) -> Fault {
-    Fault::Crash { node: node.to_owned() }
 }
 
 /// Delays or drops bus messages of `from`.

@@ -8,7 +8,8 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, Span};
 
 use super::super::{client_group, coin_flip};
-use super::{ClusterDraft, NODE_TIMEOUT, appending, crash, fail_over_to, power_loss};
+use super::{ClusterDraft, NODE_TIMEOUT, appending, fail_over_to};
+use crate::generate::faults::steps::{crash, power_loss};
 use crate::generate::swarm::{expect_zero, family_of, pick};
 
 /// The share of families that have a past.

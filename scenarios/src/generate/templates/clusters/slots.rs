@@ -5,8 +5,9 @@ use squall_runner::nodes::roles::slots_of_shard;
 use squall_sim::random::below;
 use squall_sim::{Fault, LinkChange, Rate, Size, Span, Workload, WorkloadKind};
 
-use super::super::{attempt, client_group, coin_flip};
+use super::super::{client_group, coin_flip};
 use super::{ClusterDraft, appending, command, fail_over_to};
+use crate::generate::faults::steps::send_once;
 use crate::generate::swarm::{expect_zero, pick};
 
 /// Slots with much data are migrated atomically over a slow link, with writes and perhaps a failover meanwhile. Every
@@ -44,7 +45,7 @@ pub(super) fn slot_migrations(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng)
     let [low, high] = all.map(|slot| slot.to_string());
     let target = format!("{{id {target}}}");
     let words = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", &low, &high, "NODE", &target];
-    draft.operator.push(attempt(migration_at, &source, &words));
+    draft.operator.push(send_once(migration_at, &source, &words));
     for shard in [from, to] {
         if below(variant, 3) == 0 {
             draft.add_order(migration_at + below(variant, 2_000), fail_over_to(&format!("b{shard}")));

@@ -5,18 +5,19 @@
 //! do without it. Otherwise it returns, and only the connections that it had stay silent for good.
 
 use rand_chacha::ChaCha8Rng;
+use squall_scenario_format::topology::{Leadership, ReplicaSet};
 use squall_sim::Fault;
 use squall_sim::random::chance;
 
 use super::failovers::{self, Failure};
 use super::plan::Plan;
-use super::topology::{Leadership, ReplicaSet};
+use super::steps::power_loss;
 
 /// How long clients go on using the old primary after new connections have begun to reach its successor.
 const SPLIT_BRAIN_MS: [u64; 2] = [1_000, 5_000];
 
 /// Adds the main episode of a seed with a permanent fault. `kinds` decides which one.
-pub(super) fn fail_for_good(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet) {
+pub(crate) fn fail_for_good(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet) {
     let keeps_clients = chance(kinds, 0.5);
     if can_lose_primary(plan, set) {
         return lose_primary(plan, set, keeps_clients);
@@ -35,10 +36,10 @@ pub(super) fn fail_for_good(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &R
 }
 
 /// The first primary never returns. It either vanishes at once, or keeps clients while it is replaced.
-pub(super) fn lose_primary(plan: &mut Plan<'_>, set: &ReplicaSet, keeps_clients: bool) {
+pub(crate) fn lose_primary(plan: &mut Plan<'_>, set: &ReplicaSet, keeps_clients: bool) {
     let primary = set.members[0].clone();
     // Unlike a crash, a power loss leaves no kernel that would reset the connections.
-    let power_loss = Fault::PowerLoss { node: primary.clone(), empty_disk: false };
+    let power_loss = power_loss(&primary);
     if !keeps_clients {
         plan.add_permanent_fault(power_loss);
         failovers::await_replacement(plan, set, &set.successors[0]);
@@ -74,7 +75,7 @@ fn silence_connections(plan: &mut Plan<'_>, set: &ReplicaSet) {
 }
 
 /// Whether the set-up serves all its traffic again although the first primary of this set never returns.
-pub(super) fn can_lose_primary(plan: &Plan<'_>, set: &ReplicaSet) -> bool {
+pub(crate) fn can_lose_primary(plan: &Plan<'_>, set: &ReplicaSet) -> bool {
     // Under permanent faults all nodes have to agree at the start, which those in the file's own `without` may not.
     set.has_replica()
         && plan.setup.recovery.without.is_empty()

@@ -1,8 +1,7 @@
 //! Faults and orders for a set-up of the user's: `--random-faults`, and a hunt of a file that has none.
 //!
-//! They follow from the set-up. Its [`topology`] says who replaces a primary, and how long that takes. A [`Rehearsal`]
-//! says which links and slots carry traffic, and how long that lasts. A [`Plan`] is a sequence of episodes, each of
-//! which leaves the set-up in a state from which it recovers without further help:
+//! They are episodes of the library of [`faults`](super::faults). The replica sets say who replaces a primary, and how long
+//! that takes. A [`Rehearsal`] says which links and slots carry traffic, and how long that lasts. A seed has:
 //!
 //! 1. sometimes a lost reply, or a move of slots;
 //! 2. the main episode, which is usually one of the [`failovers`] if there is a replica, and else one of the [`outages`];
@@ -14,23 +13,15 @@
 //! As in the swarms, the family of a seed decides the kinds of the first two, and the whole seed decides everything
 //! else. A hunt can thus try a promising kind again with other times.
 
-mod failovers;
-mod load;
-mod outages;
-mod permanent;
-mod plan;
-mod slot_moves;
-mod topology;
-
-use squall_clock::Nanos;
 use squall_runner::run::rehearsal::{DURATION_OF_TESTS, Rehearsal, has_test};
 use squall_scenario_format::file::Scenario;
+use squall_scenario_format::topology::ReplicaSet;
+use squall_sim::Span;
 use squall_sim::random::{chance, seeded_rng};
-use squall_sim::{Fault, Span};
 
-use self::plan::Plan;
-use self::topology::{Leadership, ReplicaSet, replica_sets};
 use super::busy;
+use super::faults::plan::Plan;
+use super::faults::{failovers, load, outages, permanent, slot_moves};
 use super::swarm::{family_of, pick, unspanned};
 
 /// The share of the seeds whose main episode is a failover, if the set-up has a replica.
@@ -42,15 +33,11 @@ const CLIENT_TIMEOUT_MAX_MS: u64 = 60_000;
 /// The traffic goes on for this time after the last episode, so that an outage which never ends can be told from a
 /// slow recovery.
 const CALM_MS: u64 = 10_000;
-/// Sentinels may need twice their `failover-timeout`.
-const RECOVERY_OF_SENTINELS: Span = Span::from_secs(180);
-/// Servers give up a silent connection after `repl-timeout`, which is a minute by default.
-const RECOVERY_FROM_SILENCE: Span = Span::from_secs(90);
 
 /// Adds the faults and orders of this seed to the scenario, and gives it the time that they need.
 pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed: u64) {
     let setup = scenario.clone();
-    let sets = replica_sets(&setup);
+    let sets = setup.judged_replica_sets();
     let kinds = &mut seeded_rng(family_of(seed), "kinds of faults for a set-up", 0);
     let mut plan = Plan::new(&setup, rehearsal, &sets, seed);
 
@@ -64,7 +51,7 @@ pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed
         && chance(permanent_kinds, PERMANENT_SHARE)
     {
         plan.begin_amid_traffic();
-        let set = *pick(permanent_kinds, &busiest(sets.iter().collect(), rehearsal));
+        let set = *pick(permanent_kinds, &busiest(sets.iter().collect(), &plan));
         permanent::fail_for_good(&mut plan, permanent_kinds, set);
         // The run waits for a service whose timeout is still running. But a test that lasts as long as the faults would
         // end right after its timeout, and seem never to have recovered.
@@ -88,10 +75,10 @@ pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed
         }
         let replicated: Vec<&ReplicaSet> = sets.iter().filter(|set| set.has_replica()).collect();
         if !replicated.is_empty() && chance(kinds, FAILOVER_SHARE) {
-            let set = *pick(kinds, &busiest(replicated, rehearsal));
+            let set = *pick(kinds, &busiest(replicated, &plan));
             failovers::fail_over(&mut plan, kinds, set);
         } else {
-            let candidates = busiest(sets.iter().collect(), rehearsal);
+            let candidates = busiest(sets.iter().collect(), &plan);
             let set = (!candidates.is_empty()).then(|| *pick(kinds, &candidates));
             outages::interrupt_service(&mut plan, kinds, set);
         }
@@ -103,7 +90,7 @@ pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed
     let can_be_busy = !has_own_course && !sets.is_empty() && setup.real_servers().is_empty();
     let is_busy = can_be_busy && chance(load_kinds, busy::BUSY_SHARE);
     if is_busy {
-        let set = *pick(load_kinds, &busiest(sets.iter().collect(), rehearsal));
+        let set = *pick(load_kinds, &busiest(sets.iter().collect(), &plan));
         scenario.cpu_speed = Some(load::stall_primary(&mut plan, set));
     }
     write_into(scenario, plan);
@@ -116,7 +103,7 @@ pub(crate) fn invent_faults(scenario: &mut Scenario, rehearsal: &Rehearsal, seed
 /// and changes nothing, if the set-up could not recover from that.
 pub(super) fn replace_course_by_lost_primary(scenario: &mut Scenario, seed: u64, at_ms: u64) -> bool {
     let setup = scenario.clone();
-    let sets = replica_sets(&setup);
+    let sets = setup.judged_replica_sets();
     // Only programs need a rehearsal.
     let rehearsal = Rehearsal::default();
     let mut plan = Plan::new(&setup, &rehearsal, &sets, seed);
@@ -136,12 +123,12 @@ pub(super) fn replace_course_by_lost_primary(scenario: &mut Scenario, seed: u64,
 
 /// Whether the set-up can fail over at all.
 pub(crate) fn has_replica(scenario: &Scenario) -> bool {
-    replica_sets(scenario).iter().any(ReplicaSet::has_replica)
+    scenario.judged_replica_sets().iter().any(ReplicaSet::has_replica)
 }
 
 /// The sets that carry traffic; all of them if none is known to.
-fn busiest<'a>(sets: Vec<&'a ReplicaSet>, rehearsal: &Rehearsal) -> Vec<&'a ReplicaSet> {
-    let busy: Vec<&ReplicaSet> = sets.iter().copied().filter(|set| set.carries_traffic(rehearsal)).collect();
+fn busiest<'a>(sets: Vec<&'a ReplicaSet>, plan: &Plan<'_>) -> Vec<&'a ReplicaSet> {
+    let busy: Vec<&ReplicaSet> = sets.iter().copied().filter(|set| plan.carries_traffic(set)).collect();
     if busy.is_empty() { sets } else { busy }
 }
 
@@ -173,18 +160,7 @@ fn write_into(scenario: &mut Scenario, plan: Plan<'_>) {
         scenario.fault_phase.jitter.get_or_insert(Span::default());
     }
 
-    let recovery = &mut scenario.recovery.within;
-    for set in plan.sets {
-        // A cluster forgets a failure after twice its timeout, and a lost election takes as long again.
-        *recovery = (*recovery).max(Span(Nanos::from_millis(4 * set.detection_ms)));
-        if matches!(set.leadership, Leadership::Sentinels { .. }) {
-            *recovery = (*recovery).max(RECOVERY_OF_SENTINELS);
-        }
-    }
-    let has_blackhole = plan.faults.iter().any(|step| matches!(step.fault, Fault::Blackhole { .. }));
-    if has_blackhole || plan.lost_node.is_some() {
-        *recovery = (*recovery).max(RECOVERY_FROM_SILENCE);
-    }
+    scenario.recovery.within = scenario.recovery.within.max(plan.recovery_time());
     add_course(scenario, plan);
 }
 

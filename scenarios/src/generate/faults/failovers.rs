@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::file::{Condition, FailoverMode, Order, Setting};
+use squall_scenario_format::topology::{Leadership, PROMOTION_MS, ReplicaSet};
 use squall_sim::random::chance;
 use squall_sim::{Fault, Latency, LinkChange, Span};
 
 use super::plan::Plan;
-use super::topology::{Leadership, ReplicaSet};
+use super::steps::words;
 use crate::generate::swarm::pick;
 
-/// Once a failure has been noticed, the election and the promotion take less than this.
-const PROMOTION_MS: u64 = 4_000;
 /// A planned failover takes less than this.
 const HAND_OVER_MS: u64 = 3_000;
 /// A replica is in sync again within this time. Redis waits five seconds before it sends a snapshot.
@@ -23,7 +22,7 @@ const STRETCHED_LATENCY_MAX_MS: u64 = 200;
 
 /// The ways in which a primary fails.
 #[derive(Clone, Copy)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     Crash,
     PowerLoss,
     Pause,
@@ -35,7 +34,7 @@ pub(super) enum Failure {
 }
 
 /// Adds a failover of this set. `kinds` decides which kind.
-pub(super) fn fail_over(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet) {
+pub(crate) fn fail_over(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &ReplicaSet) {
     let successor = pick(&mut plan.rng, &set.successors).clone();
     // A test that ends before the failure is noticed meets that failover only if it waits for its server.
     let failure_share = if plan.has_time_for(set.detection_ms) { 0.6 } else { 0.25 };
@@ -53,7 +52,7 @@ pub(super) fn fail_over(plan: &mut Plan<'_>, kinds: &mut ChaCha8Rng, set: &Repli
 }
 
 /// Adds a failover of this set after the given failure, from which the primary returns.
-pub(super) fn fail_over_after(plan: &mut Plan<'_>, set: &ReplicaSet, failure: Failure) {
+pub(crate) fn fail_over_after(plan: &mut Plan<'_>, set: &ReplicaSet, failure: Failure) {
     let successor = pick(&mut plan.rng, &set.successors).clone();
     fail_primary(plan, failure, set, &successor);
     finish_failover(plan, set, &successor);
@@ -78,26 +77,22 @@ fn can_follow_to(plan: &Plan<'_>, successor: &String) -> bool {
 /// The primary is away for longer than the set-up needs to replace it.
 fn fail_primary(plan: &mut Plan<'_>, failure: Failure, set: &ReplicaSet, successor: &str) {
     let replaced_after = replacement_time(plan, set);
-    // Without a role that names the primary, only a failure of each member in turn is sure to hit it.
-    let is_primary_unknown = set.elects_first_primary && set.primary_role.is_none();
-    let victims = if is_primary_unknown { set.members.clone() } else { vec![set.primary()] };
-    for victim in victims {
-        let lasting = replaced_after + plan.between(1_000, 5_000);
-        let fault = fault_of(plan, failure, victim.clone());
-        plan.add_fault(fault, lasting);
-        let returns = plan.now + lasting;
-        plan.now += replaced_after;
-        order_promotion(plan, set, successor);
-        plan.now = returns;
-        if matches!(set.leadership, Leadership::Operator) {
-            plan.add_order(Order::Replicate { node: victim, of: successor.to_owned() });
-        }
-        plan.now += plan.between(1_000, 3_000);
+    let victim = set.primary();
+    let lasting = replaced_after + plan.between(1_000, 5_000);
+    let fault = fault_of(plan, failure, victim.clone());
+    plan.add_fault(fault, lasting);
+    let returns = plan.now + lasting;
+    plan.now += replaced_after;
+    order_promotion(plan, set, successor);
+    plan.now = returns;
+    if matches!(set.leadership, Leadership::Operator) {
+        plan.add_order(Order::Replicate { node: victim, of: successor.to_owned() });
     }
+    plan.now += plan.between(1_000, 3_000);
 }
 
 /// Lets the time pass in which a primary that has just failed is replaced.
-pub(super) fn await_replacement(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
+pub(crate) fn await_replacement(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
     plan.now += replacement_time(plan, set);
     order_promotion(plan, set, successor);
 }
@@ -117,8 +112,7 @@ fn order_promotion(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
             redirect_replicas(plan, set, successor);
         }
         Leadership::Shard(shard) if shard.lacks_majority => {
-            let replica = shard.replica.clone().expect("the set has a replica");
-            plan.add_order(Order::Failover { node: replica, how: FailoverMode::Takeover });
+            plan.add_order(Order::Failover { node: set.replica_role(), how: FailoverMode::Takeover });
         }
         _ => {}
     }
@@ -140,41 +134,54 @@ fn fault_of(plan: &mut Plan<'_>, failure: Failure, node: String) -> Fault {
 }
 
 /// A partition between this node and all other nodes and sentinels. Clients reach both sides.
-pub(super) fn cut_from_servers(plan: &Plan<'_>, node: String) -> Fault {
-    let mut others = [plan.nodes(), plan.sentinels()].concat();
+pub(crate) fn cut_from_servers(plan: &Plan<'_>, node: String) -> Fault {
+    let mut others = plan.setup.server_names();
     others.retain(|other| *other != node);
     Fault::Partition { left: vec![node], right: others }
 }
 
 /// The working primary gives up its role, by the command that the set-up has for that.
 fn hand_over(plan: &mut Plan<'_>, set: &ReplicaSet, successor: &str) {
-    let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
     match &set.leadership {
         Leadership::Operator => hand_over_by_operator(plan, set, &set.members[0], successor),
-        Leadership::Sentinels { sentinel, monitor } => {
-            plan.add_order(Order::Send {
-                node: sentinel.clone(),
-                words: words(&["SENTINEL", "FAILOVER", monitor]),
-            });
+        Leadership::Sentinels { sentinels, monitor } => {
+            let words = words(&["SENTINEL", "FAILOVER", monitor]);
+            plan.add_order(Order::Send { node: sentinels[0].clone(), words });
         }
-        Leadership::Group if set.primary_role.is_some() => {
-            plan.add_order(Order::Send { node: set.primary(), words: words(&["FAILOVER"]) });
+        Leadership::Group => plan.add_order(Order::Send { node: set.primary(), words: words(&["FAILOVER"]) }),
+        Leadership::Shard(_) => {
+            let node = if set.elects_first_primary { set.replica_role() } else { successor.to_owned() };
+            plan.add_order(Order::Failover { node, how: FailoverMode::Agreed });
         }
-        // Only the member that leads accepts the command.
+    }
+    plan.now += HAND_OVER_MS;
+}
+
+/// A planned failover at a time at which any node may lead, and any may be down. Where an operator sets the roles, the
+/// first primary gets its role back after `lasting`, so that the next failover finds it there.
+pub(crate) fn hand_over_amid_faults(plan: &mut Plan<'_>, set: &ReplicaSet, lasting: u64) {
+    match &set.leadership {
+        Leadership::Operator => {
+            let successor = pick(&mut plan.rng, &set.successors);
+            hand_over_by_operator(plan, set, &set.members[0], successor);
+            plan.now += lasting;
+            hand_over_by_operator(plan, set, successor, &set.members[0]);
+        }
+        // These commands are sent once, because an order that waits for its node would hold up all later ones.
+        Leadership::Sentinels { sentinels, monitor } => {
+            let node = pick(&mut plan.rng, sentinels).clone();
+            plan.add_order(Order::SendOnce { node, words: words(&["SENTINEL", "FAILOVER", monitor]) });
+        }
+        // Only a member that believes itself to lead accepts the command.
         Leadership::Group => {
             for member in &set.members {
                 plan.add_order(Order::SendOnce { node: member.clone(), words: words(&["FAILOVER"]) });
             }
         }
-        Leadership::Shard(shard) => {
-            let node = match &shard.replica {
-                Some(role) if set.elects_first_primary => role.clone(),
-                _ => successor.to_owned(),
-            };
-            plan.add_order(Order::Failover { node, how: FailoverMode::Agreed });
+        Leadership::Shard(_) => {
+            plan.add_order(Order::Failover { node: set.replica_role(), how: FailoverMode::Agreed })
         }
     }
-    plan.now += HAND_OVER_MS;
 }
 
 fn hand_over_by_operator(plan: &mut Plan<'_>, set: &ReplicaSet, primary: &str, successor: &str) {

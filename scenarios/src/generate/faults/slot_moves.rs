@@ -1,9 +1,9 @@
 //! The episode in which a cluster moves slots that its clients use.
 
 use squall_scenario_format::file::Order;
+use squall_scenario_format::topology::{Leadership, ReplicaSet, Shard};
 
-use super::plan::Plan;
-use super::topology::{Leadership, ReplicaSet, Shard};
+use super::plan::{Plan, slots_of};
 use crate::generate::swarm::pick;
 
 /// Each slot takes several round trips, which are expensive with real servers.
@@ -12,24 +12,25 @@ const SLOTS_MAX: u64 = 16;
 const MOVE_MS: u64 = 3_000;
 
 /// Moves a few slots from one shard to another, if the set-up has two shards and leaves their slots to an operator.
-pub(super) fn move_slots(plan: &mut Plan<'_>) {
+pub(crate) fn move_slots(plan: &mut Plan<'_>) {
     let shards: Vec<(&ReplicaSet, &Shard)> = plan.sets.iter().filter_map(as_shard).collect();
     if shards.is_empty() || plan.setup.is_managed() {
         return;
     }
     let used: Vec<u16> = plan.rehearsal.slots.iter().copied().collect();
     let first = if used.is_empty() { 0 } else { *pick(&mut plan.rng, &used) };
-    let owners: Vec<_> = shards.iter().filter(|(_, shard)| shard.slots.contains(&first)).collect();
+    let owners: Vec<_> = shards.iter().filter(|(_, shard)| slots_of(shard).contains(&first)).collect();
     let (source, shard) = **pick(&mut plan.rng, &owners);
-    let is_neighbour = |other: &Shard| other.site == shard.site && other.slots != shard.slots;
+    let is_neighbour = |other: &Shard| other.site == shard.site && other.number != shard.number;
     let targets: Vec<_> = shards.iter().filter(|(_, other)| is_neighbour(other)).collect();
 
     // The slot in the middle stays, because roles such as `primary of shard 2` name its owner.
-    let middle = shard.slots.start().midpoint(*shard.slots.end());
+    let slots = slots_of(shard);
+    let middle = slots.start().midpoint(*slots.end());
     if targets.is_empty() || first == middle {
         return;
     }
-    let limit = if first < middle { middle - 1 } else { *shard.slots.end() };
+    let limit = if first < middle { middle - 1 } else { *slots.end() };
     let last = limit.min(first + plan.between(0, SLOTS_MAX - 1) as u16);
     let (target, _) = **pick(&mut plan.rng, &targets);
     if shard.site.is_empty() {

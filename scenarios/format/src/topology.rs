@@ -1,13 +1,12 @@
 //! The replica sets of a set-up: which nodes hold the same data, who replaces their primary, and how long that takes.
 
-use std::ops::RangeInclusive;
-
-use squall_runner::nodes::roles::slots_of_shard;
-use squall_runner::run::rehearsal::Rehearsal;
-use squall_scenario_format::file::{ClusterSpec, Scenario, Setting, SiteSpec};
-use squall_scenario_format::sentinel_group::{DOWN_AFTER_MS, SentinelGroup};
 use toml::Spanned;
 
+use crate::file::{ClusterSpec, Scenario, Setting, SiteSpec};
+use crate::sentinel_group::{DOWN_AFTER_MS, SentinelGroup};
+
+/// Once a failure has been noticed, the election and the promotion take less than this.
+pub const PROMOTION_MS: u64 = 4_000;
 /// The defaults of `cluster-node-timeout` and `group-timeout`.
 const NODE_TIMEOUT_MS: u64 = 15_000;
 const GROUP_TIMEOUT_MS: u64 = 400;
@@ -15,30 +14,30 @@ const GROUP_TIMEOUT_MS: u64 = 400;
 /// left with its planned failovers.
 const DETECTION_MS_MAX: u64 = 15 * 60_000;
 /// An operator, or the control plane of a managed service, notices a failed primary within this time.
-const OPERATOR_NOTICES_MS: u64 = 3_000;
+pub(crate) const OPERATOR_NOTICES_MS: u64 = 3_000;
 
 /// A primary and its replicas: a whole set-up, one shard of a cluster, or one site.
-pub(super) struct ReplicaSet {
+pub struct ReplicaSet {
     /// Its machines, beginning with the first primary. In a cluster that runs itself, any node may belong to it.
-    pub(super) members: Vec<String>,
+    pub members: Vec<String>,
     /// The replicas that follow the primary directly, and can therefore replace it.
-    pub(super) successors: Vec<String>,
-    /// The role that names its primary at any time, if scenarios have one for it.
-    pub(super) primary_role: Option<String>,
+    pub successors: Vec<String>,
+    /// What roles call it, such as `shard 2`.
+    name: String,
     /// The nodes choose their first primary themselves, so `members` does not tell who leads.
-    pub(super) elects_first_primary: bool,
-    pub(super) leadership: Leadership,
+    pub elects_first_primary: bool,
+    pub leadership: Leadership,
     /// The longest time until a failed primary is noticed.
-    pub(super) detection_ms: u64,
+    pub detection_ms: u64,
 }
 
 /// Who replaces a primary that has failed.
-pub(super) enum Leadership {
-    /// Nobody in the set-up does, so the plan has to.
+pub enum Leadership {
+    /// Nobody in the set-up does, so an operator has to.
     Operator,
-    /// Sentinels do. One of them takes orders, and knows the primary by this name.
+    /// Sentinels do. They know the primary by the name `monitor`.
     Sentinels {
-        sentinel: String,
+        sentinels: Vec<String>,
         monitor: String,
     },
     /// The members elect another one.
@@ -47,48 +46,85 @@ pub(super) enum Leadership {
 }
 
 /// The place of a replica set in a cluster.
-pub(super) struct Shard {
+pub struct Shard {
     /// The name of the cluster's site; empty without sites.
-    pub(super) site: String,
-    pub(super) slots: RangeInclusive<u16>,
-    /// The role or the name of a replica.
-    pub(super) replica: Option<String>,
+    pub site: String,
+    /// Its position among the shards, counted from 1.
+    pub number: u16,
+    /// The number of shards in its cluster.
+    pub primaries: u16,
+    has_replica: bool,
     /// The other primaries are no majority, so only an operator can promote a replica.
-    pub(super) lacks_majority: bool,
+    pub lacks_majority: bool,
 }
 
 impl ReplicaSet {
-    pub(super) fn has_replica(&self) -> bool {
+    pub fn has_replica(&self) -> bool {
         match &self.leadership {
-            Leadership::Shard(shard) => shard.replica.is_some(),
+            Leadership::Shard(shard) => shard.has_replica,
             _ => !self.successors.is_empty(),
         }
     }
 
-    /// The name by which faults and orders reach the primary, as long as no roles have changed.
-    pub(super) fn primary(&self) -> String {
-        self.primary_role.clone().unwrap_or_else(|| self.members[0].clone())
+    /// Returns the role that names its primary at any time.
+    pub fn primary_role(&self) -> String {
+        format!("primary of {}", self.name)
     }
 
-    pub(super) fn carries_traffic(&self, rehearsal: &Rehearsal) -> bool {
-        let is_dialed = rehearsal.links.iter().any(|(_, server)| self.members.contains(server));
-        match &self.leadership {
-            // Clients of a cluster connect to every node, also to those that have none of their keys.
-            Leadership::Shard(shard) => {
-                is_dialed && rehearsal.slots.range(shard.slots.clone()).next().is_some()
-            }
-            _ => is_dialed,
-        }
+    /// Returns the role that names one of its replicas at any time.
+    pub fn replica_role(&self) -> String {
+        format!("replica of {}", self.name)
+    }
+
+    /// Returns the name by which faults and orders reach the primary, as long as no roles have changed.
+    pub fn primary(&self) -> String {
+        if self.has_configured_roles() { self.members[0].clone() } else { self.primary_role() }
+    }
+
+    /// Tells whether the nodes get their first roles from `replica_of`, unlike those of groups and clusters.
+    pub fn has_configured_roles(&self) -> bool {
+        matches!(self.leadership, Leadership::Operator | Leadership::Sentinels { .. })
+    }
+
+    pub fn lies_within(&self, machines: &[String]) -> bool {
+        self.members.iter().all(|member| machines.contains(member))
     }
 }
 
-/// All replica sets of the scenario.
-pub(super) fn replica_sets(scenario: &Scenario) -> Vec<ReplicaSet> {
-    let mut sets = configured_sets(scenario);
-    for set in &mut sets {
-        set.detection_ms = set.detection_ms.min(DETECTION_MS_MAX);
+impl Scenario {
+    /// Returns all replica sets. The set-up has to be valid.
+    pub fn replica_sets(&self) -> Vec<ReplicaSet> {
+        let mut sets = configured_sets(self);
+        for set in &mut sets {
+            set.detection_ms = set.detection_ms.min(DETECTION_MS_MAX);
+        }
+        sets
     }
-    sets
+
+    /// Returns the replica sets without those whose configured primary need not recover.
+    pub fn judged_replica_sets(&self) -> Vec<ReplicaSet> {
+        let mut sets = self.replica_sets();
+        sets.retain(|set| !set.has_configured_roles() || !self.recovery.without.contains(&set.members[0]));
+        sets
+    }
+
+    /// Returns the node that this one follows according to the file.
+    pub fn configured_primary(&self, node: &str) -> Option<&String> {
+        self.nodes.iter().map(Spanned::get_ref).find(|spec| spec.name == node)?.replica_of.as_ref()
+    }
+
+    /// Returns the machines of all nodes and sentinels.
+    pub fn server_names(&self) -> Vec<String> {
+        let sentinels = self.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
+        node_names(self).cloned().chain(sentinels).collect()
+    }
+
+    /// Tells whether the whole set-up, its shards or some of its sites are groups.
+    pub fn has_any_group(&self) -> bool {
+        self.has_group()
+            || self.cluster.is_some_and(|spec| spec.groups)
+            || self.sites.iter().any(|site| site.group)
+    }
 }
 
 fn configured_sets(scenario: &Scenario) -> Vec<ReplicaSet> {
@@ -101,7 +137,7 @@ fn configured_sets(scenario: &Scenario) -> Vec<ReplicaSet> {
     let mut sets: Vec<ReplicaSet> = Vec::new();
     for node in scenario.nodes.iter().map(Spanned::get_ref) {
         let is_placed = sets.iter().any(|set| set.members.contains(&node.name));
-        if is_placed || node.replica_of.is_some() || scenario.recovery.without.contains(&node.name) {
+        if is_placed || node.replica_of.is_some() {
             continue;
         }
         sets.push(match scenario.directive(&node.name, "group-members") {
@@ -110,11 +146,6 @@ fn configured_sets(scenario: &Scenario) -> Vec<ReplicaSet> {
         });
     }
     sets
-}
-
-/// The node that this one follows according to the file.
-pub(super) fn configured_primary<'a>(scenario: &'a Scenario, node: &str) -> Option<&'a String> {
-    scenario.nodes.iter().map(Spanned::get_ref).find(|spec| spec.name == node)?.replica_of.as_ref()
 }
 
 fn node_names(scenario: &Scenario) -> impl Iterator<Item = &String> {
@@ -130,24 +161,24 @@ fn primary_with_replicas(scenario: &Scenario, primary: &str) -> ReplicaSet {
     let followers =
         node_names(scenario).filter(|node| *node != primary && scenario.replica_set_of(node) == primary);
     members.extend(followers.cloned());
-    let follows_directly =
-        |node: &&String| configured_primary(scenario, node).is_some_and(|it| it == primary);
+    let follows_directly = |node: &&String| scenario.configured_primary(node).is_some_and(|it| it == primary);
     let successors = members.iter().filter(follows_directly).cloned().collect();
 
     let groups = scenario.sentinels.iter().map(Spanned::get_ref);
     let watchers: Vec<&SentinelGroup> =
         groups.filter(|group| scenario.watched_primary(group) == primary).collect();
     let leadership = match watchers.first() {
-        Some(group) => {
-            Leadership::Sentinels { sentinel: format!("{}1", group.name), monitor: group.group().to_owned() }
-        }
+        Some(group) => Leadership::Sentinels {
+            sentinels: group.machine_names().collect(),
+            monitor: group.group().to_owned(),
+        },
         None => Leadership::Operator,
     };
     let detection_ms = watchers.into_iter().map(down_after_ms).max().unwrap_or(OPERATOR_NOTICES_MS);
     ReplicaSet {
         members,
         successors,
-        primary_role: None,
+        name: format!("set {primary}"),
         elects_first_primary: false,
         leadership,
         detection_ms,
@@ -169,7 +200,7 @@ fn group(scenario: &Scenario, list: &str) -> ReplicaSet {
     let members: Vec<String> = node_names(scenario).filter(is_member).cloned().collect();
     ReplicaSet {
         successors: members[1..].to_vec(),
-        primary_role: scenario.has_group().then(|| "primary of the group".to_owned()),
+        name: if scenario.has_group() { "the group".to_owned() } else { format!("set {}", members[0]) },
         elects_first_primary: true,
         leadership: Leadership::Group,
         // The old primary's lease has to run out, and an election takes up to the same time again.
@@ -182,11 +213,11 @@ fn shard_of_cluster(scenario: &Scenario, cluster: ClusterSpec, number: u16) -> R
     let all = cluster.member_names();
     let members =
         if scenario.forms_by_itself() { all } else { members_of_shard(&all, cluster.primaries, number) };
-    let (first, last) = slots_of_shard(cluster.primaries, number);
     let shard = Shard {
         site: String::new(),
-        slots: first..=last,
-        replica: (cluster.replicas > 0).then(|| format!("replica of shard {number}")),
+        number,
+        primaries: cluster.primaries,
+        has_replica: cluster.replicas > 0,
         lacks_majority: cluster.primaries < 3 && !cluster.groups,
     };
     let detection_ms = if cluster.groups {
@@ -196,7 +227,7 @@ fn shard_of_cluster(scenario: &Scenario, cluster: ClusterSpec, number: u16) -> R
     };
     ReplicaSet {
         successors: members[1..].to_vec(),
-        primary_role: Some(format!("primary of shard {number}")),
+        name: format!("shard {number}"),
         elects_first_primary: cluster.groups || scenario.is_managed(),
         leadership: Leadership::Shard(shard),
         detection_ms,
@@ -208,16 +239,16 @@ fn shards_of_site(scenario: &Scenario, site: &SiteSpec) -> Vec<ReplicaSet> {
     let primaries = site.shards.unwrap_or(1);
     let set_of = |number| {
         let members = members_of_shard(&site.nodes, primaries, number);
-        let (first, last) = slots_of_shard(primaries, number);
         let shard = Shard {
             site: site.name.clone(),
-            slots: first..=last,
-            replica: members.get(1).cloned(),
+            number,
+            primaries,
+            has_replica: members.len() > 1,
             lacks_majority: primaries < 3,
         };
         ReplicaSet {
             successors: members[1..].to_vec(),
-            primary_role: None,
+            name: format!("set {}", members[0]),
             elects_first_primary: false,
             leadership: Leadership::Shard(shard),
             detection_ms: cluster_detection_ms(scenario, &members[0]),
