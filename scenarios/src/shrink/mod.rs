@@ -3,7 +3,7 @@
 //!
 //! "In the same way" means: the same check fails, it fails next to the same kind of fault, and the nodes still reach
 //! the probes that the scenario covers. Otherwise a partition that loses writes could shrink to an operator's mistake
-//! that loses some, too.
+//! that loses some, too. For the same reason it keeps WAIT and the other [`protections`] that the failure has overcome.
 //!
 //! A run that passes but does harm is made strict, so that the harm is its failure, also in the resulting file.
 //!
@@ -12,6 +12,7 @@
 //! generator, so removing one part does not change the rest.
 
 mod fewer;
+mod protections;
 
 use std::fmt;
 
@@ -29,6 +30,8 @@ use squall_sim::{LinkSettings, RunFailure, Size, Span};
 use toml::Spanned;
 
 use self::fewer::{prune_zones, smaller_clusters, without_node};
+use self::protections::{is_protecting_directive, is_protecting_order};
+use crate::generate::with_random_faults;
 use crate::play::play;
 use crate::report::Report;
 
@@ -143,9 +146,9 @@ pub fn shrink_towards(
     stop: &StopSignal,
     report: impl FnMut(u64, ScenarioSize),
 ) -> Result<Shrunk, Unshrinkable> {
-    let mut whole = scenario.clone();
     // Random faults are written out, so that they can be removed one by one.
-    whole.faults = scenario.fault_plan(seed).steps.into_iter().map(unspanned).collect();
+    let mut whole = with_random_faults(scenario, seed).into_owned();
+    whole.faults = whole.fault_plan(seed).steps.into_iter().map(unspanned).collect();
     whole.random_faults = None;
     whole.strict |= goal.harm.is_some();
     let mut failed = first_failure(&whole, seed, stop);
@@ -156,6 +159,7 @@ pub fn shrink_towards(
     let failed = failed?;
     let position = failed.causes.iter().position(|cause| Some(cause.kind.as_str()) == goal.harm).unwrap_or(0);
     let before = ScenarioSize::measure(&whole, failed.operations);
+    let tries_max = goal.tries_max.unwrap_or(u64::MAX);
     let mut shrinker = Shrinker {
         seed,
         wanted: failed.causes[position].clone(),
@@ -163,7 +167,8 @@ pub fn shrink_towards(
             .then(|| failed.causes.iter().map(|cause| cause.kind.clone()).collect()),
         best: whole,
         failure: failed.texts[position].clone(),
-        tries_max: goal.tries_max.unwrap_or(u64::MAX),
+        // Some tries are left for the faults at the end.
+        tries_max: tries_max - tries_max / 5,
         operations: failed.operations,
         tried: 0,
         stop,
@@ -174,6 +179,9 @@ pub fn shrink_towards(
             break;
         }
     }
+    // The later steps of a round may have made further faults needless, and a reader would take each for a cause.
+    shrinker.tries_max = tries_max;
+    shrinker.cut(|scenario| &mut scenario.faults);
     let Shrinker { mut best, failure, operations, tried, .. } = shrinker;
     let after = ScenarioSize::measure(&best, operations);
     // The old story is about machines and faults that are gone.
@@ -208,7 +216,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         let before = self.best.to_toml(&SquallRules);
         self.cut(|scenario| &mut scenario.faults);
         self.cut(|scenario| &mut scenario.clients);
-        self.cut(|scenario| &mut scenario.operator);
+        self.cut_orders();
         self.cut(|scenario| &mut scenario.backups);
         self.cut_programs();
         self.cut_nodes();
@@ -227,6 +235,22 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         remove_parts(list(&mut self.best).len(), |part| {
             let mut candidate = self.best.clone();
             list(&mut candidate).drain(part);
+            self.accept(candidate)
+        });
+    }
+
+    /// Removes orders as `cut` does, except for protections.
+    fn cut_orders(&mut self) {
+        let lost_writes = self.wanted.kind.contains("lost-");
+        let removable = |scenario: &Scenario| -> Vec<usize> {
+            let orders = scenario.operator.iter().map(|step| &step.get_ref().order).enumerate();
+            orders.filter(|(_, order)| !is_protecting_order(order, lost_writes)).map(|(at, _)| at).collect()
+        };
+        remove_parts(removable(&self.best).len(), |part| {
+            let mut candidate = self.best.clone();
+            for at in removable(&self.best).drain(part).rev() {
+                candidate.operator.remove(at);
+            }
             self.accept(candidate)
         });
     }
@@ -261,7 +285,8 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
     }
 
     fn cut_directives(&mut self) {
-        let names: Vec<String> = self.best.server.keys().cloned().collect();
+        let names: Vec<String> =
+            self.best.server.keys().filter(|name| !is_protecting_directive(name)).cloned().collect();
         for name in names {
             let mut candidate = self.best.clone();
             candidate.server.remove(&name);
@@ -294,7 +319,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             self.change_clients(number, |group| group.work.slots = None);
             self.change_clients(number, |group| group.work.replica_reads = false);
             self.change_clients(number, |group| (group.work.skew, group.work.open) = (0.0, false));
-            self.change_clients(number, |group| (group.work.retries, group.work.wait) = (0, None));
+            self.change_clients(number, |group| group.work.retries = 0);
         }
     }
 
@@ -318,10 +343,13 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             }
         }
         for number in 0..self.best.faults.len() {
+            if self.is_kept_only_as_cause(number) {
+                continue;
+            }
             for _ in 0..HALVINGS_MAX {
                 let mut candidate = self.best.clone();
                 let mut step = candidate.faults[number].get_ref().clone();
-                let Some(lasting) = step.lasting else { break };
+                let Some(lasting) = step.lasting.filter(|lasting| lasting.0.as_millis() > 1) else { break };
                 step.lasting = Some(Span::from_millis(lasting.0.as_millis() / 2));
                 candidate.faults[number] = unspanned(step);
                 if !self.try_change(candidate) {
@@ -329,6 +357,18 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
                 }
             }
         }
+    }
+
+    /// Whether the run fails without this fault too, only next to no fault of the wanted kind. Every shorter fault would
+    /// then be accepted, until nothing was left of the cause but its name.
+    fn is_kept_only_as_cause(&mut self, number: usize) -> bool {
+        if self.wanted.faults.is_empty() {
+            return false;
+        }
+        let mut candidate = self.best.clone();
+        candidate.faults.remove(number);
+        let failed = self.play(candidate).map(|(_, failed)| failed);
+        failed.is_some_and(|failed| failed.causes.iter().any(|cause| cause.kind == self.wanted.kind))
     }
 
     fn narrow_moves(&mut self) {
@@ -352,31 +392,32 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
     }
 
     /// Runs the candidate. If it is valid and fails like the original, it becomes the best so far.
-    fn accept(&mut self, mut candidate: Scenario) -> bool {
-        if self.stop.is_requested() || self.tried >= self.tries_max {
-            return false;
-        }
-        prune_zones(&mut candidate);
-        let Ok(candidate) = Scenario::read("candidate", &candidate.to_toml(&SquallRules), &SquallRules)
-        else {
+    fn accept(&mut self, candidate: Scenario) -> bool {
+        let Some((candidate, failed)) = self.play(candidate) else { return false };
+        let Some(position) = failed.causes.iter().position(|cause| cause.is_like(&self.wanted)) else {
             return false;
         };
+        self.failure.clone_from(&failed.texts[position]);
+        self.operations = failed.operations;
+        self.best = candidate;
+        (self.report)(self.tried, ScenarioSize::measure(&self.best, self.operations));
+        true
+    }
+
+    /// Returns the candidate as a file has it, with its failures. `None` if it is invalid, passes, has a failure that is
+    /// not allowed, or if no try is left.
+    fn play(&mut self, mut candidate: Scenario) -> Option<(Scenario, Failed)> {
+        if self.stop.is_requested() || self.tried >= self.tries_max {
+            return None;
+        }
+        prune_zones(&mut candidate);
+        let candidate = Scenario::read("candidate", &candidate.to_toml(&SquallRules), &SquallRules).ok()?;
         self.tried += 1;
+        (self.report)(self.tried, ScenarioSize::measure(&self.best, self.operations));
         let is_allowed =
             |cause: &Cause| self.allowed.as_ref().is_none_or(|kinds| kinds.contains(&cause.kind));
-        let failed = failure_unless_stopped(&candidate, self.seed, self.stop)
-            .filter(|failed| failed.causes.iter().all(is_allowed));
-        let alike = failed.and_then(|failed| {
-            Some((failed.causes.iter().position(|cause| cause.is_like(&self.wanted))?, failed))
-        });
-        let accepted = alike.is_some();
-        if let Some((position, failed)) = alike {
-            self.failure.clone_from(&failed.texts[position]);
-            self.operations = failed.operations;
-            self.best = candidate;
-        }
-        (self.report)(self.tried, ScenarioSize::measure(&self.best, self.operations));
-        accepted
+        let failed = failure_unless_stopped(&candidate, self.seed, self.stop)?;
+        failed.causes.iter().all(is_allowed).then_some((candidate, failed))
     }
 }
 
@@ -410,12 +451,13 @@ fn story(scenario: &Scenario) -> String {
 /// Starts everything a quarter earlier, and shortens it by a quarter.
 fn shortened(scenario: &Scenario) -> Scenario {
     let sooner = |span: Span| Span::from_millis(span.0.as_millis() * 3 / 4);
+    let shorter = |span: Span| if span.0.as_millis() > 1 { sooner(span) } else { span };
     let mut candidate = scenario.clone();
     candidate.fault_phase.duration =
         sooner(candidate.fault_phase.duration).max(Span::from_millis(FAULT_PHASE_MIN.as_millis()));
     for fault in &mut candidate.faults {
         let mut step = fault.get_ref().clone();
-        (step.at, step.lasting) = (sooner(step.at), step.lasting.map(sooner));
+        (step.at, step.lasting) = (sooner(step.at), step.lasting.map(shorter));
         *fault = unspanned(step);
     }
     for order in &mut candidate.operator {

@@ -100,6 +100,8 @@ fn only_relevant_parts_remain() {
     assert_eq!((shrunk.after.nodes, shrunk.after.clients), (2, 1), "{text}");
     // A promotion loses writes without a partition, too, but for another reason.
     assert!(shrunk.after.faults == 1 && text.contains("fault = \"partition\""), "{text}");
+    let lasting = shrunk.scenario.faults[0].get_ref().lasting.expect("it has a length");
+    assert!(lasting.0.as_millis() >= 100, "{text}");
     assert!(shrunk.after.operations < shrunk.before.operations / 10, "{text}");
     // The title and the story tell of what is left.
     assert!(shrunk.scenario.title.starts_with("lost-writes is"), "{text}");
@@ -177,6 +179,43 @@ fn backups_and_restores_are_moved_earlier() {
     let seconds: Vec<u64> =
         shrunk.scenario.backups.iter().map(|step| step.get_ref().at.0.as_secs()).collect();
     assert!(matches!(seconds[..], [backup, restore] if backup < 12 && restore < 18), "{text}");
+}
+
+/// WAIT confirms writes that only `c` has, and then `b` is promoted.
+const PROTECTED: &str = r#"
+node = [{ name = "a" }, { name = "b", replica_of = "a" }, { name = "c", replica_of = "a" }]
+server = { min-replicas-to-write = 1, hz = 20 }
+clients = [{ work = { kind = "appends", rate = 10, write_to = ["a"], wait = { replicas = 1, within = "200ms" } } }]
+fault = [{ at = "1s", for = "2s", fault = "partition", left = ["b"], right = ["a", "c"] }]
+operator = [
+    { at = "500ms", do = "send", node = "a", words = ["SAVE"] },
+    { at = "500ms", do = "send", node = "a", words = ["PING"] },
+    { at = "3s", do = "promote", node = "b" },
+    { at = "3s", do = "replicate", node = "a", of = "b" },
+    { at = "3s", do = "replicate", node = "c", of = "b" },
+]
+faults = { duration = "4s" }
+expect = [{ measure = "lost-writes", at_most = 0 }]
+"#;
+
+#[test]
+fn the_protections_that_a_failure_has_overcome_remain() {
+    let (shrunk, text) = shrunk(PROTECTED, "lost-writes is");
+    assert!(shrunk.scenario.clients[0].get_ref().work.wait.is_some(), "{text}");
+    assert!(text.contains("min-replicas-to-write") && text.contains("SAVE"), "{text}");
+    assert!(!text.contains("hz") && !text.contains("PING"), "{text}");
+}
+
+#[test]
+fn random_faults_shrink_to_those_that_matter() {
+    let random = r#"
+        node = [{ name = "a" }, { name = "b" }, { name = "c" }]
+        group = true
+        random_faults = { kinds = ["crash", "slow-link"], targets = ["primary"], every = "3s", steps = 4 }
+        expect = [{ measure = "promotions", at_most = 0 }]"#;
+    let (shrunk, text) = shrunk(random, "promotions is");
+    assert_eq!((shrunk.before.faults, shrunk.after.faults), (4, 1), "{text}");
+    assert!(!text.contains("random_faults"), "{text}");
 }
 
 #[test]

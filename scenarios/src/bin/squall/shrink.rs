@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use squall_runner::run::worker_pool::StopSignal;
+use squall_scenario_format::programs::shell_word;
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::shrink::{ScenarioSize, Unshrinkable, shrink};
 
@@ -71,7 +72,7 @@ pub fn run(arguments: ShrinkArguments) -> ExitCode {
     #[allow(clippy::disallowed_methods, reason = "the scenario is written for people")]
     match std::fs::write(&path, text) {
         Ok(()) => {
-            eprintln!("  replay     squall run {} --seed {seed}", path.display());
+            eprintln!("  replay     squall run {} --seed {seed}", shell_word(&path.to_string_lossy()));
             ExitCode::SUCCESS
         }
         Err(error) => exit_with_error(EXIT_INVALID, &format!("{}: {error}", path.display())),
