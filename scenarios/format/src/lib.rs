@@ -52,6 +52,7 @@ mod order;
 mod order_text;
 mod procedures;
 pub mod programs;
+mod random_fault_rules;
 pub mod random_faults;
 mod replica_sets;
 pub mod roles;
