@@ -14,10 +14,10 @@ const CHANGES: &[Change] = &[
     ("appenddirname", &["log"], keeps_no_dataset),
     ("appendfilename", &["other.aof"], keeps_no_dataset),
     ("backupdirname", &["backups"], anywhere),
-    ("cluster-databases", &["32"], |scenario| scenario.cluster.is_some() && may_add_databases(scenario)),
+    ("cluster-databases", &["32"], |scenario| scenario.cluster.is_some()),
     ("cluster-drain-persistent", &["no"], |scenario| scenario.cluster.is_some()),
     ("cluster-port", &["17000"], |scenario| scenario.cluster.is_some()),
-    ("databases", &["32"], may_add_databases),
+    ("databases", &["32"], anywhere),
     ("enable-debug-command", &["yes"], anywhere),
     ("enable-module-command", &["yes"], anywhere),
     ("enable-protected-configs", &["yes"], anywhere),
@@ -107,12 +107,6 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
 
 fn anywhere(_: &Scenario) -> bool {
     true
-}
-
-/// A client of a database that does not exist yet counts on the order that creates it, with all its settings.
-fn may_add_databases(scenario: &Scenario) -> bool {
-    const DEFAULT_DATABASES: u32 = 16;
-    scenario.clients.iter().all(|group| group.get_ref().work.database < DEFAULT_DATABASES)
 }
 
 /// A site refuses to start with Memcached's port.

@@ -185,7 +185,7 @@ fn backups_and_restores_are_moved_earlier() {
 const PROTECTED: &str = r#"
 node = [{ name = "a" }, { name = "b", replica_of = "a" }, { name = "c", replica_of = "a" }]
 server = { min-replicas-to-write = 1, hz = 20 }
-clients = [{ work = { kind = "appends", rate = 10, write_to = ["a"], wait = { replicas = 1, within = "200ms" } } }]
+clients = [{ work = { kind = "appends", rate = 10, wait = { replicas = 1, within = "200ms" } } }]
 fault = [{ at = "1s", for = "2s", fault = "partition", left = ["b"], right = ["a", "c"] }]
 operator = [
     { at = "500ms", do = "send", node = "a", words = ["SAVE"] },

@@ -153,16 +153,6 @@ fn swarms_draw_every_kind_of_fault_that_they_can_bear() {
     }
 }
 
-#[test]
-fn no_rolling_restart_creates_a_database_before_it_is_whole() {
-    let swarm = find_source("proxy-swarm").expect("it is built in");
-    let texts = (90_002..90_500).step_by(5).map(|seed| swarm.scenario_for(seed).text);
-    let both =
-        Vec::from_iter(texts.filter(|it| it.contains("rolling-restart") && it.contains("database = 16")));
-    assert!(!both.is_empty());
-    assert!(both.iter().all(|text| !text.contains("databases = \"32\"")));
-}
-
 fn assert_proxy_swarm_passes(seed: u64) {
     let scenario = find_source("proxy-swarm").expect("it is built in").scenario_for(seed).scenario;
     let report = play("proxy-swarm", &scenario, RunOptions::verdict(seed)).expect("nothing panics");
