@@ -110,10 +110,19 @@ pub(super) fn add_servers<'a>(stack: &mut Stack, services: &'a [Service]) -> Vec
     for service in &servers {
         let (name, lines) = (&service.name, Lines::of(service, stack));
         if service.image != "squall" && service.arguments_of(&["squall-server"]).is_none() {
-            stack.scenario.compatible = Some(Compatible::Redis);
+            let is_valkey =
+                service.image.starts_with("valkey") || service.arguments_of(&["valkey-server"]).is_some();
+            let (imitation, program) = match is_valkey {
+                true => (Compatible::Valkey, "valkey-server"),
+                false => (Compatible::Redis, "redis-server"),
+            };
+            stack.scenario.compatible = Some(imitation);
+            let release = imitation.release().unwrap_or_default();
             stack.note(
                 "servers",
-                "simulated, with the behaviour of Redis; `--server redis-server` runs the real one",
+                format!(
+                    "simulated as {release}, and never compared with other releases; `--server {program}` runs yours"
+                ),
             );
         }
         if lines.0.iter().any(|(directive, _)| directive == "sentinel") {
