@@ -59,8 +59,7 @@ fn a_hunt_names_what_it_could_not_judge_and_does_not_pass() {
         assert!(said.contains(part), "{part}\n{said}");
     }
     let junit = read(&folder, "hunt.xml");
-    // The seed is inconclusive, and so is the hunt.
-    assert!(junit.contains("errors=\"2\"") && junit.contains("p: 1 connection"), "{junit}");
+    assert!(junit.contains("errors=\"1\"") && junit.contains("p: 1 connection"), "{junit}");
     assert_eq!(squall(&folder, &[&hunt[..], &["0"]].concat()).status.code(), Some(0));
 }
 

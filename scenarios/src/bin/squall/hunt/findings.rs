@@ -18,7 +18,9 @@ pub fn finished_run(subject: &HuntSubject, result: &SeedResult) -> FinishedRun {
     let mut failures = result.failures.clone();
     let harm = result.harm.iter().map(|harm| &harm.text);
     failures.extend(harm.filter(|text| !result.failures.contains(text)).cloned());
-    failures.extend(result.inconclusive.clone());
+    // Whether enough was judged is decided for the hunt as a whole, which has a case of its own.
+    let inconclusive = result.inconclusive.as_ref().filter(|_| !result.lacks_only_cases);
+    failures.extend(inconclusive.cloned());
     FinishedRun {
         scenario: subject.name.clone(),
         seed: result.seed,
@@ -26,7 +28,7 @@ pub fn finished_run(subject: &HuntSubject, result: &SeedResult) -> FinishedRun {
         failures,
         panicked: result.panicked,
         halt: result.halt,
-        tested_nothing: result.inconclusive.is_some(),
+        tested_nothing: inconclusive.is_some(),
         replay: Some(subject.replay_command(result.seed)),
     }
 }

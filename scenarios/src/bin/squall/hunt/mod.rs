@@ -168,7 +168,7 @@ pub fn merge(shards: &Shards, outputs: &HuntOutputs<'_>) -> Result<ExitCode, Str
 }
 
 fn status_of(summary: &HuntSummary) -> ExitCode {
-    // Harm alone fails no hunt. In a strict scenario it is among the failures.
+    // Harm that fails a seed is among its failures.
     if summary.failed() > 0 || summary.comparisons.failure().is_some() {
         return ExitCode::from(summary.halt.map_or(EXIT_FAILED, exit_status));
     }
