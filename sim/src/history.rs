@@ -27,6 +27,8 @@ pub(crate) const TIMED_OUT: &str = "timeout";
 pub(crate) const CONNECTION_CLOSED: &str = "the connection was closed";
 /// The server's error follows this text.
 pub(crate) const PRECEDING_COMMAND_FAILED: &str = "preceded_by has failed: ";
+/// The same for an error that the workload rules out.
+pub(crate) const UNEXPECTED_ERROR: &str = "unexpected error: ";
 
 /// An operation of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -478,6 +480,12 @@ impl Operation {
     pub fn error_of_preceding_command(&self) -> Option<&str> {
         let (Outcome::Unknown(reason) | Outcome::Refused(reason)) = &self.outcome else { return None };
         reason.strip_prefix(PRECEDING_COMMAND_FAILED)
+    }
+
+    /// The error with which the server has refused the operation, if the workload rules that error out.
+    pub fn unexpected_error(&self) -> Option<&str> {
+        let Outcome::Refused(reason) = &self.outcome else { return None };
+        reason.strip_prefix(UNEXPECTED_ERROR)
     }
 
     /// Whether the server closed or reset a simulated connection in place of a reply.

@@ -85,7 +85,7 @@ impl Scenario {
     }
 
     /// Returns all faults of a run, with machines in place of zones. Random ones have to be written out before.
-    pub fn fault_plan(&self, _seed: u64) -> FaultPlan {
+    pub fn fault_plan(&self) -> FaultPlan {
         let mut steps: Vec<FaultStep> = self.faults.iter().map(|step| step.get_ref().clone()).collect();
         steps.iter_mut().for_each(|step| step.fault.expand(|name| self.zone(name).map(<[String]>::to_vec)));
         FaultPlan { steps }

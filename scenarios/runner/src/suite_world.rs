@@ -267,7 +267,7 @@ impl SuiteWorlds {
 
 impl Worlds for SuiteWorlds {
     fn open(&self, worker: Worker) -> Result<(), Halt> {
-        let setup = GuestSetup::find(&self.scenario, self.seed, false)?;
+        let setup = GuestSetup::find(&self.scenario, false)?;
         let own = self.clone();
         run_world(self.seed, move |world| own.play(world, setup, worker))
     }

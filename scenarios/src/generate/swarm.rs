@@ -505,7 +505,13 @@ pub(super) fn expect_zero(measure: &str) -> Expectation {
 }
 
 pub(super) fn at_most(measure: &str, bound: Bound) -> Expectation {
-    Expectation { measure: measure.to_owned(), program: None, replica: None, at_least: None, at_most: Some(bound) }
+    Expectation {
+        measure: measure.to_owned(),
+        program: None,
+        replica: None,
+        at_least: None,
+        at_most: Some(bound),
+    }
 }
 
 /// Whether the node recovers every acknowledged write after a restart: all writes were synced, or the machine never

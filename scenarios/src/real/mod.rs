@@ -92,7 +92,7 @@ const STATE_INTERVAL: Nanos = Nanos::from_millis(20);
 
 /// Runs `scenario`, whose name for the report is `name`, and checks the results.
 pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> Result<Report, RealError> {
-    let unsupported_parts = unsupported::unsupported_faults(scenario, options.seed);
+    let unsupported_parts = unsupported::unsupported_faults(scenario);
     if !unsupported_parts.is_empty() {
         return Err(RealError::Unsupported(unsupported_parts));
     }

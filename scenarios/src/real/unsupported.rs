@@ -20,7 +20,7 @@ pub struct UnsupportedFault {
 }
 
 /// All unsupported parts of `scenario`.
-pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<UnsupportedFault> {
+pub(super) fn unsupported_faults(scenario: &Scenario) -> Vec<UnsupportedFault> {
     let mut found: Vec<UnsupportedFault> = Vec::new();
     found.extend(scenario.sites.first().map(|_| UnsupportedFault {
         asked: "[[site]]".to_owned(),
@@ -71,7 +71,7 @@ pub(super) fn unsupported_faults(scenario: &Scenario, seed: u64) -> Vec<Unsuppor
         reason: "memcached-port is not led through the proxies",
         instead: "`squall run`",
     }));
-    for FaultStep { at, fault, .. } in scenario.fault_plan(seed).steps {
+    for FaultStep { at, fault, .. } in scenario.fault_plan().steps {
         let hits_program = scenario.program_machines().any(|(name, _)| Some(&*name) == fault.machine());
         let of_program =
             hits_program.then_some(("only the connections of a program are under control", "`squall run`"));

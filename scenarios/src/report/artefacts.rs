@@ -70,7 +70,7 @@ pub fn save_run(directory: &Path, found: &LoadedScenario, ended: &FinishedRun) -
     let folder = directory.join(format!("{name}-seed-{}", ended.seed));
     std::fs::create_dir_all(&folder)?;
     std::fs::write(folder.join("scenario.toml"), with_seed(found, ended.seed))?;
-    let plan = found.scenario.fault_plan(ended.seed);
+    let plan = found.scenario.fault_plan();
     std::fs::write(folder.join("plan.toml"), toml::to_string(&plan).map_err(io::Error::other)?)?;
     let trace = Box::new(std::fs::File::create(folder.join("trace.txt"))?);
     let options =

@@ -164,7 +164,7 @@ impl Report {
     pub fn new(name: &str, scenario: &Scenario, seed: u64, run: &Run<RunRecord>, detail: Detail) -> Report {
         let record = &run.outcome;
         let measures = Measures::compute(scenario, record, |measure| detail.includes(scenario, measure));
-        let missed_faults = missed_faults(scenario, seed, record);
+        let missed_faults = missed_faults(scenario, record);
         let may_stay_unrecovered = may_stay_unrecovered(scenario, record);
         let abort_reason = record.abort_reason.as_ref().filter(|_| !may_stay_unrecovered);
         let reasons = record.guests.crashes.iter().chain(abort_reason).chain(&missed_faults);
@@ -184,7 +184,7 @@ impl Report {
         if let Some(Comparison::Worse { text, proof }) = &record.comparison {
             failures.push(Failure::new(text.clone(), proof.clone()));
         }
-        failures.extend(invariant_violations(&measures, may_stay_unrecovered));
+        failures.extend(invariant_violations(record, &measures, may_stay_unrecovered));
         failures.extend(record.replica_differences.iter().map(|found| {
             Failure::without_proof(format!(
                 "{} differs from its primary {}: {}",
@@ -457,12 +457,12 @@ fn guest_servers(scenario: &Scenario, record: &RunRecord) -> Option<String> {
 }
 
 /// The programs that have not met the first fault or order of the scenario.
-fn missed_faults(scenario: &Scenario, seed: u64, record: &RunRecord) -> Vec<String> {
+fn missed_faults(scenario: &Scenario, record: &RunRecord) -> Vec<String> {
     // `phase_end` is zero if the faults never began.
     if record.programs.is_empty() || record.phase_end == Mono(0) {
         return Vec::new();
     }
-    let faults = scenario.fault_plan(seed).steps.into_iter().map(|step| {
+    let faults = scenario.fault_plan().steps.into_iter().map(|step| {
         // These two hit only the connections of one moment. Any other fault without `for` lasts as long as all do.
         let is_instant = matches!(step.fault, Fault::Reset { .. } | Fault::Blackhole { .. });
         let lasting = step.lasting.map(|lasting| lasting.0).or(is_instant.then_some(Nanos::ZERO));
@@ -482,7 +482,7 @@ fn may_stay_unrecovered(scenario: &Scenario, record: &RunRecord) -> bool {
 }
 
 /// Violations of what must hold in every run. Nodes that may stay unrecovered leave no final state to check.
-fn invariant_violations(measures: &Measures, may_stay_unrecovered: bool) -> Vec<Failure> {
+fn invariant_violations(record: &RunRecord, measures: &Measures, may_stay_unrecovered: bool) -> Vec<Failure> {
     let divergences = measures.divergences.iter().map(|Divergence { one, other }| {
         format!(
             "{} and {} hold different data at offset {} of history {}",
@@ -511,8 +511,10 @@ fn invariant_violations(measures: &Measures, may_stay_unrecovered: bool) -> Vec<
         }
         // An unknown amount fails too, since it does not show that the invariant has held.
         if let Some(violation) = measure.must_be_zero.filter(|_| amount.is_suspect()) {
-            failures
-                .push(Failure::new(format!("{amount} {violation}"), measures.proof(measure.name).to_vec()));
+            let proof = measures.proof(measure.name);
+            let error = proof.first().and_then(|first| record.operation(*first)?.unexpected_error());
+            let example = error.map(|error| format!(", such as `{error}`")).unwrap_or_default();
+            failures.push(Failure::new(format!("{amount} {violation}{example}"), proof.to_vec()));
         }
     }
     failures

@@ -148,7 +148,7 @@ pub fn shrink_towards(
 ) -> Result<Shrunk, Unshrinkable> {
     // Random faults are written out, so that they can be removed one by one.
     let mut whole = with_random_faults(scenario, seed).into_owned();
-    whole.faults = whole.fault_plan(seed).steps.into_iter().map(unspanned).collect();
+    whole.faults = whole.fault_plan().steps.into_iter().map(unspanned).collect();
     whole.random_faults = None;
     whole.strict = goal.harm.map(|_| true).or(whole.strict);
     let mut failed = first_failure(&whole, seed, stop);

@@ -26,7 +26,7 @@ impl Sizing {
             }
             p {
                 "The figures come from simulated runs of a scaled model, and " code { (command) } " repeats them. "
-                "They are only as good as what the scenario assumes, and hold for an even load."
+                "They are only as good as what the scenario assumes, and hold for no larger bursts than it names."
             }
             details { summary { "The scenario, with what was measured and what assumed" } pre { (file) } }
         };

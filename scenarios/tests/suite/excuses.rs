@@ -80,7 +80,7 @@ fn a_reconciliation_excuses_no_write_that_was_made_after_its_end() {
 
 /// The proxy does not split transactions, so it rejects the only operation once the pause is over.
 #[test]
-fn a_resend_excuses_no_broken_promise() {
+fn a_resend_excuses_no_unexpected_error() {
     let text = r#"
 cluster = { primaries = 2 }
 server = { proxy-port = 6380 }
@@ -90,7 +90,8 @@ faults.duration = "2s"
 recovery.within = "2s"
 "#;
     let report = played(text);
-    assert_eq!(report.measures.get("broken-promises"), Amount::Count(1), "{report}");
+    assert_eq!(report.measures.get("unexpected-errors"), Amount::Count(1), "{report}");
+    assert!(report.to_string().contains("rules out, such as `CROSSSLOT "), "{report}");
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn each_kind_is_drawn_and_what_is_shown_is_a_valid_part_of_a_file() {
         let scenario = read(&[CLUSTER, &format!("random_faults = {{ kinds = ['{name}'], steps = 5 }}")]);
         let shown = read(&[CLUSTER, &random_faults_as_toml(&scenario, 1).expect("it has the section")]);
         assert!(shown.faults.len() + shown.operator.len() >= 5, "{name}");
-        assert_eq!(shown.fault_plan(1), with_random_faults(&scenario, 1).fault_plan(1));
+        assert_eq!(shown.fault_plan(), with_random_faults(&scenario, 1).fault_plan());
     }
 }
 

@@ -24,7 +24,9 @@ use super::{
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::{CallError, Client};
-use crate::history::{Action, Answer, Dispatch, History, LIMIT_MARK, ListAccess, OpId, Outcome};
+use crate::history::{
+    Action, Answer, Dispatch, History, LIMIT_MARK, ListAccess, OpId, Outcome, UNEXPECTED_ERROR,
+};
 use crate::host::SimHost;
 use crate::random::{below, chance, seeded_rng};
 use crate::sentinel_client::{SentinelClient, Wanted};
@@ -498,10 +500,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
                 if kind == WorkloadKind::CrossSlotTransactions && cross_slot::rejects_keys(&message) =>
             {
                 // After a resend, `GiveUp` would make the outcome unknown, and so hide the error.
-                AttemptResult::Completed(Outcome::Refused(format!(
-                    "{}: {message}",
-                    cross_slot::UNEXPECTED_ERROR
-                )))
+                AttemptResult::Completed(Outcome::Refused(format!("{UNEXPECTED_ERROR}{message}")))
             }
             Ok(Value::Error(message)) => {
                 client.switch_node();

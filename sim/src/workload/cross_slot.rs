@@ -39,9 +39,6 @@ pub(super) fn requests(key: &str, operation: u64, database: u32) -> Vec<Request>
     ]
 }
 
-/// The outcome of an operation begins with this if the server has sent an error that the workload rules out.
-pub const UNEXPECTED_ERROR: &str = "UNEXPECTED";
-
 /// Whether an error rejects the combination of keys. If that counted as an ordinary refusal, a server that ran none of
 /// these writes would pass.
 pub(super) fn rejects_keys(error: &str) -> bool {

@@ -43,7 +43,6 @@ pub use arrivals::Arrivals;
 pub use assignment::Assignment;
 pub use client::WorkloadClient;
 pub use confirmation::WriteConfirmation;
-pub use cross_slot::UNEXPECTED_ERROR;
 pub use impatience::Backoff;
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;

@@ -72,7 +72,7 @@ pub(crate) fn cannot_run(text: String) -> Halt {
 }
 
 impl GuestSetup {
-    pub(crate) fn find(scenario: &Scenario, seed: u64, notes_inputs: bool) -> Result<GuestSetup, Halt> {
+    pub(crate) fn find(scenario: &Scenario, notes_inputs: bool) -> Result<GuestSetup, Halt> {
         if let Some(lack) = scenario.variables.lack() {
             return Err(cannot_run(lack));
         }
@@ -86,7 +86,7 @@ impl GuestSetup {
             return Err(cannot_run("only Squall's own server has [[site]]".to_owned()));
         }
         if let Some(reason) =
-            scenario.fault_plan(seed).steps.iter().find_map(|step| scenario.misapplied(&step.fault))
+            scenario.fault_plan().steps.iter().find_map(|step| scenario.misapplied(&step.fault))
         {
             return Err(cannot_run(reason));
         }

@@ -31,7 +31,7 @@ use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::measure_table::MeasureRules;
 use squall_sim::checkers::{Linearizability, TransactionAnomaly};
-use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, UNEXPECTED_ERROR, WRONG_RESULT};
+use squall_sim::{Action, BROKEN_PROMISE, OpId, Operation, Outcome, WRONG_RESULT};
 
 use self::availability::availability;
 use self::definition::{measure, of_programs};
@@ -850,7 +850,7 @@ fn has_found_broken_promise(operation: &Operation) -> bool {
 }
 
 fn has_unexpected_error(operation: &Operation) -> bool {
-    matches!(&operation.outcome, Outcome::Refused(reason) if reason.starts_with(UNEXPECTED_ERROR))
+    operation.unexpected_error().is_some()
 }
 
 fn has_wrong_result(operation: &Operation) -> bool {

@@ -139,7 +139,7 @@ pub fn compare(
     let impossible = |reason| {
         Ok(Some(Comparison::Impossible(format!("{} cannot play the scenario: {reason}", rival.name))))
     };
-    let mut theirs = match for_rival(scenario, seed, binary, &rival) {
+    let mut theirs = match for_rival(scenario, binary, &rival) {
         Ok(theirs) => theirs,
         Err(reason) => return impossible(reason),
     };
@@ -189,20 +189,15 @@ fn why_incomparable(played: &RunRecord, own: &RunRecord) -> Option<String> {
         .then(|| format!("it does not finish the order {stuck_at}"))
 }
 
-/// The scenario with the rival on all nodes and sentinels, and with the faults that `seed` has drawn.
-fn for_rival(
-    scenario: &Scenario,
-    seed: u64,
-    binary: &str,
-    rival: &ServerProgram,
-) -> Result<Scenario, String> {
+/// The scenario with the rival on all nodes and sentinels.
+fn for_rival(scenario: &Scenario, binary: &str, rival: &ServerProgram) -> Result<Scenario, String> {
     if !scenario.backups.is_empty() {
         return Err("[[backup]] needs simulated nodes".to_owned());
     }
     let mut theirs = Scenario {
         binaries: vec![binary.to_owned()],
         never_worse_than: None,
-        faults: scenario.fault_plan(seed).steps.into_iter().map(|step| Spanned::new(0..0, step)).collect(),
+        faults: scenario.fault_plan().steps.into_iter().map(|step| Spanned::new(0..0, step)).collect(),
         random_faults: None,
         expectations: Vec::new(),
         cpu_speed: None,

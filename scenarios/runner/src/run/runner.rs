@@ -384,7 +384,7 @@ impl<W: Testbed> Runner<W> {
     /// Starts the user's programs, and waits for the first command of each. A program may take long to start, and would
     /// miss the faults.
     async fn start_guests(&self) -> Result<(), String> {
-        self.samples.datasets.expect_faults(None, &self.scenario.fault_plan(self.world.seed()));
+        self.samples.datasets.expect_faults(None, &self.scenario.fault_plan());
         start_in_order(&self.world, &self.scenario, &self.guests).await?;
         let deadline = if self.scenario.fault_phase.from_start { Mono(0) } else { self.deadline_of_guests() };
         // A service may never speak to a node, so services are awaited only if no other program runs.
@@ -444,7 +444,7 @@ impl<W: Testbed> Runner<W> {
         let begin = self.world.now();
         self.world.annotate("*", format_args!("{BEGINNING}"));
         start_clients(&self.world, scenario, &self.history, &self.clients);
-        let plan = scenario.fault_plan(self.world.seed());
+        let plan = scenario.fault_plan();
         self.samples.datasets.expect_faults(Some(begin), &plan);
         let steps = plan.steps.into_iter();
         let (permanent, passing) =

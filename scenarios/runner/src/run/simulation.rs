@@ -102,8 +102,7 @@ pub fn simulate(
     let times_recovery = detail.includes(scenario, "recovery");
     let times_lag = LAG_MEASURES.iter().any(|name| detail.includes(scenario, name));
     let refusal = refusal(scenario).map(|text| Err(Halt { kind: HaltKind::CannotRun, text }));
-    let setup =
-        refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, seed, html_report)));
+    let setup = refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, html_report)));
     let ended = run(seed, world, async move |world: World| {
         let guests = match setup.map(|setup| Guests::new(&world, &script, setup?)).transpose() {
             Ok(guests) => guests,

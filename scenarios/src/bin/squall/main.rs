@@ -23,6 +23,7 @@ use squall_driver::Probe;
 use squall_scenario_format::format_reference;
 use squall_scenario_format::programs::Additions;
 use squall_scenarios::catalog::{BUILTIN_SCENARIOS, Source, find_source};
+use squall_scenarios::generate::random_faults_as_toml;
 use squall_scenarios::report::recording::VERSION;
 use squall_scenarios::{MEASURES, Report, ScenarioError};
 use squall_sim::WorkloadKind;
@@ -230,13 +231,8 @@ fn show(name: &str, seed: Option<u64>, additions: Additions) -> Result<(), Scena
     }
     let found = source.scenario_for(source.seed_or_own(seed));
     print_text(&found.text);
-    if let Some(seed) = seed.filter(|_| source.file().is_some() && found.scenario.random_faults.is_some()) {
-        let plan = found.scenario.random_plan(seed);
-        let plan = toml::to_string(&plan).expect("a plan can be written down");
-        print_text(&format!(
-            "\n# The random faults of seed {seed}. To change them, put these in place of [random_faults].\n{plan}"
-        ));
-    }
+    let drawn = seed.zip(source.file()).and_then(|(seed, file)| random_faults_as_toml(&file.scenario, seed));
+    print_text(&drawn.unwrap_or_default());
     Ok(())
 }
 

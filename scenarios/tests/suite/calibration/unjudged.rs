@@ -190,7 +190,7 @@ fn of_runs_that_never_begin() -> Vec<BlindRun> {
             .cannot_judge(
                 "acknowledged-writes refused-operations unknown-operations unsent-operations denied-operations reads \
                  acknowledged-jobs deliveries received-messages acquired-locks fenced-writes admitted-requests \
-                 availability undecided-keys unjudged-replies restarts unfinished-orders",
+                 availability unexpected-errors undecided-keys unjudged-replies restarts unfinished-orders",
             ),
         lasting(1).with_sites().tampered(abort).cannot_judge("reconciled-keys"),
     ]
