@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use squall_runner::run::worker_pool::StopSignal;
-use squall_scenarios::catalog::LoadedScenario;
+use squall_scenarios::catalog::{LoadedScenario, Source};
 use squall_scenarios::real::addresses::{Addresses, FirstAddress, PortRange};
 use squall_scenarios::real::compare::{Column, Comparison};
 use squall_scenarios::real::{GuestProgram, RealError, RealOptions, ServerProgram, play_real};
@@ -198,7 +198,9 @@ fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result
     let mut columns = Vec::new();
     for server in &servers {
         let seeds = first_seed..first_seed + arguments.runs;
-        let reports = seeds.map(|seed| run_once(arguments, &found, (server, guests.clone()), seed, stop));
+        let reports = seeds.map(|seed| {
+            run_once(arguments, &source.scenario_for(seed), (server, guests.clone()), seed, stop)
+        });
         let reports = reports.collect::<Result<Vec<Report>, ExitError>>()?;
         columns.push(Column { title: server.name.clone(), reports });
     }
@@ -213,7 +215,7 @@ fn run_all(arguments: &RealArguments, serves: bool, stop: &StopSignal) -> Result
     }
     columns.insert(
         0,
-        Column { title: "simulated".to_owned(), reports: simulate(arguments, &found, first_seed)? },
+        Column { title: "simulated".to_owned(), reports: simulate(arguments, &source, first_seed)? },
     );
     let comparison = Comparison { scenario: found.name.clone(), columns };
     match arguments.json {
@@ -296,14 +298,11 @@ fn finished(report: &Report) -> FinishedRun {
     }
 }
 
-fn simulate(
-    arguments: &RealArguments,
-    found: &LoadedScenario,
-    first_seed: u64,
-) -> Result<Vec<Report>, ExitError> {
+fn simulate(arguments: &RealArguments, source: &Source, first_seed: u64) -> Result<Vec<Report>, ExitError> {
     let line = status_line(String::new());
     let seeds = first_seed..first_seed + arguments.simulated.max(1);
     let reports = seeds.map(|seed| {
+        let found = source.scenario_for(seed);
         line.set_message(format!("{}: simulating seed {seed}", found.name));
         let options = RunOptions { seed, ..RunOptions::default() };
         play(&found.name, &found.scenario, options).map_err(|panic| (EXIT_PANICKED, panic.to_string()))
