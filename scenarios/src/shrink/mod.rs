@@ -182,6 +182,7 @@ pub fn shrink_towards(
     // The later steps of a round may have made further faults needless, and a reader would take each for a cause.
     shrinker.tries_max = tries_max;
     shrinker.cut(|scenario| &mut scenario.faults);
+    shrinker.end_faults_in_time();
     let Shrinker { mut best, failure, operations, tried, .. } = shrinker;
     let after = ScenarioSize::measure(&best, operations);
     // The old story is about machines and faults that are gone.
@@ -329,6 +330,19 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         change(&mut group);
         candidate.clients[number] = unspanned(group);
         self.try_change(candidate)
+    }
+
+    /// Cuts each fault off at the end of the time of faults, since a file that lets one last longer gets a warning.
+    fn end_faults_in_time(&mut self) {
+        let mut candidate = self.best.clone();
+        let end = candidate.fault_phase.duration.0;
+        for step in candidate.faults.iter_mut().map(Spanned::get_mut) {
+            let remaining = Span(Nanos(end.0.saturating_sub(step.at.0.0)));
+            step.lasting = step.lasting.map(|lasting| lasting.min(remaining));
+        }
+        if candidate.faults != self.best.faults {
+            self.try_change(candidate);
+        }
     }
 
     /// Shortens everything at once, the end, and each fault.
