@@ -14,8 +14,9 @@ use squall_runner::nodes::roles::slots_of_shard;
 use squall_runner::run::program::ProgramRun;
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Seconds;
-use squall_scenario_format::file::{Order, Scenario};
+use squall_scenario_format::file::{OperatorStep, Order, Scenario};
 use squall_sim::{Action, Fault, InjectedFault, slot_of};
+use toml::Spanned;
 
 const NEVER: Mono = Mono(u64::MAX);
 const ALWAYS: RangeInclusive<Mono> = Mono(0)..=NEVER;
@@ -74,8 +75,7 @@ impl UnmetFaults {
         }
         let faults = record.injected_faults.iter().map(|fault| Trouble::of_fault(scenario, record, fault));
         let orders = record.completed_orders.iter().zip(&scenario.operator);
-        let failovers =
-            orders.filter_map(|(order, step)| Trouble::of_order(scenario, order, step.get_ref().at.0));
+        let failovers = orders.filter_map(|(order, step)| Trouble::of_order(scenario, order, step));
         let mut troubles: Vec<Trouble<'_>> = faults.chain(failovers).collect();
         if troubles.is_empty() {
             return None;
@@ -121,20 +121,23 @@ impl<'a> Trouble<'a> {
         // A fault without a duration, or a silent connection, is met by whatever comes next.
         let end = until.filter(|until| until > from && !matches!(fault, Fault::Blackhole { .. }));
         let delay_max = if record.is_in_real_time { REAL_DELAY_MAX } else { Nanos::ZERO };
-        let steps = scenario.faults.iter().map(toml::Spanned::get_ref);
+        let steps = scenario.faults.iter().filter(|step| is_written(scenario, step)).map(Spanned::get_ref);
         let of_its_kind = steps.filter(|step| discriminant(&step.fault) == discriminant(fault));
         let is_its_time = |at: &Nanos| (*at..=*at + delay_max).contains(&from.since(record.begin));
-        let planned = of_its_kind.map(|step| step.at.0).filter(is_its_time).max();
         Trouble {
             at: *from,
             text: format!("the fault `{fault}`"),
             nodes: concerned_nodes(scenario, fault),
             window: if endangers_data { Mono(0) } else { *from }..=end.unwrap_or(NEVER),
-            planned: planned.filter(|_| !has_invented_course(scenario)),
+            planned: of_its_kind.map(|step| step.at.0).filter(is_its_time).max(),
         }
     }
 
-    fn of_order(scenario: &'a Scenario, completed: &CompletedOrder, planned: Nanos) -> Option<Trouble<'a>> {
+    fn of_order(
+        scenario: &'a Scenario,
+        completed: &CompletedOrder,
+        step: &Spanned<OperatorStep>,
+    ) -> Option<Trouble<'a>> {
         let is_failover = completed.promoted().is_some() || matches!(completed.order, Order::Failover { .. });
         is_failover.then(|| Trouble {
             at: completed.began,
@@ -143,7 +146,7 @@ impl<'a> Trouble<'a> {
                 .filter(|node| completed.machines.iter().any(|it| it == node))
                 .collect(),
             window: ALWAYS,
-            planned: (!has_invented_course(scenario)).then_some(planned),
+            planned: is_written(scenario, step).then_some(step.get_ref().at.0),
         })
     }
 
@@ -208,9 +211,10 @@ impl<'a> Shard<'a> {
     }
 }
 
-/// Whether `--random-faults` has added to the faults and orders of the file, from which its own cannot be told.
-fn has_invented_course(scenario: &Scenario) -> bool {
-    scenario.options.contains("--random-faults")
+/// Whether the author has written this step. One that `[random_faults]` has drawn has no place in the file, while
+/// `--random-faults` writes a new file, in which the author's steps cannot be told from the others.
+fn is_written<T>(scenario: &Scenario, step: &Spanned<T>) -> bool {
+    !step.span().is_empty() && !scenario.options.contains("--random-faults")
 }
 
 fn node_names(scenario: &Scenario) -> impl Iterator<Item = &str> {
