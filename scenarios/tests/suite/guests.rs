@@ -374,9 +374,9 @@ fn a_run_that_does_not_replay_names_its_first_difference() {
 #[ignore = "slow, and needs ptrace and Python"]
 fn no_process_outlives_a_killed_run() {
     require("python3 -V");
-    let folder = project("[recovery]\nwithin = \"100000s\"");
+    let folder = project("[recovery]\nwithin = \"86400s\"");
     let marker = format!("{}", folder.path().display());
-    let exec = format!("setsid sh -c 'while sleep 1; do :; done' {marker} & {PING}; sleep 90000");
+    let exec = format!("setsid sh -c 'while sleep 1; do :; done' {marker} & {PING}; sleep 80000");
     let mut run = command(env!("CARGO_BIN_EXE_squall"), &folder);
     let arguments = ["run", "scenario.toml", "--trace", "/dev/stdout", "--exec", &exec];
     let mut run = run.args(arguments).stdout(Stdio::piped()).spawn().expect("squall can be run");

@@ -141,10 +141,8 @@ fn import_saved(text: &str) -> (tempfile::TempDir, String) {
 
 #[test]
 fn a_file_that_is_no_compose_file_is_read_as_an_output_of_info() {
-    for text in ["", "NOAUTH Authentication required."] {
-        let (_, said) = import_saved(text);
-        assert!(said.contains("There is none in info.txt"), "{said}");
-    }
+    let (_, said) = import_saved("NOAUTH Authentication required.");
+    assert!(said.contains("info.txt: it is none of what --from reads"), "{said}");
     let (folder, _) = import_saved(&(info_after(100) + &info_after(110)).replace('\n', ""));
     assert_eq!(written_scenario(folder.path()).1.system.unwrap().stream_rate(), 250_000.0);
 }

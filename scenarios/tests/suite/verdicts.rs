@@ -238,21 +238,3 @@ fn an_unmet_expectation_has_one_unit_for_both_figures() {
     );
     assert!(report.failures[0].text.ends_with(" ms; at most 6.000 ms expected"), "{report}");
 }
-
-#[test]
-fn a_report_that_would_take_gigabytes_is_announced_before_the_run() {
-    use std::io::{BufRead, BufReader};
-    use std::process::{Command, Stdio};
-
-    let folder = tempfile::tempdir().expect("a folder");
-    let text = format!("{PAIR}clients = [{{ count = 10, work.rate = 1000 }}]\nfaults.duration = '10m'");
-    #[allow(clippy::disallowed_methods, reason = "the program reads a real file")]
-    std::fs::write(folder.path().join("s.toml"), text).expect("a file");
-    let mut run = Command::new(env!("CARGO_BIN_EXE_squall"));
-    run.current_dir(&folder).args(["run", "s.toml", "--report", "s.html"]).stderr(Stdio::piped());
-    let mut run = run.spawn().expect("squall can be run");
-    let first = BufReader::new(run.stderr.take().expect("a pipe")).lines().next();
-    run.kill().and_then(|()| run.wait()).expect("it can be ended");
-    let first = first.expect("a warning").expect("text");
-    assert!(first.contains("6.0 million, which need about 6.6 GB"), "{first}");
-}

@@ -34,10 +34,6 @@ use crate::{
     print_text, print_warnings,
 };
 
-/// About so much memory does a run with `--report` keep for each operation.
-const REPORT_BYTES_PER_OPERATION: f64 = 1_100.0;
-const GIGABYTE: f64 = 1e9;
-
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RunArguments {
@@ -217,9 +213,6 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
         None => None,
         Some(path) => Some(open_trace(path).map_err(|error| at(path, error))?),
     };
-    if arguments.report.is_some() {
-        warn_of_large_report(&source.scenario_for(seed).scenario);
-    }
     let progress = RunLine::simulated(source.name(), seed);
     let options = RunOptions {
         seed,
@@ -262,27 +255,6 @@ fn run_one(source: &Source, seed: u64, arguments: &RunArguments) -> Result<Vec<F
         }
     }
     Ok(vec![played.finished(source)])
-}
-
-/// Says before the run that its page will need gigabytes, since the memory would run out only after minutes.
-fn warn_of_large_report(scenario: &Scenario) {
-    let scenario = scenario.scaled_down();
-    let duration = scenario.fault_phase.duration;
-    let of_groups = scenario.clients.iter().map(toml::Spanned::get_ref).map(|group| {
-        let work = &group.work;
-        let (from, until) = (work.from.unwrap_or_default(), work.until.unwrap_or(duration));
-        let seconds = until.0.0.saturating_sub(from.0.0) as f64 / 1e9;
-        f64::from(group.count) * work.rate * seconds
-    });
-    let operations: f64 = of_groups.sum();
-    let gigabytes = operations * REPORT_BYTES_PER_OPERATION / GIGABYTE;
-    if gigabytes >= 1.0 {
-        eprintln!(
-            "squall: --report keeps every operation, and these clients plan {:.1} million, which need about {gigabytes:.1} GB \
-             of memory; shorten the run, lower their rate, or leave out --report",
-            operations / 1e6
-        );
-    }
 }
 
 /// The runs of one scenario.

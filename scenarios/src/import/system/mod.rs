@@ -50,11 +50,9 @@ fn url_of(source: &Path) -> Option<&str> {
 
 /// Whether a source of `--from` belongs to a server rather than to a stack.
 pub fn is_of_server(source: &Path) -> bool {
-    // A compose file may have any name, but it has services.
-    let is_other = |text: String| !Info::all_in(&text).is_empty() || !text.contains("services");
+    let has_info = || read_saved_text(source).is_ok_and(|text| !Info::all_in(&text).is_empty());
     let is_configuration = source.extension().is_some_and(|extension| extension == "conf");
-    url_of(source).is_some()
-        || !super::is_stack_file(source) && (is_configuration || read_saved_text(source).is_ok_and(is_other))
+    url_of(source).is_some() || !super::is_stack_file(source) && (is_configuration || has_info())
 }
 
 /// Reads a URL, files, or a URL with a redis.conf. `announce` is called before a server is watched.

@@ -187,6 +187,7 @@ fn of_runs_that_never_begin() -> Vec<BlindRun> {
             .client("f", "kind = 'fenced-locks'")
             .client("l", "kind = 'rate-limits'")
             .client("u", "kind = 'appends', proxy = true, own_user = true")
+            .client("x", "kind = 'cross-slot-transactions', proxy = true")
             .cannot_judge(
                 "acknowledged-writes refused-operations unknown-operations unsent-operations denied-operations reads \
                  acknowledged-jobs deliveries received-messages acquired-locks fenced-writes admitted-requests \
