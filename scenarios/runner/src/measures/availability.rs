@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_analysis::outage::{Outages, waits_for_elements};
+use squall_analysis::outage::{OUTAGE_MIN, Outages, waits_for_elements};
 use squall_scenario_format::amount::Amount;
 use squall_sim::checkers::ClusterView;
 use squall_sim::{Operation, Workload, slot_of};
@@ -70,21 +70,21 @@ pub(super) fn outages_among(run: &CheckedRun<'_>, is_chosen: fn(&&Operation) -> 
 
 /// The share of the operations since the beginning that were served.
 ///
-/// A client without an open loop sends nothing while it waits, so a long timeout would make an outage look small. An
-/// operation that is not served therefore also stands for those that its client would have sent meanwhile.
+/// A client without an open loop sends nothing while it waits, so a long timeout would make an outage look small. The
+/// operations that it would have sent meanwhile therefore count as not served.
 pub(super) fn availability(run: &CheckedRun<'_>) -> Amount {
     let record = run.record;
     let work = work_of_clients(run);
-    let (mut served, mut missed) = (0, run.unsent().count());
+    let (mut served, mut all) = (0, run.unsent().count());
     for operation in record.history.iter().filter(|operation| record.due_at(operation) >= record.begin) {
-        if operation.is_served() {
-            served += 1;
-        } else if operation.completed.is_some() || !waits_for_elements(operation) {
-            let waited = operation.completed.unwrap_or(record.stopped).since(operation.invoked);
-            let closed_loop = work.get(&operation.client).filter(|work| !Subject::OpenLoops.is_about(work));
-            let due = closed_loop.map_or(0, |work| (waited.0 as f64 / 1e9 * work.rate).round() as u64);
-            missed += due.max(operation.completed.is_some().into());
-        }
+        let waited = operation.completed.unwrap_or(record.stopped).since(operation.invoked);
+        let has_failed = operation.completed.is_some() && !operation.is_served();
+        let is_outage = has_failed || waited >= OUTAGE_MIN && !waits_for_elements(operation);
+        let closed_loop =
+            work.get(&operation.client).filter(|work| is_outage && !Subject::OpenLoops.is_about(work));
+        let due = closed_loop.map_or(0, |work| (waited.0 as f64 / 1e9 * work.rate).round() as u64);
+        served += u64::from(operation.is_served());
+        all += due.max(operation.completed.is_some().into());
     }
-    Amount::share(served, served + missed)
+    Amount::share(served, all)
 }

@@ -2,12 +2,15 @@
 //! promoted node acknowledges. A planned hand-over is no failover.
 
 use std::collections::BTreeMap;
+use std::iter::successors;
 
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::{Order, Scenario};
 use squall_sim::{Fault, InjectedFault};
 
+use crate::nodes::node_state::NodeState;
+use crate::nodes::sampler::StateSample;
 use crate::run::run_record::RunRecord;
 
 /// A replica that became a primary.
@@ -21,22 +24,22 @@ struct Promotion<'a> {
     predecessor: Option<&'a str>,
 }
 
-/// The address that a replica names while it knows no primary.
-const NO_PRIMARY: &str = "?";
 /// A hand-over that was ordered takes less than this. It also serves as the margin around `Promotion::since`, which may
 /// be the time of a sample and so lie before both the promotion and its cause.
 const HAND_OVER_MAX: Nanos = Nanos::from_secs(5);
 
 /// The time of each unplanned promotion that has led to an acknowledged write, in the order of those writes.
 pub(crate) fn failovers(scenario: &Scenario, record: &RunRecord) -> Vec<Nanos> {
+    let followed = followed_primaries(record);
+    let predecessor = |node: &str, before: Mono| {
+        let samples = record.samples.iter().zip(&followed).rev();
+        samples
+            .filter(|(sample, _)| sample.node == node && sample.at <= before)
+            .find_map(|(_, primary)| *primary)
+    };
     let ordered = record.completed_orders.iter().filter_map(|order| {
         let node = order.promoted()?;
-        Some(Promotion {
-            node,
-            since: order.at,
-            seen: order.at,
-            predecessor: predecessor(record, node, order.at),
-        })
+        Some(Promotion { node, since: order.at, seen: order.at, predecessor: predecessor(node, order.at) })
     });
     let mut acknowledged: BTreeMap<&str, Vec<Mono>> = BTreeMap::new();
     for write in record.history.iter().filter(|write| write.is_write() && write.is_acknowledged()) {
@@ -47,7 +50,7 @@ pub(crate) fn failovers(scenario: &Scenario, record: &RunRecord) -> Vec<Nanos> {
     // A node may have been promoted twice before its first write, or both orders and samples may show one promotion.
     // The write then answers the latest of them.
     let mut by_first_write: BTreeMap<(Mono, &str), Promotion<'_>> = BTreeMap::new();
-    for promotion in ordered.chain(elections(record)) {
+    for promotion in ordered.chain(elections(record, &followed)) {
         let own = acknowledged.get(promotion.node).map(Vec::as_slice).unwrap_or_default();
         let Some(first) = own.get(own.partition_point(|at| *at < promotion.since)) else { continue };
         let key = (*first, promotion.node);
@@ -74,7 +77,15 @@ fn deciders(scenario: &Scenario) -> Vec<String> {
 
 /// Whether an order can bring about a promotion, as SENTINEL FAILOVER or the shutdown of a primary does.
 fn can_promote(order: &CompletedOrder) -> bool {
-    order.may_lose_writes() && !matches!(order.order, Order::Replicate { .. })
+    order.may_lose_writes() && !matches!(order.order, Order::Replicate { .. }) && !sends_hand_over(order)
+}
+
+/// Whether the order sends one of the commands with which a working primary hands over.
+fn sends_hand_over(order: &CompletedOrder) -> bool {
+    let (Order::Send { words, .. } | Order::SendOnce { words, .. }) = &order.order else { return false };
+    let has = |wanted: &str| words.iter().any(|word| word.eq_ignore_ascii_case(wanted));
+    let is_forced = has("FORCE") || has("TAKEOVER") || has("SENTINEL") && !has("COORDINATED");
+    has("FAILOVER") && !has("ABORT") && !is_forced
 }
 
 /// When the operator began the last order before this promotion that can have caused it.
@@ -85,7 +96,7 @@ fn forced_at(record: &RunRecord, promotion: &Promotion<'_>) -> Option<Mono> {
 
 /// The replicas that a cluster, a group or sentinels have made primaries after the first fault or forcing order, or after
 /// a stall of their predecessor.
-fn elections(record: &RunRecord) -> Vec<Promotion<'_>> {
+fn elections<'a>(record: &'a RunRecord, followed: &[Option<&'a str>]) -> Vec<Promotion<'a>> {
     let first_order =
         record.completed_orders.iter().find(|order| can_promote(order)).map(|order| order.began);
     let first_trouble = |predecessor: &str| {
@@ -95,13 +106,10 @@ fn elections(record: &RunRecord) -> Vec<Promotion<'_>> {
     // For each replica: the time of its last sample, and the primary that it followed.
     let mut replicas: BTreeMap<&str, (Mono, &str)> = BTreeMap::new();
     let mut elected = Vec::new();
-    for sample in record.samples.iter().filter(|_| record.elects_primaries) {
+    for (sample, followed) in record.samples.iter().zip(followed).filter(|_| record.elects_primaries) {
         let node = sample.node.as_str();
-        if !sample.state.is_primary {
-            // Between two primaries, a member of a group follows nobody.
-            let before =
-                replicas.get(node).filter(|_| sample.state.primary == NO_PRIMARY).map(|(_, before)| *before);
-            replicas.insert(node, (sample.at, before.unwrap_or(&sample.state.primary)));
+        if let Some(primary) = followed {
+            replicas.insert(node, (sample.at, primary));
         } else if let Some((since, predecessor)) = replicas.remove(node)
             && let Some(trouble) = first_trouble(predecessor)
             && sample.at > trouble
@@ -117,9 +125,24 @@ fn elections(record: &RunRecord) -> Vec<Promotion<'_>> {
     elected
 }
 
-fn predecessor<'a>(record: &'a RunRecord, node: &str, before: Mono) -> Option<&'a str> {
-    let mut own = record.samples.iter().filter(|sample| sample.node == node && sample.at <= before);
-    own.rfind(|sample| !sample.state.is_primary).map(|sample| sample.state.primary.as_str())
+/// For each sample of a replica: the primary whose writes it gets, also through other replicas. While it reaches none, as
+/// a member of a group between two elections, that is the last one that it had.
+fn followed_primaries(record: &RunRecord) -> Vec<Option<&str>> {
+    let mut latest: BTreeMap<&str, (&NodeState, Option<&str>)> = BTreeMap::new();
+    let mut followed = Vec::new();
+    for StateSample { node, state, .. } in &record.samples {
+        let primary = (!state.is_primary).then(|| {
+            let next = |name: &&str| latest.get(name).map(|(state, _)| state.primary.as_str());
+            // The limit ends the walk if the replicas form a cycle.
+            let mut chain = successors(Some(state.primary.as_str()), next).take(latest.len());
+            let root = chain.find(|name| latest.get(name).is_some_and(|(state, _)| state.is_primary));
+            let before = latest.get(node.as_str()).and_then(|(_, before)| *before);
+            root.or(before).unwrap_or(&state.primary)
+        });
+        latest.insert(node, (state, primary));
+        followed.push(primary);
+    }
+    followed
 }
 
 /// Whether the operator has ordered a hand-over on this node at about the time of its promotion.
@@ -127,8 +150,7 @@ fn is_planned(record: &RunRecord, promotion: &Promotion<'_>) -> bool {
     record.completed_orders.iter().any(|order| {
         let until = order.at + HAND_OVER_MAX;
         let names_the_node = order.machines.iter().any(|machine| machine == promotion.node);
-        order.is_hand_over()
-            && names_the_node
+        (order.is_hand_over() && names_the_node || sends_hand_over(order))
             && (promotion.since <= until && order.at <= promotion.since + HAND_OVER_MAX)
     })
 }

@@ -99,6 +99,17 @@ impl Lag {
             lag.peak_bytes = lag.peak_bytes.max(point.bytes);
             over_time.entry(sample.node.clone()).or_default().push(point);
         }
+        // A replica that is down for good has no samples, and lacks the writes of its stream until the end.
+        let exact = last.iter().filter(|(_, (track, _))| sampled.is_none() && !track.is_primary);
+        for (node, (track, offset)) in exact {
+            let (stream, end) = (&streams.0[track.replid.as_str()], record.stopped);
+            let Some(write) = stream.writes_beyond(*offset).first() else { continue };
+            if record.samples.iter().all(|sample| sample.node != *node || sample.at < record.phase_end) {
+                let lag = replicas.entry(node).or_default();
+                lag.add_wait(*write, Step { earliest: end, latest: end, offset: *offset });
+                lag.peak_bytes = lag.peak_bytes.max(stream.offset_at(end).saturating_sub(*offset));
+            }
+        }
         let mut all = Lag { over_time, ..none };
         for (node, lag) in replicas {
             all.add_replica(node, lag);

@@ -54,6 +54,12 @@ pub(super) fn of_requests() -> Vec<Calibration> {
             .client("w", "kind = 'appends', rate = 10, timeout = '1s'")
             .fault(2_000, 1_950, "partition", "left = ['a'], right = ['w1']")
             .within("availability", percent(79.0..=82.0)),
+        // The same holds if the client waits until it is served.
+        lasting(10)
+            .alone()
+            .client("w", "kind = 'appends', rate = 10, timeout = '30s'")
+            .fault(2_000, 2_000, "pause", "node = 'a'")
+            .within("availability", percent(79.0..=82.0)),
         // The same client also reads, and is served meanwhile. Its first write may come a few operations late.
         lasting(3)
             .alone()

@@ -29,6 +29,13 @@ pub(super) fn of_replication() -> Vec<Calibration> {
             .client("w", "kind = 'appends', rate = 10, value = '1000', write_to = ['a']")
             .fault(1_000, 2_000, "crash", "node = 'b'")
             .within("peak-lag-bytes", 19 * APPEND_BYTES..=32 * APPEND_BYTES),
+        // The replica never returns, and lacks the writes of the last four seconds.
+        lasting(5)
+            .line("faults.permanent = true\nrecovery.without = ['b']")
+            .with_replica()
+            .client("w", "kind = 'appends', rate = 10, write_to = ['a']")
+            .entry("fault", "at = '1s', fault = 'crash', node = 'b'")
+            .within("peak-lag", millis(3_900..=4_400)),
         // The primary acknowledges alone for a second. The client's next request after that is sent on 20 ms later.
         lasting(4)
             .with_replica()
