@@ -260,8 +260,10 @@ impl Story<'_> {
     fn ending(&self) -> Vec<String> {
         let outage = self.measures.outage.as_ref().filter(|outage| outage.length().as_secs() > 0);
         let outage = outage.map(|outage| {
+            let shard =
+                outage.shard.as_ref().map(|node| format!(" by the shard of {node}")).unwrap_or_default();
             format!(
-                "The client {} was not served for {}, from {} on.",
+                "The client {} was not served{shard} for {}, from {} on.",
                 outage.client,
                 seconds(outage.length()),
                 self.at(outage.from)

@@ -245,21 +245,33 @@ impl Report {
         rows.extend(self.latency_row());
         rows.extend(self.liveness_row());
         rows.extend(self.measures.health_findings.iter().map(|finding| ("health", finding.clone())));
+        let at_most_or_more = |name| match self.measures.of_clients(name) {
+            reading if reading.is_lower_bound() => reading.to_string(),
+            reading => format!("{reading} at most"),
+        };
         if let Some(outage) = self.measures.outage.as_ref().filter(|outage| outage.length().as_secs() > 0) {
             let from = Seconds(outage.from.since(self.measures.begin));
-            rows.push((
-                "outage",
-                format!("{} at most, for {} from {from}", get("longest-outage"), outage.client),
-            ));
+            let shard =
+                outage.shard.as_ref().map(|node| format!(" at the shard of {node}")).unwrap_or_default();
+            let length = at_most_or_more("longest-outage");
+            rows.push(("outage", format!("{length}, for {}{shard} from {from}", outage.client)));
         }
         let seconds = |name| get(name).as_f64().unwrap_or(0.0);
         // If reads have failed for about as long as writes, the row of the outage says it all.
         if seconds("longest-write-outage") >= seconds("longest-outage") + 1.0 {
-            rows.push(("read-only", format!("{} at most without a write", get("longest-write-outage"))));
+            rows.push(("read-only", format!("{} without a write", at_most_or_more("longest-write-outage"))));
         }
         if get("failover").number().is_some() {
-            let failover = get("failover");
-            rows.push(("failover", format!("{failover} from the fault to the promoted node's first write")));
+            let (first, longest) = (get("failover"), get("longest-failover"));
+            let later = if longest.number() > first.number() {
+                format!("; a later one took {longest}")
+            } else {
+                String::new()
+            };
+            rows.push((
+                "failover",
+                format!("{first} from the fault to the promoted node's first write{later}"),
+            ));
         }
         rows.extend(self.has_nodes.then(|| {
             (

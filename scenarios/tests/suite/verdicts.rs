@@ -238,3 +238,53 @@ fn an_unmet_expectation_has_one_unit_for_both_figures() {
     );
     assert!(report.failures[0].text.ends_with(" ms; at most 6.000 ms expected"), "{report}");
 }
+
+#[test]
+fn a_shard_that_refuses_writes_to_the_end_has_not_recovered() {
+    let with_orders = |later: &str| {
+        played(&format!(
+            "cluster.primaries = 3\nclients = [{{}}]\nrecovery.within = '8s'
+             operator = [{{ at = '1s', do = 'send', node = 'a2', words = ['CONFIG', 'SET', 'maxmemory', '1'] }}, {later}]"
+        ))
+    };
+    let dead = with_orders("");
+    assert!(dead.failures[0].text.contains("the shard of a2 still refuses writes, with `OOM"), "{dead}");
+    assert!(dead.to_string().contains(" or more, for c1 at the shard of a2 from 1."), "{dead}");
+    let mended =
+        with_orders("{ at = '3s', do = 'send', node = 'a2', words = ['CONFIG', 'SET', 'maxmemory', '0'] }");
+    assert!(mended.passed(), "{mended}");
+}
+
+#[test]
+fn clients_that_have_left_need_not_show_the_recovery() {
+    let report = played(&format!(
+        "{PAIR}clients = [{{ work.until = '3s' }}]\nfault = [{{ at = '1s', for = '1s', fault = 'pause', node = 'b' }}]"
+    ));
+    assert!(report.passed(), "{report}");
+}
+
+/// A node restarts as the replica of `a`, which no longer leads, and is then promoted from the end of that chain.
+#[test]
+fn each_failover_counts_from_the_crash_of_its_own_primary() {
+    let report = played(
+        "node = [{ name = 'a' }, { name = 'b', replica_of = 'a' }, { name = 'c', replica_of = 'a' }]
+         sentinel = [{}]
+         clients = [{ count = 2, work.rate = 5 }]
+         random_faults = { kinds = ['crash'], targets = ['primary'], steps = 3, every = '30s', for = '15s' }",
+    );
+    assert_eq!(report.measures.get("promotions"), Amount::Count(3), "{report}");
+    let longest = report.measures.get("longest-failover").as_f64().expect("a time");
+    assert!((4.0..6.0).contains(&longest), "{report}");
+}
+
+#[test]
+fn a_hand_over_by_a_plain_command_is_no_failover() {
+    let failover = |words: &str| {
+        let order = format!("operator = [{{ at = '1s', do = 'send', node = 'b1', words = {words} }}]");
+        played(&format!("cluster = {{ primaries = 3, replicas = 1 }}\nclients = [{{}}]\n{order}"))
+            .measures
+            .get("failover")
+    };
+    assert_eq!(failover("['CLUSTER', 'FAILOVER']"), Amount::Never);
+    assert!(failover("['CLUSTER', 'FAILOVER', 'FORCE']").as_f64().is_some_and(|seconds| seconds < 1.0));
+}

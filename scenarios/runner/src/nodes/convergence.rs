@@ -2,13 +2,13 @@
 //! where there are several from the start. In a cluster, all must have the same view
 //! of slots and roles, every slot must be served, and every replica must be linked.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use squall_clock::Mono;
-use squall_scenario_format::file::Scenario;
+use squall_clock::{Mono, Nanos};
+use squall_scenario_format::file::{ClientGroup, Scenario};
 use squall_sim::checkers::{ClusterView, ObservedView, replicas_of_replicas};
-use squall_sim::{Action, History, Operation};
+use squall_sim::{Action, History, Operation, Outcome, slot_of};
 
 use crate::nodes::node_state::NodeState;
 use crate::nodes::roles::SLOT_COUNT;
@@ -33,6 +33,44 @@ pub(crate) fn have_survivors_written(scenario: &Scenario, history: &History, sin
         || history.inspect_since(since, |later| {
             later.iter().filter(is_for_survivor).any(Operation::is_acknowledged)
         })
+}
+
+/// In a cluster: a primary that still fails the writes of the clients. The writes at other shards must not pass for its
+/// recovery. One that has acknowledged a write since `since`, or since its last failure, has recovered.
+pub(crate) fn failing_shard(
+    scenario: &Scenario,
+    states: &[(String, NodeState)],
+    history: &History,
+    (since, now): (Mono, Mono),
+) -> Option<String> {
+    /// An older failure is forgotten, since nobody may ever ask that shard again.
+    const FAILURE_AGE_MAX: Nanos = Nanos::from_secs(5);
+    scenario.cluster?;
+    let concerned = || states.iter().filter(|(node, _)| !scenario.recovery.without.contains(node));
+    let view = concerned().find_map(|(_, state)| state.view.as_deref())?;
+    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
+    let leavers: Vec<String> =
+        groups.filter(|group| group.work.until.is_some()).flat_map(ClientGroup::machine_names).collect();
+    let (owner, error) = history.inspect_since(Mono(now.0.saturating_sub(FAILURE_AGE_MAX.0)), |recent| {
+        let mut errors = BTreeMap::new();
+        let mut recovered = BTreeSet::new();
+        for write in recent.iter().filter(|it| !matches!(it.action, Action::Read | Action::Publish)) {
+            let Some(owner) = view.owner(slot_of(write.key.as_bytes())) else { continue };
+            if write.is_served() {
+                errors.remove(owner);
+                recovered.extend((write.invoked > since).then_some(owner));
+            } else if let Outcome::Refused(error) = &write.outcome
+                && !leavers.contains(&write.client)
+            {
+                errors.insert(owner, error);
+            }
+        }
+        let (owner, error) = errors.into_iter().find(|(owner, _)| !recovered.contains(owner))?;
+        Some((owner, error.clone()))
+    })?;
+    let (node, _) =
+        concerned().find(|(_, state)| state.view.as_ref().is_some_and(|view| view.myself == owner))?;
+    Some(format!("the shard of {node} still refuses writes, with `{error}`"))
 }
 
 /// The reason why the nodes do not agree, if there is one.

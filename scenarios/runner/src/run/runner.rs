@@ -28,7 +28,7 @@ use crate::backups::Backups;
 use crate::guests::Guests;
 use crate::measures::checked_run::LINKS_RECOVER_WITHIN;
 use crate::nodes::binary::ServerProgram;
-use crate::nodes::convergence::{disagreement, have_survivors_written, nodes_to_agree};
+use crate::nodes::convergence::{disagreement, failing_shard, have_survivors_written, nodes_to_agree};
 use crate::nodes::final_state::FinalState;
 use crate::nodes::node_client::{
     NodeClient, POLL_INTERVAL, READ_TIMEOUT, TIMEOUT, next_poll, query_roles, query_states,
@@ -535,7 +535,12 @@ impl<W: Testbed> Runner<W> {
 
     /// Waits until all nodes agree and a write that began after `healed` has been acknowledged.
     async fn await_recovery(&self, healed: Mono) -> Option<Mono> {
-        let history = (!self.scenario.clients.is_empty()).then(|| self.history.clone());
+        // Clients with `until` may all have left, and then no write can show the recovery.
+        let duration = self.scenario.fault_phase.duration;
+        let mut works = self.scenario.clients.iter().map(|group| &group.get_ref().work);
+        let has_writers =
+            works.any(|work| work.reads < 1.0 && work.until.is_none_or(|until| until > duration));
+        let history = has_writers.then(|| self.history.clone());
         let deadline = self.world.now() + self.scenario.recovery.within.0;
         'agreement: loop {
             let (within, served) =
@@ -655,13 +660,13 @@ impl<W: Testbed> Runner<W> {
         let deadline = self.world.now() + within;
         let (samples, found) = (self.samples.clone(), Rc::clone(&self.disagreement));
         run_on_machine(&self.world, self.observer, move |host| {
-            let (scenario, served, samples) = (Rc::clone(&scenario), served.clone(), samples.clone());
+            let (scenario, writes, samples) = (Rc::clone(&scenario), served.clone(), samples.clone());
             let found = Rc::clone(&found);
             async move {
                 let mut nodes = clients_of_observer(&host, &scenario);
                 let since = host.world().now();
                 loop {
-                    let served = served.as_ref().is_none_or(|(history, since)| {
+                    let served = writes.as_ref().is_none_or(|(history, since)| {
                         history.has_write_since(*since)
                             && have_all_sites_written(&scenario, history, *since)
                             && have_survivors_written(&scenario, history, *since)
@@ -669,6 +674,9 @@ impl<W: Testbed> Runner<W> {
                     // The directly sampled states avoid useless requests, but only the nodes' replies count.
                     let seen = samples.roles.states();
                     let mut reason = disagreement(&scenario, &seen).filter(|_| !seen.is_empty());
+                    if let Some((history, healed)) = writes.as_ref().filter(|_| reason.is_none()) {
+                        reason = failing_shard(&scenario, &seen, history, (*healed, host.world().now()));
+                    }
                     if reason.is_none() && served {
                         let states = query_roles(&mut nodes).await;
                         reason = disagreement(&scenario, &states);
