@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use squall_clock::Mono;
 use squall_runner::run::run_record::RunRecord;
 
+/// The errors with which a server tells its clients that it is no longer their primary.
+const DEMOTION_ERRORS: [&str; 3] = ["READONLY", "MOVED", "UNBLOCKED"];
+
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
     /// A fault began, or an order was carried out.
@@ -64,11 +67,19 @@ fn is_under_traffic(record: &RunRecord, promotion: &Promotion<'_>) -> bool {
     record.programs.iter().any(|program| {
         let traffic = &program.traffic;
         let has_begun = traffic.commands.first().is_some_and(|command| command.sent <= promotion.before);
-        // A short test may end before the next sample, but then its last commands have gone to the promoted node.
-        let has_followed = traffic.commands.last().is_some_and(|command| {
-            command.sent >= promotion.after && traffic.connections[command.connection].peer == promotion.node
+        // A program may end before the next sample. It has still met the failover if it has followed it, or suffered from it.
+        let mut recent = traffic.commands.iter().rev().enumerate().take_while(|(later, command)| {
+            // The last command may have been waiting since before.
+            command.sent >= promotion.after || *later == 0 && program.ended >= promotion.after
         });
-        has_begun && (program.ended >= promotion.before || has_followed)
+        let has_met = recent.any(|(_, command)| {
+            command.sent >= promotion.after && traffic.connections[command.connection].peer == promotion.node
+                || command
+                    .error()
+                    .is_some_and(|error| DEMOTION_ERRORS.iter().any(|code| error.starts_with(code)))
+                || traffic.abandoned(command).is_some_and(|at| at >= promotion.after)
+        });
+        has_begun && (program.ended >= promotion.before || has_met)
     })
 }
 

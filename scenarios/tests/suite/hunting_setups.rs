@@ -167,6 +167,28 @@ fn a_test_without_sleeps_meets_a_failover() {
 }
 
 #[test]
+#[ignore = "needs ptrace and redis-cli"]
+fn a_program_that_dies_of_a_failover_has_met_it_but_one_that_has_ended_before_has_not() {
+    require("redis-cli --version");
+    for (repeats, failovers) in [(1000, 1), (50, 0)] {
+        let writer = format!("program = [{{ run = 'redis-cli -e -h a -r {repeats} -i 0.02 incr n' }}]");
+        let folder = project(&[
+            PAIR,
+            &writer,
+            "operator = [{ at = '1200ms', do = 'promote', node = 'b' }, { at = '1200ms', do = 'replicate', node = 'a', of = 'b' }]",
+            "faults = { duration = '6s', jitter = '0s' }",
+            "observe.every = '3s'",
+        ]);
+        let (_, summary) = hunt(&folder, &["--seeds", "1"]);
+        assert_eq!(
+            (&summary["failovers"], &summary["failovers_under_traffic"]),
+            (&json!(1), &json!(failovers)),
+            "{summary}"
+        );
+    }
+}
+
+#[test]
 #[ignore = "slow, and needs ptrace and Python"]
 fn a_program_without_a_timeout_is_found_and_its_twin_passes() {
     // The first set-up loses its primary for good. The second cannot do without it, and loses only its connections.
