@@ -3,6 +3,7 @@
 //! Time is not scaled. Every buffer fills, every link carries its data and every core is busy as in the real system:
 //!
 //! - One client sends up to 100 operations a second. Each stands for many writes, and has their bytes and CPU time.
+//!   The longer a full sync takes, the fewer it sends.
 //! - The replication stream, the buffers and the links are divided by one factor. It is as small as a quick run allows,
 //!   because the server's own blocks of 16 kB do not shrink.
 //! - The snapshot has a few megabytes, whatever its real size. Delays for each key make it take its real time.
@@ -18,6 +19,10 @@ use crate::file::{ClientGroup, Compatible, NodeSpec, Scenario, Setting};
 use crate::system::{LOAD_GROUP, Release, SystemSpec, seconds_of};
 
 const OPERATIONS_PER_SECOND_MAX: f64 = 100.0;
+/// A run takes time for each operation, so they are spread over a long sync.
+const OPERATIONS_PER_SYNC: f64 = 3_000.0;
+/// With fewer, a single operation would keep a busy core for so long that it looks like a queue.
+const OPERATIONS_PER_SECOND_IN_LONG_SYNC: f64 = 10.0;
 const STREAM_BYTES_PER_SECOND_MAX: f64 = 200_000.0;
 /// An operation is a SET of a filler, which supplies the bytes, and an APPEND, whose loss can be judged.
 const CHANGES_PER_OPERATION: f64 = 2.0;
@@ -78,7 +83,9 @@ impl SystemSpec {
         // The bound on a second of the stream also holds for a single write, however rare.
         let bytes =
             (self.stream_rate().max(self.bytes_per_write.0 as f64) / STREAM_BYTES_PER_SECOND_MAX).max(1.0);
-        let for_rate = self.write_rate() / OPERATIONS_PER_SECOND_MAX;
+        let operations_per_second = (OPERATIONS_PER_SYNC / self.sync_seconds())
+            .clamp(OPERATIONS_PER_SECOND_IN_LONG_SYNC, OPERATIONS_PER_SECOND_MAX);
+        let for_rate = self.write_rate() / operations_per_second;
         let for_length = OPERATION_BYTES_MIN * bytes / self.bytes_per_write.0 as f64;
         Scale { writes: for_rate.max(for_length).max(1.0), bytes }
     }
@@ -259,6 +266,18 @@ impl Scenario {
         // Without any limit, the replica takes all that comes.
         let blocks = if limit == 0 { UNLIMITED_BYTES } else { limit }.div_ceil(block);
         blocks.saturating_mul(block).saturating_add(self.links.window.0)
+    }
+
+    /// Returns the limit that a node needs for the writes of one full sync, by arithmetic alone.
+    pub fn estimated_buffer_bytes(&self, system: &SystemSpec, node: &str) -> f64 {
+        let seconds = self.sync_seconds_beside(system, node, self.stream_kept_beyond_primary(node));
+        let written = system.stream_rate() * seconds;
+        if self.replica_block_bytes(node).is_none() {
+            return written;
+        }
+        // Without a limit of its own, the replica keeps as much as the primary.
+        let shared = written - self.links.window.0 as f64;
+        self.own_buffer_limit(node).map_or(shared / 2.0, |own| shared - own as f64).max(0.0)
     }
 
     /// Returns the `repl-backlog-size` of a node.

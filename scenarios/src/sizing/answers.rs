@@ -54,7 +54,8 @@ enum Threshold {
 type Question<'a> = fn(&Inquiry<'a>, &mut Answer) -> Result<(), Obstacle>;
 
 impl<'a> Inquiry<'a> {
-    pub(super) fn answers(&self) -> Result<Vec<Answer>, String> {
+    /// Passes each answer to `tell` as soon as it is found.
+    pub(super) fn answers(&self, tell: &dyn Fn(&str)) -> Result<Vec<Answer>, String> {
         let questions: [(&str, Question<'a>); 4] = [
             ("How long an interruption does the backlog cover?", Inquiry::backlog),
             ("Does a full sync end under this load?", Inquiry::full_sync),
@@ -70,7 +71,7 @@ impl<'a> Inquiry<'a> {
                     Err(Obstacle::Doubt("[system] has no writes; measure the server at peak load".to_owned()))
                 }
             };
-            answers.push(match found {
+            let answer = match found {
                 Ok(()) => answer,
                 Err(Obstacle::Error(error)) => return Err(error),
                 Err(Obstacle::Doubt(doubt)) => Answer {
@@ -80,7 +81,9 @@ impl<'a> Inquiry<'a> {
                     searches: answer.searches,
                     ..Answer::default()
                 },
-            });
+            };
+            tell(&answer.to_text());
+            answers.push(answer);
         }
         Ok(answers)
     }
@@ -90,9 +93,10 @@ impl<'a> Inquiry<'a> {
         answer: &mut Answer,
         file: &Table,
         range: &str,
+        estimate: f64,
         extreme: Extreme,
     ) -> Result<Threshold, Obstacle> {
-        let range: SearchRange = range.parse().map_err(Obstacle::Error)?;
+        let range = range.parse::<SearchRange>().map_err(Obstacle::Error)?.starting_at(estimate);
         let mut file = file.clone();
         remove_overrides(&mut file, &range.place);
         let result = self.trials.search(self.name, &file, &range, extreme).map_err(Obstacle::Error)?;
@@ -100,7 +104,7 @@ impl<'a> Inquiry<'a> {
             (Some(doubt), ..) => Err(Obstacle::Doubt(doubt)),
             (_, Some(best), Some(_)) => Ok(Threshold::At(best.number)),
             (_, Some(best), None) => Ok(Threshold::Beyond(best.number)),
-            (_, None, _) => Ok(Threshold::Missing(result.trials.first().map(reason_of).unwrap_or_default())),
+            (_, None, _) => Ok(Threshold::Missing(result.trials.last().map(reason_of).unwrap_or_default())),
         };
         answer.searches.push(result);
         threshold
@@ -213,15 +217,10 @@ impl<'a> Inquiry<'a> {
         }
         let longest = (2.0 * filling).clamp(0.2, INTERRUPTION_SECONDS_MAX);
         let shortest = longest / 16.0;
-        let mut search = |low: f64, high: f64| {
-            self.search(answer, file, &format!("fault.1.for={low:.3}s..{high:.3}s"), Extreme::Largest)
-        };
-        let mut threshold = search(shortest, longest)?;
         // The primary may write less than usual meanwhile.
-        let asked = seconds_of(self.even_interruption());
-        if matches!(threshold, Threshold::Beyond(_)) && asked > longest + 0.001 {
-            threshold = search(longest, asked)?;
-        }
+        let longest = longest.max(seconds_of(self.even_interruption()));
+        let range = format!("fault.1.for={shortest:.3}s..{longest:.3}s");
+        let threshold = self.search(answer, file, &range, filling * 1e9, Extreme::Largest)?;
         let seconds = match threshold {
             Threshold::At(nanos) | Threshold::Beyond(nanos) => system.worst_seconds(nanos / 1e9),
             Threshold::Missing(_) => 0.0,
@@ -248,20 +247,11 @@ impl<'a> Inquiry<'a> {
     fn smallest_backlog(&self, answer: &mut Answer, file: &Table) -> Result<(f64, &'static str), Obstacle> {
         let stream_rate = self.experiments.system.stream_rate();
         let missed = stream_rate * seconds_of(self.even_interruption());
-        let mut search = |low: f64, high: f64| {
-            self.search(
-                answer,
-                file,
-                &format!("server.repl-backlog-size={}", sizes(low, high)),
-                Extreme::Smallest,
-            )
-        };
-        let mut threshold = search(missed / 2.0, 2.0 * (missed + 2.0 * stream_rate) + self.resolution())?;
         // The primary may write less than usual meanwhile.
-        if matches!(threshold, Threshold::Beyond(_)) && missed / 2.0 > 2.0 * self.resolution() {
-            threshold = search(self.resolution(), missed / 2.0)?;
-        }
-        match threshold {
+        let lowest = self.resolution().min(missed / 2.0);
+        let range = sizes(lowest, 2.0 * (missed + 2.0 * stream_rate) + self.resolution());
+        let range = format!("server.repl-backlog-size={range}");
+        match self.search(answer, file, &range, missed, Extreme::Smallest)? {
             Threshold::At(size) => Ok((size, "")),
             Threshold::Beyond(size) => Ok((size, "at most ")),
             Threshold::Missing(reason) => Err(Obstacle::Doubt(format!("no backlog has helped: {reason}"))),
@@ -323,7 +313,8 @@ impl<'a> Inquiry<'a> {
         // With throttling a sync ends at any limit, so only a run without it shows what the buffer has to hold.
         let mut file = self.experiments.full_sync(stretch);
         change(&mut file, "server.repl-throttle-writes", "no");
-        let smallest = match self.search(answer, &file, &range, Extreme::Smallest)? {
+        let estimate = stretch * scenario.estimated_buffer_bytes(system, primary);
+        let smallest = match self.search(answer, &file, &range, estimate, Extreme::Smallest)? {
             Threshold::At(smallest) | Threshold::Beyond(smallest) => smallest,
             Threshold::Missing(reason) => {
                 answer.details.push(format!(
@@ -378,7 +369,7 @@ impl<'a> Inquiry<'a> {
 
     fn failover(&self, answer: &mut Answer) -> Result<(), Obstacle> {
         self.check_link()?;
-        let Experiments { scenario, system, .. } = self.experiments;
+        let scenario = self.experiments.scenario;
         let lost = |file: &Table, label: &str| {
             let trial = self.play(file, label)?;
             if highest(&trial, "promotions")? == 0.0 {
@@ -387,7 +378,7 @@ impl<'a> Inquiry<'a> {
             highest(&trial, "lost-writes")
         };
         // The model loses whole operations, so it cannot tell fewer writes than one of them stands for.
-        let step = system.scale().writes.ceil();
+        let step = self.experiments.with_short_sync().scale().writes.ceil();
         let writes = |count: f64| match count {
             0.0 if step > 1.0 && !scenario.has_group() => format!("fewer than {step}"),
             _ => count.to_string(),
@@ -432,14 +423,19 @@ impl<'a> Inquiry<'a> {
         let busiest = system.primary_cpu().max(system.replica_cpu()).max(link);
         let highest_load = (2.0 * system.load / busiest).clamp(0.01, LOAD_FACTOR_MAX);
         let range = format!("system.load={:.4}..{highest_load:.4}", highest_load / 8.0);
-        let (factor, bound) =
-            match self.search(answer, &self.experiments.steady_load(), &range, Extreme::Largest)? {
-                Threshold::At(load) => (load / system.load, ""),
-                Threshold::Beyond(load) => (load / system.load, "At least "),
-                Threshold::Missing(reason) => {
-                    return Err(Obstacle::Doubt(format!("no load has passed: {reason}")));
-                }
-            };
+        let (factor, bound) = match self.search(
+            answer,
+            &self.experiments.steady_load(),
+            &range,
+            system.load / busiest,
+            Extreme::Largest,
+        )? {
+            Threshold::At(load) => (load / system.load, ""),
+            Threshold::Beyond(load) => (load / system.load, "At least "),
+            Threshold::Missing(reason) => {
+                return Err(Obstacle::Doubt(format!("no load has passed: {reason}")));
+            }
+        };
         answer.figure("load_factor", factor);
         let rate = rate(system.write_rate() * factor);
         answer.headline = format!("{bound}{factor:.1} times this load, which is {rate} writes a second.");
@@ -449,8 +445,9 @@ impl<'a> Inquiry<'a> {
         let Some(failure) = answer.searches.last().and_then(|search| search.nearest_failure()) else {
             return Ok(());
         };
-        let lags =
-            highest(failure, "peak-lag")? > seconds_of(LAG_MAX) || highest(failure, "full-resyncs")? > 0.0;
+        let lags = failure.never_began()
+            || highest(failure, "peak-lag")? > seconds_of(LAG_MAX)
+            || highest(failure, "full-resyncs")? > 0.0;
         let (limit, remedy) = match lags {
             true if link * failure.number / system.load >= FULL_LINK => {
                 ("link", "Beyond it the link to the replicas is full. Raise `bandwidth`, or add shards.")
@@ -468,6 +465,13 @@ impl<'a> Inquiry<'a> {
 }
 
 impl Answer {
+    fn to_text(&self) -> String {
+        let mut text = format!("\n{}\n  {}\n", self.question, self.headline);
+        text.extend(self.details.iter().flat_map(|detail| ["  ", detail, "\n"]));
+        text.extend(self.settings.iter().flat_map(|setting| ["    ", setting, "\n"]));
+        text
+    }
+
     fn figure(&mut self, name: &str, value: impl Into<Value>) {
         self.figures.insert(name.to_owned(), value.into());
     }

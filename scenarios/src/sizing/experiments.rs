@@ -16,6 +16,8 @@ pub(super) const LAG_MAX: Span = Span::from_secs(1);
 pub(super) const OVERLOAD_TIME: Span = Span::from_secs(20);
 /// The default of Redis's Sentinel, which also stands for a person or a controller.
 const FAILOVER_AFTER: Span = Span::from_secs(30);
+/// Where a full sync is not the subject of an experiment, it takes at most this long.
+const SHORT_SYNC_SECONDS: f64 = 10.0;
 const DEFAULT_SYNC_DELAY_SECONDS: f64 = 5.0;
 /// Bursts that add less to a stretch are within the precision of a search.
 pub(super) const BURST_FACTOR_MIN: f64 = 1.05;
@@ -44,19 +46,44 @@ impl Experiments<'_> {
         delay + 2.0 * stretch * self.system.sync_seconds() + 5.0
     }
 
-    fn with(&self, parts: &str) -> Table {
+    /// The share of the dataset whose sync is short.
+    fn short_stretch(&self) -> f64 {
+        (SHORT_SYNC_SECONDS / self.system.sync_seconds()).min(1.0)
+    }
+
+    /// The system with a full sync that takes `stretch` times as long as usual.
+    fn stretched(&self, stretch: f64) -> SystemSpec {
+        let times = |number: u64| (number as f64 * stretch) as u64;
+        let mut system = self.system.clone();
+        system.snapshot = Size(times(system.snapshot.0));
+        system.save_time = Span(Nanos(times(system.save_time.0.0)));
+        system.load_time = Span(Nanos(times(system.load_time.0.0)));
+        system
+    }
+
+    /// The system of the experiments that are not about a full sync.
+    pub(super) fn with_short_sync(&self) -> SystemSpec {
+        self.stretched(self.short_stretch())
+    }
+
+    /// The file with other `parts`, in which a full sync takes `stretch` times as long as usual.
+    fn with(&self, stretch: f64, parts: &str) -> Table {
         let mut file = self.file.clone();
         file.retain(|name, _| !REPLACED.contains(&name));
         let within = 2.0 * self.sync_allowance(1.0);
         // A digest reads the whole dataset, and one at the end is enough.
         let text = format!("recovery.within = '{within:.0}s'\nobserve.digest_every = '1h'\n{parts}");
         file.extend(toml::from_str::<Table>(&text).expect("the names of nodes are plain words"));
+        let system = self.stretched(stretch);
+        super::change(&mut file, "system.snapshot", &system.snapshot.to_string());
+        super::change(&mut file, "system.save_time", &system.save_time.to_string());
+        super::change(&mut file, "system.load_time", &system.load_time.to_string());
         file
     }
 
     /// A failover would change the subject of an experiment about one replica.
-    fn without_sentinels(&self, parts: &str) -> Table {
-        let mut file = self.with(parts);
+    fn without_sentinels(&self, stretch: f64, parts: &str) -> Table {
+        let mut file = self.with(stretch, parts);
         file.remove("sentinel");
         file
     }
@@ -64,13 +91,16 @@ impl Experiments<'_> {
     /// The replica loses its connection, and stays away. `fault.1.for` is the length of the interruption.
     pub(super) fn interruption(&self, length: Span) -> Table {
         let Experiments { primary, replica, .. } = self;
-        self.without_sentinels(&format!(
-            "fault = [
+        self.without_sentinels(
+            self.short_stretch(),
+            &format!(
+                "fault = [
                 {{ at = '1s', for = '{length}', fault = 'pause', node = '{replica}' }},
                 {{ at = '1s', fault = 'reset', from = ['{replica}'], to = ['{primary}'], for = '1ms' }},
             ]
             expect = [{{ measure = 'full-resyncs', at_most = 0 }}]"
-        ))
+            ),
+        )
     }
 
     /// How many times as long a sync has to take under the even load, to meet as many writes as in the worst stretch.
@@ -82,20 +112,13 @@ impl Experiments<'_> {
 
     /// The replica returns without its data, and has to get it in one attempt. That takes `stretch` times as long as usual.
     pub(super) fn full_sync(&self, stretch: f64) -> Table {
-        let Experiments { system, replica, .. } = self;
-        let mut file = self.without_sentinels(&format!(
+        let replica = self.replica;
+        self.without_sentinels(stretch, &format!(
             "fault = [{{ at = '1s', for = '100ms', fault = 'power-loss', node = '{replica}', empty_disk = true }}]
             faults.duration = '{:.0}s'
             expect = [{{ measure = 'full-resyncs', at_least = 1, at_most = 1 }}]",
             self.sync_allowance(stretch)
-        ));
-        let stretched = |number: u64| (number as f64 * stretch) as u64;
-        super::change(&mut file, "system.snapshot", &Size(stretched(system.snapshot.0)).to_string());
-        for (place, time) in [("system.save_time", system.save_time), ("system.load_time", system.load_time)]
-        {
-            super::change(&mut file, place, &Span(Nanos(stretched(time.0.0))).to_string());
-        }
-        file
+        ))
     }
 
     /// Divides all sizes and times that limit a replica's buffer. A sync that still ends would also end with `margin` times
@@ -151,8 +174,10 @@ impl Experiments<'_> {
             }),
         );
         let orders = if self.scenario.elects_primaries() { String::new() } else { orders.join(", ") };
-        let mut file = self
-            .with(&format!("fault = [{{ at = '2s', for = '{absence}', {fault} }}]\noperator = [{orders}]"));
+        let mut file = self.with(
+            self.short_stretch(),
+            &format!("fault = [{{ at = '2s', for = '{absence}', {fault} }}]\noperator = [{orders}]"),
+        );
         // Whether the old primary's full sync ends is another question, and the losses can be read only after it.
         super::change(&mut file, "server.client-output-buffer-limit", "replica 0 0 0");
         file
@@ -160,13 +185,20 @@ impl Experiments<'_> {
 
     /// No fault. `system.load` is the factor of the load.
     pub(super) fn steady_load(&self) -> Table {
-        self.without_sentinels(&format!(
-            "faults.duration = '{OVERLOAD_TIME}'
+        let stretch = self.short_stretch();
+        let mut file = self.without_sentinels(
+            stretch,
+            &format!(
+                "faults.duration = '{OVERLOAD_TIME}'
             expect = [
                 {{ measure = 'full-resyncs', at_most = 0 }},
                 {{ measure = 'latency-p99-before', at_most = '{LAG_MAX}' }},
                 {{ measure = 'peak-lag', at_most = '{LAG_MAX}' }},
             ]"
-        ))
+            ),
+        );
+        // An overloaded replica never recovers, however long the run waits.
+        super::change(&mut file, "recovery.within", &format!("{:.0}s", 2.0 * self.sync_allowance(stretch)));
+        file
     }
 }

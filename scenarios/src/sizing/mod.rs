@@ -1,5 +1,5 @@
 //! `squall size`: four answers about the replication of a `[system]`. Every figure comes from simulated runs, and
-//! arithmetic only chooses the ranges that are searched.
+//! arithmetic only chooses where a search begins and ends.
 
 mod answers;
 mod experiments;
@@ -44,8 +44,14 @@ pub struct Answer {
     searches: Vec<SearchResult>,
 }
 
-/// Plays the experiments. The backlog is sized for an `interruption` of this length.
-pub fn size(found: &LoadedScenario, interruption: Span, trials: &Trials<'_>) -> Result<Sizing, String> {
+/// Plays the experiments. The backlog is sized for an `interruption` of this length. `tell` gets the text for people piece by
+/// piece, as the answers are found.
+pub fn size(
+    found: &LoadedScenario,
+    interruption: Span,
+    trials: &Trials<'_>,
+    tell: &dyn Fn(&str),
+) -> Result<Sizing, String> {
     let scenario = &found.scenario;
     let Some(system) = &scenario.system else {
         return Err(format!(
@@ -60,9 +66,11 @@ pub fn size(found: &LoadedScenario, interruption: Span, trials: &Trials<'_>) -> 
     let experiments = Experiments { scenario, system, file, primary, replica };
     let inquiry =
         Inquiry { name: &found.name, experiments, interruption, trials, missed_bytes: Cell::new(0.0) };
-    let answers = inquiry.answers()?;
+    let load = describe(scenario, system);
+    tell(&format!("{load}\n"));
+    let answers = inquiry.answers(tell)?;
     let title = if scenario.title.is_empty() { &found.name } else { &scenario.title };
-    Ok(Sizing { title: title.clone(), load: describe(scenario, system), answers })
+    Ok(Sizing { title: title.clone(), load, answers })
 }
 
 fn describe(scenario: &Scenario, system: &SystemSpec) -> String {
@@ -94,16 +102,6 @@ fn remove_overrides(file: &mut Table, place: &str) {
 }
 
 impl Sizing {
-    pub fn to_text(&self) -> String {
-        let mut text = format!("{}\n", self.load);
-        for answer in &self.answers {
-            text += &format!("\n{}\n  {}\n", answer.question, answer.headline);
-            text.extend(answer.details.iter().flat_map(|detail| ["  ", detail, "\n"]));
-            text.extend(answer.settings.iter().flat_map(|setting| ["    ", setting, "\n"]));
-        }
-        text
-    }
-
     pub fn to_json(&self) -> Value {
         let answer = |answer: &Answer| {
             json!({

@@ -1,7 +1,8 @@
 //! Searches for the smallest or largest value of a parameter with which all seeds of a scenario pass.
 //!
-//! The search tries both ends of the range, and then bisects it on a logarithmic scale. It takes for granted that the
-//! verdict changes only once. A value that could not be judged ends it, since it belongs to neither side.
+//! The search tries both ends of the range, or takes growing steps from an estimate, until one value has passed and one has
+//! failed. Then it bisects on a logarithmic scale. It takes for granted that the verdict changes only once. A value that
+//! could not be judged ends it, since it belongs to neither side.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -34,6 +35,10 @@ const PRECISION: f64 = 1.05;
 const SHARE_ABOVE_ZERO: f64 = 1.0 / 16.0;
 /// Only a threshold next to zero needs more.
 const TRIALS_MAX: usize = 24;
+/// The factor of the first step from an estimate. Each later one is the cube of the one before.
+const FIRST_STEP: f64 = 1.04;
+/// A load under which the nodes cannot even get in sync has failed.
+const LOAD_PLACE: &str = "system.load";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Extreme {
@@ -62,6 +67,7 @@ pub struct SearchRange {
     quantity: Quantity,
     low: f64,
     high: f64,
+    estimate: Option<f64>,
 }
 
 /// How the runs of a search are played.
@@ -158,6 +164,7 @@ impl FromStr for SearchRange {
             quantity,
             low,
             high,
+            estimate: None,
         })
     }
 }
@@ -166,6 +173,21 @@ impl SearchRange {
     /// The parameter with its range, as on the command line.
     pub fn text(&self) -> String {
         format!("{}={}", self.place, self.template)
+    }
+
+    /// Lets the search begin where the threshold is expected. A duration is given in nanoseconds.
+    pub fn starting_at(self, estimate: f64) -> SearchRange {
+        SearchRange { estimate: Some(estimate), ..self }
+    }
+
+    /// The next number to try on the way to an end of the range, after `trials` that have all had the same verdict.
+    fn towards(&self, end: f64, trials: &[Trial]) -> f64 {
+        let Some(estimate) = self.estimate else { return end };
+        let number = trials.last().map_or(estimate, |last| {
+            let step = FIRST_STEP.powf(3_f64.powi(trials.len() as i32 - 1));
+            if end > last.number { last.number * step } else { last.number / step }
+        });
+        self.quantity.rounded(number.min(2.0 * self.high)).clamp(self.low, self.high)
     }
 
     fn value_at(&self, number: f64) -> String {
@@ -232,14 +254,20 @@ impl Trials<'_> {
             let value = range.value_at(number);
             let mut varied = file.clone();
             set(&mut varied, &range.place, &value)?;
-            let trial = self.play(name, &varied, &format!("{} {value}", range.place))?;
+            let mut trial = self.play(name, &varied, &format!("{} {value}", range.place))?;
+            if let Verdict::Inconclusive(reason) = &trial.verdict
+                && range.place == LOAD_PLACE
+                && trial.never_began()
+            {
+                trial.verdict = Verdict::Failed(reason.clone());
+            }
             result.trials.push(Trial { number, value, ..trial });
         }
         Ok(result)
     }
 }
 
-/// A run that never began says nothing about the value.
+/// A run that never began says nothing about most values.
 fn has_failed(report: &Report) -> bool {
     !report.passed() && !report.is_inconclusive() && !report.never_began
 }
@@ -254,6 +282,11 @@ fn verdict_of(reports: &[Report]) -> Verdict {
 }
 
 impl Trial {
+    /// Whether a seed has ended before its faults could begin.
+    pub fn never_began(&self) -> bool {
+        self.reports.iter().any(|report| report.never_began)
+    }
+
     /// The highest value of a measure in all seeds, or why one of them has none.
     pub fn highest(&self, measure: &str) -> Result<Amount, String> {
         let mut amounts = Vec::new();
@@ -293,10 +326,11 @@ impl SearchResult {
         if self.doubt().is_some() || self.trials.len() >= TRIALS_MAX {
             return None;
         }
+        let towards = |end| self.range.towards(end, &self.trials);
         match (self.best(), self.nearest_failure()) {
-            (None, None) => Some(safest),
-            (None, Some(_)) => None,
-            (Some(best), None) => (best.number != boldest).then_some(boldest),
+            (None, None) => Some(towards(safest)),
+            (None, Some(failure)) => (failure.number != safest).then(|| towards(safest)),
+            (Some(best), None) => (best.number != boldest).then(|| towards(boldest)),
             (Some(best), Some(failure)) => self.range.between(best.number, failure.number),
         }
     }
@@ -332,7 +366,7 @@ impl SearchResult {
             (_, Some(best), None) => {
                 format!("Even {place} {} passes, the {extreme} of the range.", best.value)
             }
-            (_, None, _) => format!("Not even {place} {} passes.", self.trials[0].value),
+            (_, None, _) => format!("Not even {place} {} passes.", self.trials[self.trials.len() - 1].value),
         }
     }
 

@@ -8,7 +8,7 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 use squall_scenario_format::model::OutputLimit;
@@ -358,6 +358,56 @@ fn a_sync_of_ten_minutes_ends_but_has_no_margin_below_a_soft_limit() {
     assert_near(figure_of(&answers[1], "full_sync_seconds"), 605.0, 0.03);
     assert_near(figure_of(&answers[1], "smallest_buffer_bytes"), 60e6, 0.1);
     assert_eq!(answers[1]["settings"][0], "client-output-buffer-limit replica 256mb 0 0");
+}
+
+/// 4 MB a second on a link of 125 MB, and a sync of 80 seconds.
+const LARGE: &str = r#"
+node = [{ name = "a" }, { name = "b", replica_of = "a" }]
+compatible = "redis"
+[system]
+snapshot = "4gb"
+save_time = "30s"
+load_time = "45s"
+bandwidth = "1gbit"
+bytes_per_write = "400"
+writes.set = { rate = 10000, cpu = "1.5us" }
+"#;
+
+#[test]
+#[ignore = "slow"]
+fn a_large_system_gets_its_answers_one_by_one_from_few_runs() {
+    let folder = folder_with(&[("mine.toml", LARGE)]);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
+    command.current_dir(folder.path()).args(["size", "mine.toml"]).stdout(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+    let page = || std::fs::read_to_string(folder.path().join("mine.html")).unwrap_or_default();
+    assert!(lines.any(|line| line.contains("The backlog of")));
+    assert_eq!(page(), "", "the first answer comes before the last is found");
+    let rest = Vec::from_iter(lines).join("\n");
+    assert!(child.wait().unwrap().success(), "{rest}");
+    let factor = rest.split_once(" times this load").unwrap().0.rsplit(' ').next().unwrap();
+    assert_near(factor.parse().unwrap(), 125.0 / 4.0, 0.1);
+    assert!(page().matches("<tr>").count() <= 24, "each search begins near its threshold: {}", page());
+}
+
+#[test]
+fn a_load_under_which_the_nodes_never_get_in_sync_fails() {
+    let expect = "expect = [{ measure = 'full-resyncs', at_most = 0 }]";
+    let folder = folder_with(&[("mine.toml", &format!("{expect}{LARGE}"))]);
+    let search = ["study", "./mine.toml", "--largest", "system.load=62.5..63", "--seeds", "1"];
+    let output = squall(folder.path(), &search);
+    assert_eq!(output.status.code(), Some(1), "{}", printed(&output));
+    assert!(printed(&output).contains("not in sync"), "{}", printed(&output));
+}
+
+#[test]
+fn the_model_of_a_longer_sync_has_fewer_operations_a_second() {
+    for (load_time, operations) in [("1s", 100.0), ("56s", 50.0), ("50m", 10.0)] {
+        let text = SYSTEM.replace("\"1s\"", &format!("'{load_time}'"));
+        let system = Scenario::read("", &text, &SquallRules).unwrap().system.unwrap();
+        assert_near(system.write_rate() / system.scale().writes, operations, 0.01);
+    }
 }
 
 #[test]

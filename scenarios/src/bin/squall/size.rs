@@ -62,7 +62,12 @@ fn answer(arguments: &SizeArguments) -> Result<ExitCode, String> {
     let line = status_line(String::new());
     let announce = |value: &str| announce_trial(&line, value);
     let trials = Trials { seeds: *seeds, jobs: *jobs, additions: Additions::default(), announce: &announce };
-    let sizing = size(&found, *interruption, &trials);
+    let tell = |text: &str| {
+        if !arguments.json {
+            line.suspend(|| print_text(text));
+        }
+    };
+    let sizing = size(&found, *interruption, &trials, &tell);
     line.finish_and_clear();
     let sizing = sizing?;
     let command = format!("squall size {} --interruption {interruption} --seeds {seeds}", shell_word(file));
@@ -70,7 +75,7 @@ fn answer(arguments: &SizeArguments) -> Result<ExitCode, String> {
         .map_err(|error| format!("{}: {error}", page.display()))?;
     match arguments.json {
         true => print_text(&format!("{:#}\n", sizing.to_json())),
-        false => print_text(&format!("{}\n{}\n", sizing.to_text(), page.display())),
+        false => print_text(&format!("\n{}\n", page.display())),
     }
     let is_inconclusive = sizing.answers.iter().any(|answer| answer.doubt.is_some());
     Ok(if is_inconclusive { ExitCode::from(EXIT_INCONCLUSIVE) } else { ExitCode::SUCCESS })
