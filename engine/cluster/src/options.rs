@@ -34,6 +34,8 @@ pub struct Options {
     pub no_failover: bool,
     /// `cluster-quick-failover`: shorter failure detection and elections where all voters are Squall nodes.
     pub quick_failover: bool,
+    /// `imitate` names Redis or Valkey, whose primaries resume their writes as soon as a manual failover has timed out.
+    pub imitates: bool,
     /// `imitate` names Valkey, whose elections begin sooner than those of Redis.
     pub imitates_valkey: bool,
     /// `cluster-full-gossip-nodes-max`: in clusters with more nodes, all of them Squall's, a node is pinged
@@ -67,6 +69,7 @@ impl Default for Options {
             blacklist_ttl: Nanos::from_secs(60),
             no_failover: false,
             quick_failover: true,
+            imitates: false,
             imitates_valkey: false,
             full_gossip_nodes_max: 32,
             full_mesh_nodes_max: 100,

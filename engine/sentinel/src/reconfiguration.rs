@@ -175,7 +175,9 @@ impl ReplicaSet {
             _ => return,
         };
         server.reconfiguration = Some(Reconfiguration { stage: next, since: core.now.mono });
-        server.info_asked_at = None;
+        if !self.settings.is_redis_compatible {
+            server.info_asked_at = None;
+        }
         self.event_of_server(core, LogLevel::Notice, name, address, "");
     }
 

@@ -11,6 +11,8 @@
 //! - a majority of voters is still in the epoch in which the failover began, so they have not voted;
 //! - two node timeouts have passed. By then a node that is cut off knows that it is in the minority, and
 //!   serves no client.
+//!
+//! An imitation of Redis or Valkey resumes at the timeout, as they do.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -112,6 +114,9 @@ impl Cluster {
         let Some(pause) = self.failover_pause.as_ref().filter(|pause| now >= pause.deadline) else {
             return;
         };
+        if self.options.imitates {
+            return self.expire_failover_pause();
+        }
         let overdue = now.since(pause.deadline).0;
         // Nobody has answered. This node knows by now whether it is in the minority, where `availability`
         // refuses the writes anyway.

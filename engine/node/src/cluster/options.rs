@@ -34,6 +34,7 @@ pub(crate) fn options(config: &Config) -> Options {
         blacklist_ttl: Nanos::from_secs(config.cluster_blacklist_ttl_seconds),
         no_failover: config.cluster_replica_no_failover,
         quick_failover: config.cluster_quick_failover,
+        imitates: config.imitated.is_some(),
         imitates_valkey: config.imitated == Some(Imitated::Valkey9_1),
         full_gossip_nodes_max: config.cluster_full_gossip_nodes_max as usize,
         full_mesh_nodes_max: config.cluster_full_mesh_nodes_max as usize,

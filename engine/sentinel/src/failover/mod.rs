@@ -141,7 +141,9 @@ impl ReplicaSet {
             core.crash_if_wanted(Crash::AfterElection);
             self.event_of_primary(core, LogLevel::Warning, "+failover-state-select-slave", "");
             // The last reports may be ten seconds old, and do not tell which replica has most.
-            self.servers.values_mut().for_each(|server| server.info_asked_at = None);
+            if !self.settings.is_redis_compatible {
+                self.servers.values_mut().for_each(|server| server.info_asked_at = None);
+            }
             return self.enter(core, Step::Selecting);
         }
         let timeout = self.election_timeout(core);
@@ -170,7 +172,8 @@ impl ReplicaSet {
 
     fn select_replica(&mut self, core: &mut Core, failover: &Failover) {
         let is_late = core.now.mono.since(failover.since) > core.timings.ping_period();
-        if !is_late && self.replicas().any(|replica| replica.owes_report(failover.since)) {
+        let awaits_reports = !is_late && !self.settings.is_redis_compatible;
+        if awaits_reports && self.replicas().any(|replica| replica.owes_report(failover.since)) {
             return;
         }
         let best = match failover.kind {
@@ -323,8 +326,10 @@ impl ReplicaSet {
             send(&[client, "KILL", "TYPE", "pubsub"]);
         }
         send(&[settings.command("EXEC")]);
-        // Its answer tells whether the order was carried out.
-        server.info_asked_at = None;
+        // Its answer tells whether the order was carried out. Redis waits for the next regular report.
+        if !settings.is_redis_compatible {
+            server.info_asked_at = None;
+        }
     }
 
     fn order_primary(&mut self, core: &mut Core, words: &[&str], request: Request) {
