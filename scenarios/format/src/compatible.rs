@@ -141,6 +141,15 @@ impl Compatible {
         }
     }
 
+    /// The usual name of the program that the servers imitate, if any.
+    pub fn program(self) -> Option<&'static str> {
+        match self {
+            Compatible::Squall => None,
+            Compatible::Redis => Some("redis-server"),
+            Compatible::Valkey => Some("valkey-server"),
+        }
+    }
+
     /// Names the servers in a cell of a table.
     pub fn label(self) -> &'static str {
         match self {

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use squall_analysis::node_config::parsed_config;
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 use squall_driver::Probe;
 use squall_runner::comparison::Difference;
 use squall_runner::nodes::sampler::StateSample;
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::file::{Compatible, ConfigFile, Order, Scenario};
 use squall_scenario_format::system::Release;
-use squall_sim::{Fault, InjectedFault};
+use squall_sim::{Fault, InjectedFault, Vote};
 
 /// A kind of difference.
 pub struct Kind {
@@ -26,9 +26,21 @@ pub struct Kind {
     is_met: fn(&ImitatingRun<'_>) -> bool,
 }
 
-/// Another failover, or none, also changes who syncs with whom, and which writes survive.
-const OF_FAILOVERS: &[&str] = &["promotions", "full-resyncs", "partial-resyncs", "lost-writes"];
+/// Another failover, or none, also changes who syncs with whom, which writes survive, and how long clients wait.
+const OF_FAILOVERS: &[&str] = &[
+    "promotions",
+    "full-resyncs",
+    "partial-resyncs",
+    "lost-writes",
+    "longest-outage",
+    "failover",
+    "recovery",
+];
 const OF_SYNCS: &[&str] = &["full-resyncs", "partial-resyncs"];
+
+/// A replica of Redis remembers an election for this many node timeouts, even if it has won or its order has timed out.
+const ELECTION_MEMORY_NODE_TIMEOUTS: u64 = 4;
+const ELECTION_MEMORY_MIN: Nanos = Nanos::from_secs(4);
 
 pub const KINDS: &[Kind] = &[
     Kind {
@@ -54,6 +66,13 @@ pub const KINDS: &[Kind] = &[
             run.has_probe(&[Probe::ElectionLost])
                 || run.is_cluster() && run.failures_of_primaries().count() > 1
         },
+    },
+    Kind {
+        name: "remembered-election",
+        situation: "a replica of the cluster stood for election again within four node timeouts",
+        there: "goes on with the earlier election instead, so that the failover may be late, fail or be undone",
+        measures: OF_FAILOVERS,
+        is_met: |run| run.scenario.compatible == Some(Compatible::Redis) && run.has_second_candidacy(),
     },
     Kind {
         name: "forced-epoch",
@@ -96,6 +115,13 @@ pub const KINDS: &[Kind] = &[
         there: "sends PINGs and reconnects at other times, so a sync that is partial here may be full, and the reverse",
         measures: OF_SYNCS,
         is_met: |run| !run.is_cluster() && run.has_probe(&[Probe::Demoted]),
+    },
+    Kind {
+        name: "bypassed-sentinels",
+        situation: "an order changed a role without the sentinels",
+        there: "notices that at another time, and may end with another primary, or none",
+        measures: OF_FAILOVERS,
+        is_met: |run| !run.scenario.sentinels.is_empty() && run.orders().any(changes_role),
     },
     Kind {
         name: "remembered-role",
@@ -213,11 +239,17 @@ fn imitated(scenario: &Scenario) -> Option<Compatible> {
 
 /// The differences that a run has met.
 pub(super) fn met_in(scenario: &Scenario, record: &RunRecord) -> Vec<Difference> {
-    let Some(release) = imitated(scenario).and_then(Compatible::release) else { return Vec::new() };
+    let names = imitated(scenario).and_then(|compatible| compatible.release().zip(compatible.program()));
+    let Some((release, program)) = names else { return Vec::new() };
     let run = ImitatingRun { scenario, record };
     let describe = |kind: &Kind| Difference {
         name: kind.name,
-        text: format!("{}; {release} {}", kind.situation, kind.there),
+        text: format!(
+            "{}; {release} {}. That may change {}; `--server {program}` plays the real server",
+            kind.situation,
+            kind.there,
+            kind.measures.join(", ")
+        ),
         measures: kind.measures,
     };
     let caveat = scenario.measured_release().and_then(Release::caveat);
@@ -295,6 +327,24 @@ impl ImitatingRun<'_> {
         })
     }
 
+    /// Whether a replica has stood for election while Redis would still remember its previous one.
+    fn has_second_candidacy(&self) -> bool {
+        let configs = self.scenario.nodes.iter().map(|spec| parsed_config(self.scenario, spec.get_ref()));
+        let mut latest: BTreeMap<&str, &Vote> = BTreeMap::new();
+        let gaps = self.record.votes.iter().filter_map(|vote| {
+            let before = latest.insert(&vote.candidate, vote)?;
+            (before.epoch != vote.epoch).then(|| vote.at.since(before.at))
+        });
+        let is_remembered = |gap: Nanos| {
+            let timeout_ms = configs.map(|config| config.cluster_node_timeout_ms).max().unwrap_or(0);
+            gap <= ELECTION_MEMORY_MIN
+                || gap.as_millis() <= timeout_ms.saturating_mul(ELECTION_MEMORY_NODE_TIMEOUTS)
+        };
+        // An attempt that got no vote at all has left no time in the record.
+        gaps.min().is_some_and(is_remembered)
+            || self.has_probe(&[Probe::ManualFailoverExpired]) && self.has_probe(&[Probe::ElectionWon])
+    }
+
     /// Whether a replica's process had never been in sync at some time at which a primary was down.
     fn has_empty_candidate(&self) -> bool {
         let failures = Vec::from_iter(self.failures_of_primaries());
@@ -352,6 +402,20 @@ fn command_of(order: &Order) -> Option<(&str, &[String])> {
 
 fn is_among(word: &str, names: &[&str]) -> bool {
     names.iter().any(|name| word.eq_ignore_ascii_case(name))
+}
+
+/// Whether an order tells a server itself which role to take.
+fn changes_role(order: &Order) -> bool {
+    let is_role_command = |words: &[String]| {
+        words.first().is_some_and(|name| is_among(name, &["replicaof", "slaveof", "failover"]))
+    };
+    match order {
+        Order::Promote { .. } | Order::Replicate { .. } | Order::Demote { .. } | Order::HandOver { .. } => {
+            true
+        }
+        Order::Transaction { commands, .. } => commands.iter().any(|words| is_role_command(words)),
+        _ => command_of(order).is_some_and(|(_, words)| is_role_command(words)),
+    }
 }
 
 fn makes_own_replica(order: &Order) -> bool {

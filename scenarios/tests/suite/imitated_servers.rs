@@ -12,6 +12,7 @@ use squall_scenarios::{Scenario, SquallRules};
 use squall_testkit::{Address, Server, Value, free_port, parse_command};
 
 use crate::guests::{command, require, squall, text};
+use crate::imitation::three_failovers;
 
 /// Each value of `compatible`, with the program that it imitates.
 const RELEASES: [(&str, &str); 2] = [("redis", "redis-server-8.10"), ("valkey", "valkey-server")];
@@ -184,6 +185,47 @@ fn sentinels_fail_over_as_soon_as_real_ones() {
         clients = [{{ work = {{ rate = 5, timeout = '100ms' }} }}]
         fault = [{{ at = '1s', for = '6s', fault = 'crash', node = 'a' }}]"
     ));
+}
+
+#[test]
+#[ignore = "slow, and needs ptrace, Redis 8.10 and Valkey"]
+fn a_failover_that_sentinels_are_told_to_make_takes_as_long_as_a_real_one() {
+    let setup = format!(
+        "{PAIR}
+        sentinel = [{{}}]
+        server = {{ min-replicas-to-write = 1, repl-diskless-sync-delay = 0 }}
+        clients = [{{ count = 1, work = {{ sentinel = true, rate = 20 }} }}]
+        operator = [{{ at = '2s', do = 'send', node = 's1', words = ['SENTINEL', 'FAILOVER', 'mymaster'] }}]"
+    );
+    for release in RELEASES {
+        let [imitated, real] = imitated_and_real(release, &setup, "failover", 2);
+        assert!((imitated / real - 1.0).abs() < 0.15, "{release:?}: {imitated} s instead of {real} s");
+    }
+}
+
+#[test]
+#[ignore = "slow, and needs ptrace, Redis 8.10 and Valkey"]
+fn a_primary_resumes_its_writes_after_a_failed_order_as_soon_as_a_real_one() {
+    let setup = "cluster = { primaries = 3, replicas = 1 }
+        server.repl-diskless-sync-delay = 0
+        clients = [{ work = { rate = 10, slots = [0, 99], timeout = '100ms' } }]
+        fault = [{ at = '0s', for = '9s', fault = 'bus', from = ['a2', 'a3'], to = ['b1'], messages = ['vote'] }]
+        operator = [{ at = '1s', do = 'failover', node = 'b1' }]";
+    for release in RELEASES {
+        let [imitated, real] = imitated_and_real(release, setup, "longest-outage", 1);
+        assert!((imitated / real - 1.0).abs() < 0.15, "{release:?}: {imitated} s instead of {real} s");
+    }
+}
+
+/// The imitation names `remembered-election` in exactly the run in which the real server differs.
+#[test]
+#[ignore = "slow, and needs ptrace, Redis 8.10 and Valkey"]
+fn only_redis_remembers_an_election_and_only_for_four_node_timeouts() {
+    let [redis, valkey] = RELEASES;
+    for (release, third, agrees) in [(redis, "3s", false), (redis, "8s", true), (valkey, "3s", true)] {
+        let [imitated, real] = imitated_and_real(release, &three_failovers(third), "epoch", 1);
+        assert_eq!(imitated == real, agrees, "{release:?}, {third}: epoch {imitated} and {real}");
+    }
 }
 
 #[test]

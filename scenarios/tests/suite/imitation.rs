@@ -161,13 +161,67 @@ fn a_run_names_the_release_and_only_the_differences_that_it_has_met() {
             fault = [{{ at = '1s', for = '{lasting}', fault = 'crash', node = 'a1' }}]"
         ))
     };
-    let is_named = |report: &Report| report.differences.iter().any(|it| it.name == "restarted-primary");
+    let is_named = |report: &Report| names(report, "restarted-primary");
     let early = cluster("redis-8.10", "100ms");
     assert!(is_named(&early), "{early}");
     assert!(early.to_string().contains("before it was replaced; Redis 8.10 would not"), "{early}");
     assert_eq!(early.to_json(None)["imitates"], "Redis 8.10");
     assert!(!is_named(&cluster("redis", "6s")));
     assert!(cluster("squall", "100ms").differences.is_empty());
+}
+
+fn names(report: &Report, kind: &str) -> bool {
+    report.differences.iter().any(|difference| difference.name == kind)
+}
+
+/// A shard that fails over, back, and at `third` over again. The node timeout is a second and a half.
+pub(crate) fn three_failovers(third: &str) -> String {
+    format!(
+        "cluster = {{ primaries = 3, replicas = 1 }}
+        server = {{ cluster-node-timeout = 1500, repl-diskless-sync-delay = 0 }}
+        clients = [{{ work = {{ rate = 5, slots = [0, 99] }} }}]
+        faults.duration = '11s'
+        operator = [
+          {{ at = '1s', do = 'failover', node = 'b1' }},
+          {{ at = '2s', do = 'failover', node = 'a1' }},
+          {{ at = '{third}', do = 'failover', node = 'b1' }},
+        ]"
+    )
+}
+
+#[test]
+fn a_second_candidacy_is_named_while_redis_would_remember_the_first() {
+    let report = |compatible: &str, third: &str| {
+        played(&format!("compatible = '{compatible}'\n{}", three_failovers(third)))
+    };
+    let soon = report("redis", "3s");
+    assert!(names(&soon, "remembered-election"), "{soon}");
+    assert!(
+        soon.to_string().contains("longest-outage, failover, recovery; `--server redis-server`"),
+        "{soon}"
+    );
+    for other in [report("redis", "8s"), report("valkey", "3s")] {
+        assert!(other.differences.is_empty(), "{other}");
+    }
+}
+
+#[test]
+fn a_change_of_role_is_named_if_it_bypasses_sentinels() {
+    let promote = "do = 'promote', node = 'b'";
+    let ask = "do = 'send', node = 's1', words = ['SENTINEL', 'FAILOVER', 'mymaster']";
+    for (sentinels, order, is_named) in
+        [("[{}]", promote, true), ("[{}]", ask, false), ("[]", promote, false)]
+    {
+        let report = played(&format!(
+            "compatible = 'redis'
+            {PAIR}
+            sentinel = {sentinels}
+            clients = [{{ work.rate = 1 }}]
+            recovery.within = '1s'
+            operator = [{{ at = '1s', {order} }}]"
+        ));
+        assert_eq!(names(&report, "bypassed-sentinels"), is_named, "{report}");
+    }
 }
 
 #[test]
@@ -214,5 +268,5 @@ fn scenarios_of_the_catalogue_end_as_on_the_real_server() {
 fn a_role_that_is_remembered_from_a_planned_failover_is_a_named_difference() {
     let found = squall_scenarios::catalog::load("successor-loses-its-disk").unwrap();
     let report = played(&format!("compatible = 'redis'\n{}", found.text));
-    assert!(report.differences.iter().any(|difference| difference.name == "remembered-role"), "{report}");
+    assert!(names(&report, "remembered-role"), "{report}");
 }
