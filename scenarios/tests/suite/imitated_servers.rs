@@ -217,6 +217,19 @@ fn a_primary_resumes_its_writes_after_a_failed_order_as_soon_as_a_real_one() {
     }
 }
 
+#[test]
+#[ignore = "slow, and needs ptrace and Redis 8.10"]
+fn sentinels_that_are_told_to_fail_over_promote_an_empty_replica_as_real_ones_do() {
+    let setup = format!(
+        "{PAIR}
+        sentinel = [{{}}]
+        clients = [{{ count = 1, work = {{ sentinel = true, rate = 5 }} }}]
+        fault = [{{ at = '1s', for = '100ms', fault = 'power-loss', node = 'b', empty_disk = true }}]
+        operator = [{{ at = '4s', do = 'send-once', node = 's1', words = ['SENTINEL', 'FAILOVER', 'mymaster'] }}]"
+    );
+    assert_eq!(imitated_and_real(RELEASES[0], &setup, "promotions", 1), [1.0, 1.0]);
+}
+
 /// The imitation names `remembered-election` in exactly the run in which the real server differs.
 #[test]
 #[ignore = "slow, and needs ptrace, Redis 8.10 and Valkey"]

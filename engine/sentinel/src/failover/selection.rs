@@ -53,7 +53,7 @@ impl ReplicaSet {
                 self.lacks_data(replica) || replica.info.refuses_primary || self.is_excluded(replica);
             self.is_reachable(core, replica)
                 && replica.info.configured_priority() > 0
-                && (!lacks_writes || self.primary().is_down())
+                && (!lacks_writes || self.primary().is_down() || self.settings.is_redis_compatible)
                 // An empty replica that knows the primary by a host name has nothing by which to prove that it belongs here.
                 && (!self.is_foreign(replica) || replica.info.lacks_data)
         })
