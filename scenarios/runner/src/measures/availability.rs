@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use squall_analysis::outage::{OUTAGE_MIN, Outages, waits_for_elements};
+use squall_clock::Nanos;
 use squall_scenario_format::amount::Amount;
 use squall_sim::checkers::ClusterView;
-use squall_sim::{Operation, Workload, slot_of};
+use squall_sim::{InjectedFault, Operation, Workload, slot_of};
 
 use super::checked_run::CheckedRun;
+use super::statistics::quantile;
 use super::subject::Subject;
 use crate::run::run_record::RunRecord;
 
@@ -71,20 +73,41 @@ pub(super) fn outages_among(run: &CheckedRun<'_>, is_chosen: fn(&&Operation) -> 
 /// The share of the operations since the beginning that were served.
 ///
 /// A client without an open loop sends nothing while it waits, so a long timeout would make an outage look small. The
-/// operations that it would have sent meanwhile therefore count as not served.
+/// operations that it would have sent meanwhile therefore count as not served, unless a healthy run was merely slow.
 pub(super) fn availability(run: &CheckedRun<'_>) -> Amount {
     let record = run.record;
-    let work = work_of_clients(run);
+    let paces = usual_paces(run);
     let (mut served, mut all) = (0, run.unsent().count());
     for operation in record.history.iter().filter(|operation| record.due_at(operation) >= record.begin) {
-        let waited = operation.completed.unwrap_or(record.stopped).since(operation.invoked);
+        let end = operation.completed.unwrap_or(record.stopped);
+        let waited = end.since(operation.invoked);
+        let pace = paces.get(&operation.client);
+        let due = pace.map_or(0, |pace| (waited.0 as f64 / pace.0 as f64).round() as u64);
         let has_failed = operation.completed.is_some() && !operation.is_served();
-        let is_outage = has_failed || waited >= OUTAGE_MIN && !waits_for_elements(operation);
-        let closed_loop =
-            work.get(&operation.client).filter(|work| is_outage && !Subject::OpenLoops.is_about(work));
-        let due = closed_loop.map_or(0, |work| (waited.0 as f64 / 1e9 * work.rate).round() as u64);
+        let overlaps = |fault: &InjectedFault| {
+            fault.from < end && fault.until.is_none_or(|until| until > operation.invoked)
+        };
+        let is_held_up = || waited >= OUTAGE_MIN || record.injected_faults.iter().any(overlaps);
+        let has_skipped = due > 1 && (has_failed || !waits_for_elements(operation) && is_held_up());
         served += u64::from(operation.is_served());
-        all += due.max(operation.completed.is_some().into());
+        all += if has_skipped { due } else { operation.completed.is_some().into() };
     }
     Amount::share(served, all)
+}
+
+/// For each client without an open loop: the usual time between two operations. That follows from its rate, unless its
+/// median latency is longer.
+fn usual_paces(run: &CheckedRun<'_>) -> BTreeMap<String, Nanos> {
+    let mut latencies: BTreeMap<&str, Vec<Nanos>> = BTreeMap::new();
+    for operation in run.record.history.iter().filter(|operation| operation.is_served()) {
+        latencies.entry(&operation.client).or_default().extend(run.record.latency_of(operation));
+    }
+    latencies.values_mut().for_each(|own| own.sort_unstable());
+    let closed_loops =
+        work_of_clients(run).into_iter().filter(|(_, work)| !Subject::OpenLoops.is_about(work));
+    let paces = closed_loops.map(|(client, work)| {
+        let median = latencies.get(client.as_str()).and_then(|own| quantile(own, 0.5));
+        (client, Nanos((1e9 / work.rate).ceil() as u64).max(median.unwrap_or_default()))
+    });
+    paces.collect()
 }

@@ -176,7 +176,7 @@ fn onset_of_cause(record: &RunRecord, promotion: &Promotion<'_>, deciders: &[Str
 
 /// The fault because of which the predecessor was replaced. In the order of preference, that is:
 ///
-/// 1. a fault that stops service, names the predecessor, and hides it from some of the `deciders`;
+/// 1. a fault that stops service, names the predecessor, and hides it from at least half of the `deciders`;
 /// 2. any other fault that stops service and names the predecessor, such as a cut of the link to its replica;
 /// 3. a fault that stops service, and covers the predecessor through `*`;
 /// 4. any other fault that names the predecessor, such as a slow link.
@@ -197,11 +197,16 @@ fn answered_fault<'a>(
         let (left, right) = fault.fault.sides();
         let far_side =
             if promotion.predecessor.is_some_and(|name| right.contains(&name)) { left } else { right };
-        let decides =
-            |name: &&str| *name == "*" || *name != promotion.node && deciders.iter().any(|it| it == name);
+        let others = || {
+            deciders.iter().filter(|it| *it != promotion.node && Some(it.as_str()) != promotion.predecessor)
+        };
+        let is_beyond = |name: &&String| far_side.contains(&name.as_str());
+        let is_hidden = far_side.is_empty()
+            || far_side.contains(&"*")
+            || 2 * others().filter(is_beyond).count() >= others().count().max(1);
         let has_begun = fault.from <= promotion.since;
         let is_recent = fault.until.is_none_or(|until| promotion.since <= until + HAND_OVER_MAX);
-        has_begun && is_recent && (far_side.is_empty() || far_side.iter().any(decides))
+        has_begun && is_recent && is_hidden
     };
     let stops = before.iter().filter(|fault| stops_service(&fault.fault));
     earliest_active(stops.clone().filter(|fault| hits(fault) && is_noticed(fault)), promotion.since)

@@ -60,6 +60,12 @@ pub(super) fn of_requests() -> Vec<Calibration> {
             .client("w", "kind = 'appends', rate = 10, timeout = '30s'")
             .fault(2_000, 2_000, "pause", "node = 'a'")
             .within("availability", percent(79.0..=82.0)),
+        // And if each wait is short. Of the ten writes of each second, eight fall into a stall.
+        lasting(10)
+            .alone()
+            .client("p", "kind = 'appends', rate = 10, timeout = '30s'")
+            .fault(2_000, 5_000, "cpu-stall", "node = 'a', stall = '900ms', work = '100ms'")
+            .within("availability", percent(55.0..=65.0)),
         // The same client also reads, and is served meanwhile. Its first write may come a few operations late.
         lasting(3)
             .alone()
