@@ -15,6 +15,8 @@ use squall_scenario_format::file::{Compatible, ConfigFile, Order, Scenario};
 use squall_scenario_format::system::Release;
 use squall_sim::{Fault, InjectedFault, Vote};
 
+use super::ignored_settings::set_by;
+
 /// A kind of difference.
 pub struct Kind {
     pub name: &'static str,
@@ -201,6 +203,13 @@ pub const KINDS: &[Kind] = &[
         is_met: |run| run.has_long_sync(),
     },
     Kind {
+        name: "load-delay",
+        situation: "a server had `key-load-delay`, which here slows only the loading of its files",
+        there: "would load a full sync as slowly, and may time out in it",
+        measures: &["full-resyncs", "interrupted-full-resyncs", "peak-lag", "recovery"],
+        is_met: |run| run.sets("key-load-delay"),
+    },
+    Kind {
         name: "broken-sync",
         situation: "a primary dropped a replica in a run with a long full sync or a loop of them",
         there: "may finish the transfer first and times its delay in whole seconds, so that a loop of syncs has other rounds",
@@ -292,6 +301,12 @@ impl ImitatingRun<'_> {
     fn values_of(&self, directive: &'static str) -> impl Iterator<Item = String> {
         let nodes = self.scenario.nodes.iter();
         nodes.filter_map(move |node| self.scenario.directive(&node.get_ref().name, directive))
+    }
+
+    /// Whether a configuration or an order names this directive.
+    fn sets(&self, directive: &'static str) -> bool {
+        self.values_of(directive).next().is_some()
+            || self.orders().flat_map(set_by).any(|name| name == directive)
     }
 
     fn has_memory_limit(&self) -> bool {

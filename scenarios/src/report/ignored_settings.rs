@@ -32,7 +32,7 @@ pub fn ignored_settings(scenario: &Scenario) -> BTreeSet<String> {
 }
 
 /// The names of the settings that an order changes.
-fn set_by(order: &Order) -> Vec<&String> {
+pub(super) fn set_by(order: &Order) -> Vec<&String> {
     match order {
         Order::Send { words, .. } | Order::SendOnce { words, .. } | Order::SendToProxy { words, .. } => {
             set_by_command(words)
