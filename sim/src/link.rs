@@ -17,7 +17,7 @@ use crate::random::unit_interval;
 pub struct LinkSettings {
     /// The latency of each segment.
     pub latency: Latency,
-    /// Shared by all connections in this direction; unlimited if missing.
+    /// Shared by all connections from one machine to one other, also on a route between zones; unlimited if missing.
     pub bandwidth: Option<Rate>,
     /// The window of each connection: bytes that were written, but not yet read by the peer's process. A connection
     /// carries at most one window in each round trip. The default is the limit of Linux. With a `bandwidth`, a connection

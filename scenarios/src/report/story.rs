@@ -170,6 +170,9 @@ impl Story<'_> {
             let how = if before.start == sample.start { "was promoted" } else { "restarted as a primary" };
             let old = &before.state.primary;
             let deposed = self.end_as_primary(old, before.at).map_or(Mono(u64::MAX), |sample| sample.at);
+            // A node that was down has no samples, and its next process may take writes before its first one.
+            let last_seen = self.record.samples.iter().rfind(|it| it.node == *old && it.at < deposed);
+            let deposed = last_seen.map_or(deposed, |it| deposed.min(it.at + self.scenario.observe.every.0));
             let went_on = self.writes_at(old).filter(|at| (sample.at..deposed).contains(at)).max();
             let rival = went_on
                 .map(|until| format!(", while {old} went on acknowledging writes until {}", self.at(until)));

@@ -157,7 +157,9 @@ impl Report {
                 let bytes = Amount::Bytes(self.measures.lag.peak_bytes);
                 Some(format!("peak between {least} and {bound}, {bytes} or more, by samples every {every}"))
             }
-            None if median == Amount::Never => Some("no write has reached a replica".to_owned()),
+            None if median == Amount::Never => {
+                Some("no write from time zero on has reached a replica".to_owned())
+            }
             None => Some(format!("p50 {median}, p99 {p99}, peak {peak} and {bytes}")),
         };
         let of_sites = self.measures.applies("site-lag").then(|| {

@@ -248,7 +248,7 @@ fn a_shard_that_refuses_writes_to_the_end_has_not_recovered() {
         ))
     };
     let dead = with_orders("");
-    assert!(dead.failures[0].text.contains("the shard of a2 still refuses writes, with `OOM"), "{dead}");
+    assert!(dead.failures[0].text.contains("writes to the shard of a2 still fail, with `OOM"), "{dead}");
     assert!(dead.to_string().contains(" or more, for c1 at the shard of a2 from 1."), "{dead}");
     let mended =
         with_orders("{ at = '3s', do = 'send', node = 'a2', words = ['CONFIG', 'SET', 'maxmemory', '0'] }");
@@ -287,4 +287,48 @@ fn a_hand_over_by_a_plain_command_is_no_failover() {
     };
     assert_eq!(failover("['CLUSTER', 'FAILOVER']"), Amount::Never);
     assert!(failover("['CLUSTER', 'FAILOVER', 'FORCE']").as_f64().is_some_and(|seconds| seconds < 1.0));
+}
+
+#[test]
+fn a_shard_that_hangs_or_a_second_primary_that_refuses_has_not_recovered() {
+    let cluster = "cluster.primaries = 3\nclients = [{ count = 3 }]";
+    let independent = "node = [{ name = 'a1' }, { name = 'a2' }]
+        clients = [{ name = 'x', work.write_to = ['a1'] }, { name = 'y', work.write_to = ['a2'] }]";
+    for (setup, words) in [
+        (cluster, "['CLIENT', 'PAUSE', '1000000', 'WRITE']"),
+        (independent, "['CONFIG', 'SET', 'min-replicas-to-write', '1']"),
+    ] {
+        let order = format!("operator = [{{ at = '1s', do = 'send', node = 'a2', words = {words} }}]");
+        let report = played(&format!("{setup}\nrecovery.within = '8s'\n{order}"));
+        assert!(report.to_string().contains("writes to the shard of a2 still fail"), "{report}");
+    }
+}
+
+const WATCHED: &str =
+    "clients = [{}]\nsentinel = [{ config = { down-after-milliseconds = 1000, failover-timeout = 5000 } }]";
+
+#[test]
+fn a_fault_that_one_of_three_sentinels_notices_begins_no_failover() {
+    let report = played(&format!(
+        "{PAIR}{WATCHED}
+         fault = [{{ at = '1s', for = '14s', fault = 'cut', from = ['a'], to = ['s1'] }}, {{ at = '9s', for = '6s', fault = 'crash', node = 'a' }}]"
+    ));
+    assert!(report.measures.get("failover").as_f64().is_some_and(|seconds| seconds < 3.0), "{report}");
+}
+
+#[test]
+fn the_first_primary_may_be_left_out_of_the_recovery() {
+    let report = played(&format!(
+        "{PAIR}{WATCHED}\nrecovery.without = ['a']\nfault = [{{ at = '1s', for = '5s', fault = 'crash', node = 'a' }}]"
+    ));
+    assert!(report.passed(), "{report}");
+}
+
+#[test]
+fn a_primary_that_was_down_did_not_go_on_acknowledging() {
+    let report = played(&format!(
+        "compatible = 'redis'\n{PAIR}{WATCHED}
+         fault = [{{ at = '2s', for = '30s', fault = 'crash', node = 'a' }}, {{ at = '10s', for = '10s', fault = 'crash', node = 'b' }}]"
+    ));
+    assert!(report.story.contains("b was promoted") && !report.story.contains("went on"), "{}", report.story);
 }

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use squall_analysis::outage::{OUTAGE_MIN, waits_for_elements};
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::{ClientGroup, Scenario};
 use squall_sim::checkers::{ClusterView, ObservedView, replicas_of_replicas};
@@ -35,8 +36,8 @@ pub(crate) fn have_survivors_written(scenario: &Scenario, history: &History, sin
         })
 }
 
-/// In a cluster: a primary that still fails the writes of the clients. The writes at other shards must not pass for its
-/// recovery. One that has acknowledged a write since `since`, or since its last failure, has recovered.
+/// A shard, or one of several independent primaries, that still fails the writes of the clients. The writes at the others
+/// must not pass for its recovery. One that has acknowledged a write since `since`, or since its last failure, has recovered.
 pub(crate) fn failing_shard(
     scenario: &Scenario,
     states: &[(String, NodeState)],
@@ -45,32 +46,54 @@ pub(crate) fn failing_shard(
 ) -> Option<String> {
     /// An older failure is forgotten, since nobody may ever ask that shard again.
     const FAILURE_AGE_MAX: Nanos = Nanos::from_secs(5);
-    scenario.cluster?;
-    let concerned = || states.iter().filter(|(node, _)| !scenario.recovery.without.contains(node));
-    let view = concerned().find_map(|(_, state)| state.view.as_deref())?;
-    let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
+    let lost = &scenario.recovery.without;
+    let views = || {
+        states
+            .iter()
+            .filter(|(node, _)| !lost.contains(node))
+            .filter_map(|(node, state)| Some((node, state.view.as_deref()?)))
+    };
+    let names: BTreeMap<&str, &str> =
+        views().map(|(node, view)| (view.myself.as_str(), node.as_str())).collect();
+    let view = views().next().filter(|_| scenario.cluster.is_some()).map(|(_, view)| view);
+    if view.is_none() && (scenario.cluster.is_some() || !scenario.has_independent_primaries()) {
+        return None;
+    }
+    let shard_of = |write: &Operation| match view {
+        Some(view) => names.get(view.owner(slot_of(write.key.as_bytes()))?).copied(),
+        None => Some(scenario.replica_set_of(&states.iter().find(|(node, _)| *node == write.node)?.0)),
+    };
+    let groups = || scenario.clients.iter().map(toml::Spanned::get_ref);
     let leavers: Vec<String> =
-        groups.filter(|group| group.work.until.is_some()).flat_map(ClientGroup::machine_names).collect();
-    let (owner, error) = history.inspect_since(Mono(now.0.saturating_sub(FAILURE_AGE_MAX.0)), |recent| {
+        groups().filter(|group| group.work.until.is_some()).flat_map(ClientGroup::machine_names).collect();
+    let patience = groups().map(|group| group.work.timeout.0).max()?;
+    history.inspect_since(Mono(now.0.saturating_sub((FAILURE_AGE_MAX + patience).0)), |recent| {
         let mut errors = BTreeMap::new();
         let mut recovered = BTreeSet::new();
         for write in recent.iter().filter(|it| !matches!(it.action, Action::Read | Action::Publish)) {
-            let Some(owner) = view.owner(slot_of(write.key.as_bytes())) else { continue };
+            let Some(shard) = shard_of(write) else { continue };
             if write.is_served() {
-                errors.remove(owner);
-                recovered.extend((write.invoked > since).then_some(owner));
-            } else if let Outcome::Refused(error) = &write.outcome
-                && !leavers.contains(&write.client)
-            {
-                errors.insert(owner, error);
+                errors.remove(shard);
+                recovered.extend((write.invoked > since).then_some(shard));
+            } else if !leavers.contains(&write.client) && !lost.contains(&write.node) {
+                errors.extend(failure_of(write, now).map(|error| (shard, error)));
             }
         }
-        let (owner, error) = errors.into_iter().find(|(owner, _)| !recovered.contains(owner))?;
-        Some((owner, error.clone()))
-    })?;
-    let (node, _) =
-        concerned().find(|(_, state)| state.view.as_ref().is_some_and(|view| view.myself == owner))?;
-    Some(format!("the shard of {node} still refuses writes, with `{error}`"))
+        let (shard, error) = errors.into_iter().find(|(shard, _)| !recovered.contains(shard))?;
+        Some(format!("writes to the shard of {shard} still fail, with `{error}`"))
+    })
+}
+
+/// Why a write has not been served. One whose WAIT was not confirmed has been served all the same.
+fn failure_of(write: &Operation, now: Mono) -> Option<&str> {
+    match &write.outcome {
+        Outcome::Refused(error) => Some(error),
+        Outcome::Unknown(reason) if write.has_timed_out() => Some(reason),
+        Outcome::Pending if now.since(write.invoked) >= OUTAGE_MIN && !waits_for_elements(write) => {
+            Some("no reply")
+        }
+        _ => None,
+    }
 }
 
 /// The reason why the nodes do not agree, if there is one.

@@ -361,6 +361,15 @@ impl<W: Testbed> Runner<W> {
         if scenario.fault_phase.permanent {
             Rc::make_mut(&mut scenario).recovery.without.clear();
         }
+        // A replica that has to be in sync at the start needs its primary, whatever becomes of that later.
+        let nodes = self.scenario.nodes.iter().map(toml::Spanned::get_ref);
+        for replica in nodes.filter(|node| !self.scenario.recovery.without.contains(&node.name)) {
+            if let Some(primary) =
+                replica.replica_of.as_ref().filter(|it| scenario.recovery.without.contains(it))
+            {
+                Rc::make_mut(&mut scenario).recovery.without.retain(|name| name != primary);
+            }
+        }
         scenario
     }
 
