@@ -7,6 +7,8 @@
 
 use std::ops::Range;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
 use super::env_file::{DOT_ENV, parse_env_file, shell_variables};
 use super::{VariableTable, reference};
 
@@ -48,14 +50,8 @@ struct Secret {
 
 /// Writes a text as it stands in a URL.
 pub fn url_encoded(text: &str) -> String {
-    let escape = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    text.bytes().map(escape).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 fn is_credential(name: &str, value: &str) -> bool {
@@ -110,7 +106,7 @@ impl Secret {
     fn spellings(self) -> impl Iterator<Item = Secret> {
         let in_json = serde_json::Value::from(self.text.as_str()).to_string();
         let in_report = self.text.as_bytes().escape_ascii().to_string().replace("\\\"", "\"");
-        let decoded = percent_encoding::percent_decode_str(&self.text).decode_utf8_lossy().into_owned();
+        let decoded = percent_decode_str(&self.text).decode_utf8_lossy().into_owned();
         let mut texts = vec![self.text.clone(), in_json[1..in_json.len() - 1].to_owned(), in_report, decoded];
         texts.extend(
             self.text.lines().map(str::trim).filter(|line| line.len() >= LONG_BYTES).map(str::to_owned),

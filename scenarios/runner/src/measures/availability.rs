@@ -11,9 +11,8 @@ use squall_sim::{InjectedFault, Operation, Workload, slot_of};
 use super::checked_run::CheckedRun;
 use super::statistics::quantile;
 use super::subject::Subject;
+use crate::nodes::roles::SLOT_COUNT;
 use crate::run::run_record::RunRecord;
-
-const SLOT_COUNT: u64 = 16_384;
 
 /// Tells which keys share a shard. Slots may move during a run, so two keys count as neighbours only if they have one
 /// owner in the first complete view of the cluster, and one in the last.
@@ -25,7 +24,7 @@ impl<'a> Shards<'a> {
     fn of(record: &'a RunRecord) -> Shards<'a> {
         let samples = record.samples.iter().filter(|sample| sample.at >= record.begin);
         let views = samples.filter_map(|sample| sample.state.view.as_deref());
-        let mut complete = views.filter(|view| view.slots_owned() == SLOT_COUNT);
+        let mut complete = views.filter(|view| view.slots_owned() == u64::from(SLOT_COUNT));
         Shards { views: [complete.next(), complete.next_back()] }
     }
 

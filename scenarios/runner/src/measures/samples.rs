@@ -37,17 +37,6 @@ impl SampleKind {
         SampleKind::Outage,
         SampleKind::Failover,
     ];
-
-    /// A measure that is taken from these samples. A run has them only if it has computed that measure.
-    pub fn measure(self) -> &'static str {
-        match self {
-            SampleKind::Latency => "latency-p50-during",
-            SampleKind::Staleness => "stalest-read",
-            SampleKind::Lag => "lag-p50",
-            SampleKind::Outage => "longest-outage",
-            SampleKind::Failover => "longest-failover",
-        }
-    }
 }
 
 /// The series of those checkers that have run.
