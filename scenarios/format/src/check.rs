@@ -73,12 +73,10 @@ impl Scenario {
 
     /// Returns the names of all machines: nodes, sentinels, clients, programs, operator and observer.
     pub fn machine_names(&self) -> Vec<String> {
-        let nodes = self.nodes.iter().map(|node| node.get_ref().name.clone());
         let clients = self.clients.iter().flat_map(|group| group.get_ref().machine_names());
-        let sentinels = self.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
         let programs = self.program_machines().map(|(name, _)| name);
-        nodes
-            .chain(sentinels)
+        self.server_names()
+            .into_iter()
             .chain(clients)
             .chain(programs)
             .chain(["operator", "observer"].map(str::to_owned))

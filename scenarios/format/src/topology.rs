@@ -115,8 +115,12 @@ impl Scenario {
 
     /// Returns the machines of all nodes and sentinels.
     pub fn server_names(&self) -> Vec<String> {
-        let sentinels = self.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
-        node_names(self).cloned().chain(sentinels).collect()
+        node_names(self).cloned().chain(self.sentinel_names()).collect()
+    }
+
+    /// Returns the machines of all sentinels.
+    pub fn sentinel_names(&self) -> Vec<String> {
+        self.sentinels.iter().flat_map(|group| group.get_ref().machine_names()).collect()
     }
 
     /// Tells whether the whole set-up, its shards or some of its sites are groups.

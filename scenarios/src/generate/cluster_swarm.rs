@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_runner::nodes::roles::slots_of_shard;
+use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, FailoverMode, OperatorStep, Order, RecoveryPhase, Scenario,
     Setting,

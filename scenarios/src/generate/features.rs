@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_runner::nodes::roles::slots_of_shard;
+use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::{Bound, ClientGroup, OperatorStep, Order, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{Fault, Span, Workload, WorkloadKind, slot_of};

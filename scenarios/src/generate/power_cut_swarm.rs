@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use rand_chacha::ChaCha8Rng;
-use squall_runner::nodes::roles::slots_of_shard;
+use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::{
     ClientGroup, ClusterFormation, ClusterSpec, OperatorStep, Order, Scenario, Setting,
 };

@@ -123,7 +123,7 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
             root: directory.path(),
             links: &scenario.links,
             login: scenario.login(),
-            servers: server_names(scenario),
+            servers: scenario.server_names(),
             progress: options.progress,
         };
         let world = RealWorld::new(&host, world_options).map_err(environment)?;
@@ -189,13 +189,6 @@ async fn run(
     let trace = TraceSummary { lines: 0, hash: 0 };
     let simulated = Nanos(world.now().0);
     Ok(Run { outcome, trace, timeline: world.take_timeline(), events: 0, simulated })
-}
-
-/// The machines that run servers or sentinels.
-fn server_names(scenario: &Scenario) -> Vec<String> {
-    let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
-    let sentinels = scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names());
-    nodes.chain(sentinels).collect()
 }
 
 /// The program of a node's machine: a server process, and a sampler of its state.

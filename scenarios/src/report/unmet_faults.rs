@@ -10,10 +10,10 @@ use std::ops::RangeInclusive;
 
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
-use squall_runner::nodes::roles::slots_of_shard;
 use squall_runner::run::program::ProgramRun;
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Seconds;
+use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::{OperatorStep, Order, Scenario};
 use squall_sim::{Action, Fault, InjectedFault, slot_of};
 use toml::Spanned;

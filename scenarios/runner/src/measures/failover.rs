@@ -71,7 +71,7 @@ pub(crate) fn failovers(scenario: &Scenario, record: &RunRecord) -> Vec<Nanos> {
 fn deciders(scenario: &Scenario) -> Vec<String> {
     match scenario.sentinels.is_empty() {
         true => scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect(),
-        false => scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names()).collect(),
+        false => scenario.sentinel_names(),
     }
 }
 

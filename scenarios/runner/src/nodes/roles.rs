@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-pub use squall_scenario_format::clients::slots_of_shard;
+use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::{ClusterSpec, Scenario};
 use squall_scenario_format::roles::{GROUP, Role, RoleKind};
 use squall_sim::RoleResolver;

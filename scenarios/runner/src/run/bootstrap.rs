@@ -3,6 +3,7 @@
 use rand_chacha::rand_core::Rng;
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::access::ACL_FILE;
+use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::{ClusterFormation, ClusterSpec, NodeSpec, Scenario};
 use squall_scenario_format::system::SystemSpec;
 use squall_sim::checkers::ClusterView;
@@ -10,7 +11,7 @@ use squall_sim::random::seeded_rng;
 use squall_sim::{Testbed, TestbedHost, World};
 
 use crate::nodes::node_client::{await_view, send_until_accepted};
-use crate::nodes::roles::{RoleDirectory, slots_of_shard};
+use crate::nodes::roles::RoleDirectory;
 
 const NAME_BYTES: usize = 20;
 /// If the nodes do not know each other after this time, CLUSTER MEET is sent again.

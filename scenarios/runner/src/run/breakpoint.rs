@@ -90,9 +90,7 @@ impl Breakpoint {
         guests: Option<&Guests>,
         listeners: &mut Vec<(UnixListener, MachineId)>,
     ) -> io::Result<Vec<StoppedMachine>> {
-        let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
-        let servers =
-            nodes.chain(scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names()));
+        let servers = scenario.server_names().into_iter();
         let programs = scenario.program_machines().map(|(name, _)| (name, false));
         let mut machines = Vec::new();
         for (name, is_server) in servers.map(|name| (name, true)).chain(programs) {

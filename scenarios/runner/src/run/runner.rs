@@ -598,8 +598,7 @@ impl<W: Testbed> Runner<W> {
 
     async fn conflicts(&self) -> Vec<Conflict> {
         let nodes = nodes_to_agree(&self.scenario);
-        let groups = self.scenario.sentinels.iter();
-        let sentinels: Vec<String> = groups.flat_map(|group| group.get_ref().machine_names()).collect();
+        let sentinels = self.scenario.sentinel_names();
         let read = move |host| read_conflicts(host, nodes.clone(), sentinels.clone());
         run_on_machine(&self.world, self.observer, read).await
     }

@@ -122,7 +122,7 @@ fn can_clients_leave(plan: &Plan<'_>, set: &ReplicaSet) -> bool {
 
 /// Whether each program that uses the primary learns the address of the next one, from the endpoint or a sentinel.
 fn can_programs_leave(plan: &Plan<'_>, set: &ReplicaSet) -> bool {
-    let sentinels = plan.sentinels();
+    let sentinels = plan.setup.sentinel_names();
     plan.setup.program_machines().all(|(program, _)| {
         let has_dialed = |server: &String| plan.rehearsal.links.contains(&(program.clone(), server.clone()));
         // The lost node may be the only one that a client of a cluster knows at its start.

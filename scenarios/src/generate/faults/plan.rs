@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use rand_chacha::ChaCha8Rng;
 use squall_clock::Nanos;
-use squall_runner::nodes::roles::slots_of_shard;
 use squall_runner::run::rehearsal::{Rehearsal, RehearsedCommand};
+use squall_scenario_format::clients::slots_of_shard;
 use squall_scenario_format::file::{OperatorStep, Order, Scenario};
 use squall_scenario_format::topology::{Leadership, ReplicaSet, Shard};
 use squall_sim::random::{below, chance, seeded_rng};
@@ -224,7 +224,7 @@ impl<'a> Plan<'a> {
     /// Whether any of the first machines opens connections to any of the second.
     pub(crate) fn talks(&self, from: &[String], to: &[String]) -> bool {
         let nodes = self.nodes();
-        let sentinels = self.sentinels();
+        let sentinels = self.setup.sentinel_names();
         let is_meshed =
             self.setup.cluster.is_some() || !self.setup.sites.is_empty() || self.setup.has_group();
         let connects = |from: &String, to: &String| {
@@ -263,10 +263,6 @@ impl<'a> Plan<'a> {
 
     pub(crate) fn nodes(&self) -> Vec<String> {
         self.setup.nodes.iter().map(|node| node.get_ref().name.clone()).collect()
-    }
-
-    pub(crate) fn sentinels(&self) -> Vec<String> {
-        self.setup.sentinels.iter().flat_map(|group| group.get_ref().machine_names()).collect()
     }
 
     /// The machines of the programs that run in the background.

@@ -42,8 +42,7 @@ pub(crate) fn page_data(scenario: &Scenario, run: &Run<RunRecord>, report: &Repo
     let record = &run.outcome;
     let view = TimelineView { timeline: &run.timeline, begin: record.begin };
     let us = |at: Mono| view.micros(at);
-    let sentinels: Vec<String> =
-        scenario.sentinels.iter().flat_map(|group| group.get_ref().machine_names()).collect();
+    let sentinels = scenario.sentinel_names();
     let nodes: Vec<&str> = scenario.nodes.iter().map(|node| node.get_ref().name.as_str()).collect();
     let members = scenario.cluster.map(|spec| (spec.member_names(), usize::from(spec.primaries)));
     let shard_of = |name: &str| {

@@ -1,7 +1,7 @@
 //! Templates in which slots change their owner while clients use them.
 
 use rand_chacha::ChaCha8Rng;
-use squall_runner::nodes::roles::slots_of_shard;
+use squall_scenario_format::clients::slots_of_shard;
 use squall_sim::random::below;
 use squall_sim::{Fault, LinkChange, Rate, Size, Span, Workload, WorkloadKind};
 
