@@ -1,5 +1,5 @@
-//! Differences between the reference's version and Redis 8.10, which Squall follows. tests/oracle/README.md lists them as
-//! well.
+//! Differences between the reference's version and Redis 8.10, which Squall follows. tests/oracle/README.md lists those
+//! that an application may notice.
 
 use squall_commands::table::CommandTable;
 use squall_resp::Value;
@@ -172,7 +172,7 @@ fn diverges_before_8_10(words: &[Vec<u8>]) -> bool {
     }
 }
 
-/// Whether the effect of a request differs on Valkey; see tests/oracle/README.md.
+/// Whether the effect of a request differs on Valkey.
 fn diverges_on_valkey(words: &[Vec<u8>]) -> bool {
     let has = |what: fn(&[u8]) -> bool| words.iter().any(|word| what(word));
     let has_pair = |what: fn(&[u8], &[u8]) -> bool| words.windows(2).any(|two| what(&two[0], &two[1]));
