@@ -92,7 +92,7 @@
 //! - [`Exchange`] belongs to one writer: what it knows of the other sites, and what it sends them. An
 //!   exchange is never stored, and the next writer begins with an empty one.
 //!
-//! `docs/sites-design.md` explains the design, and `docs/sites-reference.md` states how conflicts resolve.
+//! `engine/site/README.md` explains the design, and `docs/sites-reference.md` states how conflicts resolve.
 
 #![forbid(unsafe_code)]
 
