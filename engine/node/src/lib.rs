@@ -53,7 +53,7 @@
 //! - `proxy` serves `proxy-port`, and forwards requests and queries to other shards.
 //! - `atomic_file` replaces small files safely, for `acl_file`, `config_rewrite` and `state_file` among
 //!   others.
-//! - `metrics` serves the page for Prometheus. `memory_usage` and `probes` inform tests and the simulator.
+//! - [`metrics`] serves `metrics-port`. `memory_usage` and `probes` inform tests and the simulator.
 #![forbid(unsafe_code)]
 
 mod acl_file;
@@ -68,7 +68,7 @@ mod key_copy;
 mod links;
 mod listeners;
 mod memory_usage;
-mod metrics;
+pub mod metrics;
 mod migrate;
 mod node;
 mod participation;

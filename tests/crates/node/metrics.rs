@@ -1,16 +1,20 @@
-//! The page for Prometheus: its syntax, its agreement with INFO, and what it refuses.
+//! The page for Prometheus: its syntax, its agreement with INFO, and what it refuses. And `/ready` at the same port.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
 
 use bytes::BytesMut;
 use squall_clock::Nanos;
-use squall_node::LinkId;
+use squall_node::{DiskQueue, LinkId};
 
-use crate::common::{World, gathered};
+use crate::common::{MemoryDisk, World, gathered};
 
 fn send(world: &mut World, id: LinkId, text: &str) -> String {
     world.node.link_data(id, &mut BytesMut::from(text.as_bytes()), world.now);
+    received(world, id)
+}
+
+fn received(world: &mut World, id: LinkId) -> String {
     let mut answer = String::new();
     loop {
         let mut slices = [IoSlice::new(&[]); 4];
@@ -178,6 +182,46 @@ fn a_new_reader_takes_the_place_of_a_silent_one() {
     assert!(readers.iter().all(|&id| world.node.link_output_slices(id, &mut slices) > 0));
 }
 
+const READY: &str = "GET /ready HTTP/1.1\r\n\r\n";
+
+#[track_caller]
+fn assert_reply(reply: &str, status: u16, body: &str) {
+    assert!(reply.starts_with(&format!("HTTP/1.1 {status} ")), "{reply}");
+    assert_eq!(reply.split_once("\r\n\r\n").expect("a head and a body").1, format!("{body}\n"));
+}
+
+#[test]
+fn a_server_is_not_ready_over_http_while_it_loads_or_awaits_its_first_sync() {
+    let mut world = World::new(&["--requirepass", "secret"]);
+    let id = world.node.metrics_accepted(world.now);
+    assert_reply(&send(&mut world, id, READY), 200, "OK");
+
+    let mut world = World::holding(&[DiskQueue::Load], &[], MemoryDisk::default(), world.now);
+    let id = world.node.metrics_accepted(world.now);
+    assert_reply(&send(&mut world, id, READY), 503, "the dataset is being loaded");
+
+    let mut world = World::new(&["--replicaof", "127.0.0.1 7001"]);
+    let (id, client) = (world.node.metrics_accepted(world.now), world.connect());
+    let squall_resp::Value::Error(error) = world.call(client, &["READY"]) else { panic!("it is ready") };
+    assert_reply(&send(&mut world, id, READY), 503, error.trim_start_matches("NOTREADY "));
+}
+
+#[test]
+fn a_check_over_http_waits_until_a_script_ends_or_counts_as_busy() {
+    let mut world = World::new(&["--busy-reply-threshold", "2000"]);
+    let (id, client) = (world.node.metrics_accepted(world.now), world.connect());
+    for (script, status, body) in [
+        ("for i = 1, 3000000 do end", 200, "OK"),
+        ("while true do end", 503, "a script keeps the server busy"),
+    ] {
+        assert_eq!(world.try_call(client, &["EVAL", script, "0"]), None);
+        assert_eq!(send(&mut world, id, READY), "");
+        world.advance(Nanos::from_millis(2100));
+        assert_reply(&received(&mut world, id), status, body);
+        assert_eq!(world.reply(client).is_some(), status == 200);
+    }
+}
+
 /// An alert on a metric that does not exist never fires, and nobody notices.
 #[test]
 fn alerts_and_the_dashboard_use_metrics_that_exist() {
@@ -200,7 +244,9 @@ fn alerts_and_the_dashboard_use_metrics_that_exist() {
         let used: BTreeSet<&str> =
             words.filter(|word| word.starts_with("redis_") || word.starts_with("squall_")).collect();
         assert!(used.len() >= least, "{file}: {used:?}");
-        let unknown: Vec<&&str> = used.iter().filter(|name| !families.contains(**name)).collect();
+        // The tests of the real program check the metrics of sentinels.
+        let of_servers = used.iter().filter(|name| !name.contains("_sentinel_"));
+        let unknown: Vec<&&str> = of_servers.filter(|name| !families.contains(**name)).collect();
         assert!(unknown.is_empty(), "{file}: {unknown:?}");
     }
 }

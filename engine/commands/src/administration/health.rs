@@ -3,9 +3,12 @@
 
 use crate::{CommandError, CommandResult, Context, Engine, Hold, NodeControl, Trouble};
 
+/// What the error of READY begins with. The cause follows.
+pub(crate) const NOT_READY: &str = "NOTREADY ";
+
 pub(super) fn ready(context: &mut Context<'_>) -> CommandResult {
     let readiness = check_readiness(context.engine, &*context.node);
-    readiness.map_err(|trouble| CommandError::line(format!("NOTREADY {}", trouble.cause)))?;
+    readiness.map_err(|trouble| CommandError::line(format!("{NOT_READY}{}", trouble.cause)))?;
     context.reply.ok();
     Ok(())
 }
@@ -17,7 +20,8 @@ pub fn trouble(engine: &Engine, node: &dyn NodeControl) -> Option<Trouble> {
     [limitation, unready].into_iter().flatten().max_by_key(|trouble| trouble.impact)
 }
 
-fn check_readiness(engine: &Engine, node: &dyn NodeControl) -> Result<(), Trouble> {
+/// The verdict of READY.
+pub fn check_readiness(engine: &Engine, node: &dyn NodeControl) -> Result<(), Trouble> {
     if engine.data.loading {
         Err(Trouble::outage("the dataset is being loaded"))
     } else if engine.scripts.is_suspended() {

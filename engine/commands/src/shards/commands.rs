@@ -5,7 +5,8 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use squall_resp::{Output, OwnedArgs, Protocol, Reply, Value, decode};
 
-use super::{info, settings, statistics};
+use super::{Finding, info, settings, statistics};
+use crate::administration::health::NOT_READY;
 use crate::context::ServerHandler;
 use crate::state::releases::HeldReply;
 use crate::state::siblings::{Answer, Asker, Body, Change, Question};
@@ -198,16 +199,29 @@ fn run_on_figures(context: &mut Context<'_>, answers: &[Answer]) -> CommandResul
     result
 }
 
-fn merge_replies(context: &mut Context<'_>, answers: &[Answer]) -> CommandResult {
-    let values: Vec<Value> = answers.iter().filter_map(Answer::value).collect();
+/// The error that the server gives, among the replies of its shards.
+fn first_error(values: &[Value]) -> Option<&String> {
     // A drained shard passes its clients on.
     let is_drained =
         |it: &Value| matches!(it, Value::Error(error) if error.ends_with(crate::Trouble::DRAINED));
-    let error = values
+    values
         .iter()
         .filter(|it| !is_drained(it) || values.iter().all(is_drained))
-        .find_map(|it| if let Value::Error(error) = it { Some(error) } else { None });
-    match (row_of(context).command.name, error) {
+        .find_map(|it| if let Value::Error(error) = it { Some(error) } else { None })
+}
+
+/// The verdict on the server, from the replies of its shards to READY.
+pub(super) fn merge_readiness(answers: &[Answer]) -> Finding {
+    let values: Vec<Value> = answers.iter().filter_map(Answer::value).collect();
+    match first_error(&values) {
+        Some(error) => Finding::NotReady(error.trim_start_matches(NOT_READY).to_owned()),
+        None => Finding::Ready,
+    }
+}
+
+fn merge_replies(context: &mut Context<'_>, answers: &[Answer]) -> CommandResult {
+    let values: Vec<Value> = answers.iter().filter_map(Answer::value).collect();
+    match (row_of(context).command.name, first_error(&values)) {
         // One shard has the client with that address.
         ("kill", _) if values.iter().any(|it| matches!(it, Value::Simple(_))) => context.reply.ok(),
         (_, Some(error)) => return Err(CommandError::line(error.clone())),

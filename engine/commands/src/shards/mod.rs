@@ -29,11 +29,26 @@ pub struct Figures {
     pub logs: LogSummary,
 }
 
+/// What all shards together have answered to a request at `metrics-port`.
+pub enum Finding {
+    Figures(Box<Figures>),
+    Ready,
+    /// With the cause.
+    NotReady(String),
+}
+
 /// Asks for the figures, which [`receive`] returns later.
 pub fn ask_for_figures(engine: &mut Engine, node: &mut dyn NodeControl) {
     let question = Question::Info(vec![Bytes::from_static(b"info"), Bytes::from_static(b"everything")]);
     let own = answer(engine, node, &question);
     engine.siblings.ask(&engine.config, Asker::Metrics, question, own);
+}
+
+/// Asks all shards for their reply to READY. [`receive`] returns the verdict later.
+pub fn ask_for_readiness(engine: &mut Engine, node: &mut dyn NodeControl) {
+    let question = Question::Command(vec![Bytes::from_static(b"ready")]);
+    let own = answer(engine, node, &question);
+    engine.siblings.ask(&engine.config, Asker::Readiness, question, own);
 }
 
 /// Takes a message of the shard `from`.
@@ -42,7 +57,7 @@ pub fn receive(
     node: &mut dyn NodeControl,
     from: u16,
     message: ShardMessage,
-) -> Option<Figures> {
+) -> Option<Finding> {
     match message.0 {
         Body::Ask(survey, question @ Question::Change(_)) => {
             engine.siblings.postponed.push_back((from, survey, question));
@@ -119,10 +134,11 @@ fn answer(engine: &mut Engine, node: &mut dyn NodeControl, question: &Question) 
     answer
 }
 
-fn finish(engine: &mut Engine, node: &mut dyn NodeControl, survey: Survey) -> Option<Figures> {
+fn finish(engine: &mut Engine, node: &mut dyn NodeControl, survey: Survey) -> Option<Finding> {
     let answers: Vec<Answer> = survey.answers.into_values().collect();
     let client = match survey.asker {
-        Asker::Metrics => return Some(info::figures(engine, &answers)),
+        Asker::Metrics => return Some(Finding::Figures(Box::new(info::figures(engine, &answers)))),
+        Asker::Readiness => return Some(commands::merge_readiness(&answers)),
         Asker::Command(ticket, request) => {
             let protocol = engine.clients.get(ticket.client)?.session.protocol;
             let output = commands::merge(engine, node, &request, protocol, &answers);

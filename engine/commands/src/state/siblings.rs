@@ -81,6 +81,8 @@ pub(crate) enum Asker {
     Change(ReplyTicket),
     Memcached(ClientId, Addressee),
     Metrics,
+    /// A request for `/ready` at `metrics-port`.
+    Readiness,
 }
 
 /// A shard's part in the limits on memory. Zero where there is no limit.

@@ -10,26 +10,27 @@
 use std::fmt::{Display, Write};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Kind {
+pub enum Kind {
     Counter,
     Gauge,
     Histogram,
     Summary,
 }
 
+/// A page of metrics that is being written.
 #[derive(Default)]
-pub(super) struct Exposition {
+pub struct Exposition {
     text: String,
 }
 
 /// A family that has been announced: takes its samples.
-pub(super) struct Family<'a> {
+pub struct Family<'a> {
     text: &'a mut String,
     name: &'a str,
 }
 
 /// The names and values that tell a sample from others of its family.
-pub(super) type Labels<'a> = &'a [(&'a str, &'a str)];
+pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl Exposition {
     /// Announces a family; each once.

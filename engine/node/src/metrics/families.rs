@@ -216,7 +216,8 @@ pub(crate) fn expose(engine: &Engine, cluster: Option<&Cluster>, figures: &Figur
     if !engine.config.site_id.is_empty() {
         expose_sites(&info, &mut page);
     }
-    expose_certificates(&info, &mut page);
+    let seconds_left = |role| info.text(&format!("tls_{role}_cert_expires_in_seconds")).parse().ok();
+    expose_certificates(["server", "client", "ca"].map(|role| (role, seconds_left(role))), &mut page);
     expose_databases(&info, &mut page);
     expose_primary(&info, &mut page);
     expose_replicas(&info, &mut page);
@@ -322,9 +323,9 @@ fn expose_health(info: &Info<'_>, page: &mut Exposition) {
     page.family("squall_health_info", Kind::Gauge, "Why the server is not healthy.").sample(&cause, 1);
 }
 
-fn expose_certificates(info: &Info<'_>, page: &mut Exposition) {
-    let seconds_of = |role| Some((role, info.number(&format!("tls_{role}_cert_expires_in_seconds"))?));
-    let known: Vec<(&str, f64)> = ["server", "client", "ca"].into_iter().filter_map(seconds_of).collect();
+/// Writes how many seconds are left for the certificate in each role, if there is one.
+pub fn expose_certificates(roles: [(&str, Option<i64>); 3], page: &mut Exposition) {
+    let known = Vec::from_iter(roles.into_iter().filter_map(|(role, seconds)| Some((role, seconds?))));
     if known.is_empty() {
         return;
     }

@@ -1,4 +1,4 @@
-//! As much of HTTP/1.1 ([RFC 9112](https://www.rfc-editor.org/rfc/rfc9112)) as one page needs: GET and HEAD without a
+//! As much of HTTP/1.1 ([RFC 9112](https://www.rfc-editor.org/rfc/rfc9112)) as two pages need: GET and HEAD without a
 //! body, persistent connections, and a plain reply to everything else.
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -7,27 +7,82 @@ use bytes::{Buf, Bytes, BytesMut};
 const REQUEST_BYTES_MAX: usize = 8 * 1024;
 const HEADERS_MAX: usize = 64;
 
+/// What a request asks for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Wants {
+pub enum Wants {
     Metrics,
-    /// Any other page.
-    Unknown,
+    Readiness,
+    Refused(Refusal),
+}
+
+/// What is wrong with a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// There is no such page.
+    Path,
     /// A method other than GET and HEAD.
-    Forbidden,
+    Method,
     /// Not HTTP, or too long.
     Nonsense,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Request {
+pub struct Request {
     pub wants: Wants,
-    pub head_only: bool,
+    head_only: bool,
     /// Another request may follow.
-    pub keep: bool,
+    pub(super) keep: bool,
+}
+
+/// What a request gets.
+#[derive(Clone, Copy, Debug)]
+pub enum Response<'a> {
+    /// The text of an [`Exposition`](super::Exposition).
+    Metrics(&'a str),
+    /// The error says why the process is not ready.
+    Readiness(Result<(), &'a str>),
+    Refused(Refusal),
+}
+
+impl Response<'_> {
+    pub(super) fn answers(self) -> Wants {
+        match self {
+            Response::Metrics(_) => Wants::Metrics,
+            Response::Readiness(_) => Wants::Readiness,
+            Response::Refused(refusal) => Wants::Refused(refusal),
+        }
+    }
 }
 
 impl Request {
-    const NONSENSE: Request = Request { wants: Wants::Nonsense, head_only: false, keep: false };
+    const NONSENSE: Request =
+        Request { wants: Wants::Refused(Refusal::Nonsense), head_only: false, keep: false };
+
+    /// The bytes that carry the response to this request.
+    pub fn reply(&self, response: Response<'_>) -> Bytes {
+        let (status, body) = match response {
+            Response::Metrics(page) => ("200 OK", page),
+            Response::Readiness(Ok(())) => ("200 OK", "OK"),
+            Response::Readiness(Err(cause)) => ("503 Service Unavailable", cause),
+            Response::Refused(Refusal::Path) => ("404 Not Found", "This port serves /metrics and /ready."),
+            Response::Refused(Refusal::Method) => ("405 Method Not Allowed", "GET and HEAD only."),
+            Response::Refused(Refusal::Nonsense) => ("400 Bad Request", "This is not a request."),
+        };
+        let (kind, end) = match response {
+            Response::Metrics(_) => ("text/plain; version=0.0.4; charset=utf-8", ""),
+            _ => ("text/plain", "\n"),
+        };
+        let connection = if self.keep { "keep-alive" } else { "close" };
+        let allow = if self.wants == Wants::Refused(Refusal::Method) { "Allow: GET, HEAD\r\n" } else { "" };
+        let mut text = format!(
+            "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {}\r\nConnection: {connection}\r\n{allow}\r\n",
+            body.len() + end.len()
+        );
+        if !self.head_only {
+            text.extend([body, end]);
+        }
+        Bytes::from(text)
+    }
 }
 
 /// Takes a complete request from `input`. After a request that cannot be parsed, nothing is left of `input`.
@@ -64,34 +119,15 @@ fn understood(parsed: &httparse::Request<'_, '_>) -> Request {
         || header("transfer-encoding").is_some();
     let wants = match (method, path) {
         ("GET" | "HEAD", "/metrics") => Wants::Metrics,
-        ("GET" | "HEAD", _) => Wants::Unknown,
-        _ => Wants::Forbidden,
+        ("GET" | "HEAD", "/ready") => Wants::Readiness,
+        ("GET" | "HEAD", _) => Wants::Refused(Refusal::Path),
+        _ => Wants::Refused(Refusal::Method),
     };
     let keep = match newer {
         true => !connection.contains("close"),
         false => connection.contains("keep-alive"),
     };
     Request { wants, head_only: method == "HEAD", keep: keep && !has_body }
-}
-
-/// The reply to `request`; `page` is its body.
-pub(super) fn answer(request: &Request, page: String) -> Bytes {
-    let (status, kind, body) = match request.wants {
-        Wants::Metrics => ("200 OK", "text/plain; version=0.0.4; charset=utf-8", page),
-        Wants::Unknown => ("404 Not Found", "text/plain", "The metrics are at /metrics.\n".to_owned()),
-        Wants::Forbidden => ("405 Method Not Allowed", "text/plain", "GET and HEAD only.\n".to_owned()),
-        Wants::Nonsense => ("400 Bad Request", "text/plain", "This is not a request.\n".to_owned()),
-    };
-    let connection = if request.keep { "keep-alive" } else { "close" };
-    let allow = if request.wants == Wants::Forbidden { "Allow: GET, HEAD\r\n" } else { "" };
-    let mut text = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {}\r\nConnection: {connection}\r\n{allow}\r\n",
-        body.len()
-    );
-    if !request.head_only {
-        text.push_str(&body);
-    }
-    Bytes::from(text)
 }
 
 #[cfg(test)]
@@ -111,9 +147,9 @@ mod tests {
         let request = read_text(whole).expect("whole");
         assert_eq!(request, Request { wants: Wants::Metrics, head_only: false, keep: true });
         let head = read_text("HEAD / HTTP/1.0\r\n\r\n").expect("whole");
-        assert_eq!(head, Request { wants: Wants::Unknown, head_only: true, keep: false });
+        assert_eq!(head, Request { wants: Wants::Refused(Refusal::Path), head_only: true, keep: false });
         let post = read_text("POST /metrics HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc").expect("whole");
-        assert_eq!(post, Request { wants: Wants::Forbidden, head_only: false, keep: false });
+        assert_eq!(post, Request { wants: Wants::Refused(Refusal::Method), head_only: false, keep: false });
     }
 
     #[test]
@@ -128,10 +164,10 @@ mod tests {
     #[test]
     fn an_answer_says_how_long_it_is() {
         let request = Request { wants: Wants::Metrics, head_only: false, keep: true };
-        let text = answer(&request, "redis_up 1\n".to_owned());
+        let text = request.reply(Response::Metrics("redis_up 1\n"));
         assert!(text.starts_with(b"HTTP/1.1 200 OK\r\n") && text.ends_with(b"\r\n\r\nredis_up 1\n"));
         assert!(text.windows(18).any(|part| part == b"Content-Length: 11"));
-        let head = answer(&Request { head_only: true, ..request }, "redis_up 1\n".to_owned());
+        let head = Request { head_only: true, ..request }.reply(Response::Metrics("redis_up 1\n"));
         assert!(head.ends_with(b"\r\n\r\n"));
     }
 }

@@ -7,11 +7,13 @@ use std::cmp::Reverse;
 
 use squall_clock::Mono;
 use squall_cluster::Cluster;
+use squall_commands::administration::health;
 use squall_commands::group::MemberState;
 use squall_commands::node_status::GroupService;
 use squall_commands::{Engine, Hold, Trouble};
 
 use super::subsystems::Subsystems;
+use crate::metrics::Response;
 use crate::persistence::NOTE_PERIOD;
 
 /// When the restoration of indexes was first logged, and when the next line about its progress is due.
@@ -79,6 +81,26 @@ impl Subsystems {
         ];
         let troubles = checks.into_iter().filter_map(Result::err);
         troubles.min_by_key(|trouble| Reverse(trouble.impact)).map_or(Ok(()), Err)
+    }
+
+    /// Answers the requests for `/ready` at `metrics-port` as READY would be answered.
+    pub(super) fn answer_readiness_check(&mut self, engine: &mut Engine) {
+        // READY waits too until a script ends or counts as busy. Otherwise each script that takes more than one slice could
+        // make a load balancer drop the server.
+        self.metrics.awaits_script = engine.clients_wait_for_script();
+        if self.metrics.awaits_script {
+            return;
+        }
+        match engine.config.shard {
+            Some(_) => squall_commands::shards::ask_for_readiness(engine, self),
+            None => {
+                self.send_readiness(health::check_readiness(engine, self).map_err(|trouble| trouble.cause))
+            }
+        }
+    }
+
+    pub(super) fn send_readiness(&mut self, readiness: Result<(), &str>) {
+        self.metrics.respond(&mut self.effects, Response::Readiness(readiness));
     }
 
     /// Checks that a site's primary takes writes. In a cluster, each range of slots may refuse them by itself, and

@@ -52,6 +52,9 @@ impl Subsystems {
             self.waiters.wake(|hold| hold == Hold::Script);
             self.effects.wake_all_clients(engine);
         }
+        if self.metrics.awaits_script {
+            self.answer_readiness_check(engine);
+        }
     }
 
     /// Answers `caller`, and resumes everything that has waited for its script.

@@ -1,5 +1,6 @@
 //! What arrives from the other shards of this server.
 
+use squall_commands::shards::Finding;
 use squall_commands::{ClientId, Engine, Session, shards};
 
 use super::shutdown;
@@ -33,8 +34,11 @@ impl Subsystems {
     pub(super) fn shard_signal(&mut self, engine: &mut Engine, from: u16, signal: ShardSignal) {
         match signal {
             ShardSignal::Engine(message) => {
-                if let Some(figures) = shards::receive(engine, self, from, message) {
-                    self.send_metrics(engine, &figures);
+                match shards::receive(engine, self, from, message) {
+                    Some(Finding::Figures(figures)) => self.send_metrics(engine, &figures),
+                    Some(Finding::NotReady(cause)) => self.send_readiness(Err(&cause)),
+                    Some(Finding::Ready) => self.send_readiness(Ok(())),
+                    None => {}
                 }
                 // Eviction that its first slice has not finished.
                 self.cron.is_expiry_due |=

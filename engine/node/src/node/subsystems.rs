@@ -29,7 +29,7 @@ use crate::config_rewrite::ConfigRewrite;
 use crate::effect::{DiskDone, DiskOwner, Effect, Effects, LinkId};
 use crate::group::{self, GroupPart};
 use crate::listeners::Listeners;
-use crate::metrics::{self, Metrics};
+use crate::metrics::{self, Metrics, Response, Wants};
 use crate::migrate::MigrateJobs;
 use crate::persistence::{Outcome, Persistence, SaveFor};
 use crate::proxy::Proxy;
@@ -449,14 +449,14 @@ impl Subsystems {
 
     /// Handles an HTTP request at `metrics-port`.
     fn metrics_data(&mut self, engine: &mut Engine, id: LinkId, input: &mut BytesMut) {
-        let Some(request) = self.metrics.data(id, input, engine.data.now.mono) else { return };
-        if !request.wants_page() {
-            return self.metrics.reply(&mut self.effects, id, &request, String::new(), engine.data.now.mono);
-        }
-        match (self.metrics.await_page(id, request, engine.data.now.mono), engine.config.shard) {
-            (false, _) => {}
-            (true, Some(_)) => ask_for_figures(engine, self),
-            (true, None) => {
+        match self.metrics.data(id, input, engine.data.now.mono) {
+            None => {}
+            Some(Wants::Refused(refusal)) => {
+                self.metrics.respond(&mut self.effects, Response::Refused(refusal))
+            }
+            Some(Wants::Readiness) => self.answer_readiness_check(engine),
+            Some(Wants::Metrics) if engine.config.shard.is_some() => ask_for_figures(engine, self),
+            Some(Wants::Metrics) => {
                 let latency = engine.latency_monitor.clone();
                 let logs = engine.command_log.summary();
                 self.send_metrics(engine, &Figures { info: info::all_sections(engine, self), latency, logs });
@@ -466,7 +466,7 @@ impl Subsystems {
 
     pub fn send_metrics(&mut self, engine: &Engine, figures: &Figures) {
         let page = metrics::expose(engine, self.cluster_state.protocol(), figures);
-        self.metrics.send_page(&mut self.effects, &page, engine.data.now.mono);
+        self.metrics.respond(&mut self.effects, Response::Metrics(&page));
     }
 
     pub(super) fn persistence_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
