@@ -60,7 +60,7 @@ tests:
           - exp_labels: { severity: critical, job: squall, instance: a }
             exp_annotations:
               summary: a does not answer
-              description: "See the log of the server, and `squall-server status`."
+              description: "See its log, and `squall-server status`."
       - eval_time: 10m
         alertname: SquallSnapshotFails
         exp_alerts:
@@ -122,14 +122,14 @@ tests:
           - exp_labels: { severity: warning, instance: a, certificate: server }
             exp_annotations:
               summary: The server certificate of a expires in 1d 0h 0m 0s
-              description: "Replace its files, and CONFIG SET any tls- parameter."
+              description: "Replace its files, and CONFIG SET any tls- parameter, or restart a sentinel."
       - eval_time: 10m
         alertname: SquallCertificateExpired
         exp_alerts:
           - exp_labels: { severity: critical, instance: b, certificate: client }
             exp_annotations:
               summary: The client certificate of b has expired
-              description: "Peers refuse new connections. Replace its files, and CONFIG SET any tls- parameter."
+              description: "Peers refuse new connections. Replace its files, and CONFIG SET any tls- parameter, or restart a sentinel."
   - interval: 1m
     input_series:
       - { series: 'squall_discarded_copies{instance="a"}', values: "0 1 1 0 0" }
@@ -144,3 +144,98 @@ tests:
       - eval_time: 4m
         alertname: SquallDiscardedWrites
         exp_alerts: []
+  # The sentinel `well` sees one ordinary failover and a short pause. Everything goes wrong at `ill`.
+  - interval: 1m
+    input_series:
+      - { series: 'squall_sentinel_primary_down{instance="well", master_name="m"}', values: "0x9 1 0x5" }
+      - { series: 'squall_sentinel_primary_down{instance="ill", master_name="m"}', values: "1x15" }
+      - { series: 'squall_sentinel_has_quorum{instance="well", master_name="m"}', values: "1x9 0 1x5" }
+      - { series: 'squall_sentinel_has_quorum{instance="ill", master_name="m"}', values: "1x15" }
+      - { series: 'squall_sentinel_has_majority{instance="well", master_name="m"}', values: "1x9 0 1x5" }
+      - { series: 'squall_sentinel_has_majority{instance="ill", master_name="m"}', values: "0x15" }
+      - { series: 'redis_sentinel_master_sentinels{instance="well", master_name="m"}', values: "3x15" }
+      - { series: 'redis_sentinel_master_sentinels{instance="ill", master_name="m"}', values: "3x15" }
+      - { series: 'redis_sentinel_master_ok_sentinels{instance="well", master_name="m"}', values: "3x7 2x2 3x4" }
+      - { series: 'redis_sentinel_master_ok_sentinels{instance="ill", master_name="m"}', values: "1x15" }
+      - { series: 'squall_sentinel_promotable_replicas{instance="well", master_name="m"}', values: "1x7 0x2 1x4" }
+      - { series: 'squall_sentinel_promotable_replicas{instance="ill", master_name="m"}', values: "0x15" }
+      - { series: 'squall_sentinel_failover_in_progress{instance="well", master_name="m"}', values: "0x9 1 0x5" }
+      - { series: 'squall_sentinel_failover_in_progress{instance="ill", master_name="m"}', values: "1x15" }
+      - { series: 'squall_sentinel_failovers_total{instance="well", master_name="m"}', values: "0x9 1x5" }
+      - { series: 'squall_sentinel_failovers_total{instance="ill", master_name="m"}', values: "0 1 2 3x12" }
+      - { series: 'squall_sentinel_conflicts{instance="ill", master_name="m", kind="stale-replica"}', values: "1x15" }
+      - { series: 'redis_sentinel_tilt{instance="well"}', values: "0x9 1 0x5" }
+      - { series: 'redis_sentinel_tilt{instance="ill"}', values: "1x15" }
+      - { series: 'squall_sentinel_config_saved{instance="well"}', values: "1x9 0 1x5" }
+      - { series: 'squall_sentinel_config_saved{instance="ill"}', values: "0x15" }
+      # These are the metrics of a sentinel that the rules for servers read too.
+      - { series: 'redis_start_time_seconds{instance="well"}', values: "5x15" }
+      - { series: 'redis_connected_clients{instance="well"}', values: "3x15" }
+      - { series: 'redis_max_clients{instance="well"}', values: "10000x15" }
+      - { series: 'redis_instance_info{instance="well", redis_mode="sentinel"}', values: "1x15" }
+    promql_expr_test:
+      - { expr: 'ALERTS{instance="well", alertstate="firing"}', eval_time: 10m, exp_samples: [] }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: SquallSentinelPrimaryDown
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: ill, master_name: m }
+            exp_annotations:
+              summary: "ill finds the primary of m down, and no failover has replaced it"
+              description: "If the other sentinels do not report this, only this one is cut off from the primary."
+      - eval_time: 10m
+        alertname: SquallSentinelNoQuorum
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: ill, master_name: m }
+            exp_annotations:
+              summary: "ill reaches too few sentinels for a failover of m"
+              description: "SENTINEL SENTINELS shows which are down."
+      - eval_time: 10m
+        alertname: SquallSentinelMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: ill, master_name: m }
+            exp_annotations:
+              summary: "ill reaches only 1 of the sentinels of m"
+              description: "If one is gone for good, send SENTINEL RESET to the others, one after another."
+      - eval_time: 10m
+        alertname: SquallSentinelNoReplica
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: ill, master_name: m }
+            exp_annotations:
+              summary: "ill knows no replica of m that it could promote"
+              description: "Each replica is down, empty or stale, or has replica-priority 0."
+      - eval_time: 10m
+        alertname: SquallSentinelFailoverHangs
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: ill, master_name: m }
+            exp_annotations:
+              summary: "ill can't finish a failover of m"
+              description: "SENTINEL MASTER shows its step as failover-state."
+      - eval_time: 10m
+        alertname: SquallSentinelFailsOverAgainAndAgain
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: ill, master_name: m }
+            exp_annotations:
+              summary: "ill has seen 3 failovers of m in 15 minutes"
+              description: "down-after-milliseconds may be shorter than the pauses of the servers or the network."
+      - eval_time: 10m
+        alertname: SquallSentinelConflict
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: ill, master_name: m, kind: stale-replica }
+            exp_annotations:
+              summary: "ill reports the conflict stale-replica in m"
+              description: "`squall-server status` names the command that ends it."
+      - eval_time: 10m
+        alertname: SquallSentinelTilted
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: ill }
+            exp_annotations:
+              summary: "ill stays in TILT mode, and takes no action"
+              description: "Its process is paused again and again, as on an overloaded machine."
+      - eval_time: 10m
+        alertname: SquallSentinelCannotVote
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: ill }
+            exp_annotations:
+              summary: "ill can't write its file, and holds its votes back"
+              description: "Its disk is full, read-only or hangs."

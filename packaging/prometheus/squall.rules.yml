@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect a job with the name `squall`:
+# Alert rules for Prometheus. They expect the servers and the sentinels in a job with the name `squall`:
 #
 #   rule_files: [squall.rules.yml]
 #   scrape_configs:
@@ -13,7 +13,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "See the log of the server, and `squall-server status`."
+          description: "See its log, and `squall-server status`."
       - alert: SquallOutage
         expr: squall_health_level == 3
         for: 30s
@@ -160,10 +160,74 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ humanizeDuration $value }}"
-          description: "Replace its files, and CONFIG SET any tls- parameter."
+          description: "Replace its files, and CONFIG SET any tls- parameter, or restart a sentinel."
       - alert: SquallCertificateExpired
         expr: squall_tls_certificate_expires_in_seconds <= 0
         labels: { severity: critical }
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired"
-          description: "Peers refuse new connections. Replace its files, and CONFIG SET any tls- parameter."
+          description: "Peers refuse new connections. Replace its files, and CONFIG SET any tls- parameter, or restart a sentinel."
+  - name: squall-sentinel
+    rules:
+      - alert: SquallSentinelPrimaryDown
+        expr: squall_sentinel_primary_down == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} finds the primary of {{ $labels.master_name }} down, and no failover has replaced it"
+          description: "If the other sentinels do not report this, only this one is cut off from the primary."
+      - alert: SquallSentinelNoQuorum
+        expr: squall_sentinel_has_quorum == 0 or squall_sentinel_has_majority == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reaches too few sentinels for a failover of {{ $labels.master_name }}"
+          description: "SENTINEL SENTINELS shows which are down."
+      - alert: SquallSentinelMissing
+        expr: redis_sentinel_master_ok_sentinels < redis_sentinel_master_sentinels
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reaches only {{ $value }} of the sentinels of {{ $labels.master_name }}"
+          description: "If one is gone for good, send SENTINEL RESET to the others, one after another."
+      - alert: SquallSentinelNoReplica
+        expr: squall_sentinel_promotable_replicas == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} knows no replica of {{ $labels.master_name }} that it could promote"
+          description: "Each replica is down, empty or stale, or has replica-priority 0."
+      - alert: SquallSentinelFailoverHangs
+        expr: squall_sentinel_failover_in_progress == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} can't finish a failover of {{ $labels.master_name }}"
+          description: "SENTINEL MASTER shows its step as failover-state."
+      - alert: SquallSentinelFailsOverAgainAndAgain
+        expr: changes(squall_sentinel_failovers_total[15m]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has seen {{ $value }} failovers of {{ $labels.master_name }} in 15 minutes"
+          description: "down-after-milliseconds may be shorter than the pauses of the servers or the network."
+      - alert: SquallSentinelConflict
+        expr: squall_sentinel_conflicts > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports the conflict {{ $labels.kind }} in {{ $labels.master_name }}"
+          description: "`squall-server status` names the command that ends it."
+      - alert: SquallSentinelTilted
+        expr: redis_sentinel_tilt == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} stays in TILT mode, and takes no action"
+          description: "Its process is paused again and again, as on an overloaded machine."
+      - alert: SquallSentinelCannotVote
+        expr: squall_sentinel_config_saved == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} can't write its file, and holds its votes back"
+          description: "Its disk is full, read-only or hangs."

@@ -54,7 +54,7 @@ const IGNORED_WHEN_EMBEDDED: &[Reason] = &[
 
 const APPLIED_BY_SENTINEL: &str = "\
     bind bind-source-addr port protected-mode tcp-backlog tcp-keepalive timeout maxclients \
-    unixsocket unixsocketperm unixsocketgroup requirepass aclfile acl-pubsub-default \
+    metrics-port metrics-bind unixsocket unixsocketperm unixsocketgroup requirepass aclfile acl-pubsub-default \
     dir daemonize supervised pidfile loglevel logfile log-format log-timestamp-format \
     syslog-enabled syslog-ident syslog-facility \
     tls-port tls-replication tls-cert-file tls-key-file tls-key-file-pass \
@@ -87,8 +87,8 @@ const IGNORED_BY_SENTINEL: &[Reason] = &[
         "repl* min-replicas-* remember-role catch-up-timeout stop-writes-when-cut-off group-* site-* cluster-* tls-cluster slot-migration-* availability-zone",
     ),
     (
-        "a Sentinel listens only at 'port', 'tls-port' and 'unixsocket'",
-        "metrics-* proxy-* tls-proxy-port memcached-* tls-memcached-port",
+        "a Sentinel listens only at 'port', 'tls-port', 'metrics-port' and 'unixsocket'",
+        "proxy-* tls-proxy-port memcached-* tls-memcached-port",
     ),
     (
         "a Sentinel has no such command",

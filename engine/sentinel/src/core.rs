@@ -37,7 +37,7 @@ pub(crate) struct Core {
     pub refused_epoch: u64,
     /// The time of the current call.
     pub now: Now,
-    pub started_at: Mono,
+    pub started_at: Now,
     pub rng: ChaCha8Rng,
     pub options: Options,
     pub timings: Timings,
@@ -90,7 +90,7 @@ impl Core {
             epoch,
             refused_epoch: 0,
             now,
-            started_at: now.mono,
+            started_at: now,
             rng,
             clients: Clients::new(users),
             options,

@@ -12,7 +12,7 @@
 //! - `lease`: what a primary is told, so that it notices when it is cut off;
 //! - `failover`: the steps of a failover, and the choice of the replica; `reconfiguration`: servers with a wrong role;
 //! - `clients`, `users`, `command_table`, `commands`: clients of this sentinel;
-//! - `events`: what they, the log and scripts are told;
+//! - `events`: what they, the log and scripts are told; `figures`: what the metrics show;
 //! - `scripts`: the queue of scripts.
 //!
 //! How to call it: after any call, poll effects until there are none, then wait for input, or until `poll_timeout`.
@@ -36,6 +36,7 @@ mod effect;
 mod epoch;
 mod events;
 mod failover;
+mod figures;
 mod hello;
 mod lease;
 mod link;
@@ -54,6 +55,7 @@ mod votes;
 
 pub use config::{ConfigError, SentinelConfig, is_sentinel_line};
 pub use effect::{ConnectionId, Effect, ScriptEnd, ScriptId};
+pub use figures::{Figures, PrimaryFigures, Quorum};
 pub use options::{Options, RemoteAccess, Timings};
 pub use sentinel::Sentinel;
 pub use users::check_user_lines;

@@ -40,6 +40,8 @@ pub(crate) struct ReplicaSet {
     pub wait_logged_for: Option<Mono>,
     /// Elections of this sentinel that have timed out since the primary was last up.
     pub election_timeouts: u32,
+    /// How often this sentinel has switched to another primary since its start.
+    pub failovers: u64,
 }
 
 impl ReplicaSet {
@@ -71,6 +73,7 @@ impl ReplicaSet {
             logged_objection: None,
             wait_logged_for: None,
             election_timeouts: 0,
+            failovers: 0,
         }
     }
 
@@ -129,6 +132,7 @@ impl ReplicaSet {
             self.primary_mut().is_stale = true;
         }
         self.primary = address.clone();
+        self.failovers += 1;
         let now = core.now;
         self.servers
             .entry(address.clone())

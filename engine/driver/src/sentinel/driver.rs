@@ -6,10 +6,11 @@ use std::rc::Rc;
 
 use squall_clock::{Nanos, Now};
 use squall_net::{Address, Host, Listener, Stream};
-use squall_node::{Config, LogLevel, listen_requests};
+use squall_node::{Config, ListenFor, LogLevel, listen_requests};
 use squall_sentinel::{ConnectionId, Effect, ScriptEnd, ScriptId, Sentinel};
 
 use super::connection::{Outgoing, serve};
+use super::metrics_port::{self, MetricsPort};
 use super::{RunScript, file};
 use crate::notify::{Either, Notify, select};
 use crate::{LogLine, UserLine, check_requirepass, listeners, tls};
@@ -18,10 +19,11 @@ use crate::{LogLine, UserLine, check_requirepass, listeners, tls};
 const ACCEPT_RETRY: Nanos = Nanos::from_millis(100);
 
 pub(super) struct Driver<H: Host> {
-    host: H,
+    pub host: H,
     sentinel: RefCell<Sentinel>,
-    config: Config,
+    pub config: Config,
     file: String,
+    pub metrics_port: MetricsPort,
     connections: RefCell<BTreeMap<ConnectionId, Rc<Outgoing>>>,
     /// Scripts that run. A notification kills one.
     scripts: RefCell<BTreeMap<ScriptId, Rc<Notify>>>,
@@ -50,6 +52,7 @@ impl<H: Host> Driver<H> {
             log_level: Cell::new(config.loglevel),
             config,
             file,
+            metrics_port: MetricsPort::default(),
             connections: RefCell::default(),
             scripts: RefCell::default(),
             run_script,
@@ -207,7 +210,7 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
     for request in listen_requests(&driver.config) {
         let endpoint = listeners::endpoint(&request);
         match driver.host.listen(&endpoint, request.backlog).await {
-            Ok(listener) => driver.host.spawn(accept_all(driver.clone(), listener)),
+            Ok(listener) => driver.host.spawn(accept_all(driver.clone(), listener, request.purpose)),
             Err(_) if request.optional => {}
             Err(error) => return driver.fail(&format!("Could not listen on {endpoint}: {error}")),
         }
@@ -220,6 +223,7 @@ async fn listen_and_run<H: Host>(driver: Rc<Driver<H>>) {
         // A sentinel always has a next deadline, and none of its calls moves it forward.
         driver.host.sleep_until(deadline.expect("there is always a next look")).await;
         driver.turn(|sentinel, now| sentinel.timeout(now));
+        driver.metrics_port.close_overdue_readers(driver.host.now().mono);
     }
 }
 
@@ -273,7 +277,7 @@ async fn reload_certificates<H: Host>(driver: Rc<Driver<H>>) {
     }
 }
 
-async fn accept_all<H: Host>(driver: Rc<Driver<H>>, mut listener: H::Listener) {
+async fn accept_all<H: Host>(driver: Rc<Driver<H>>, mut listener: H::Listener, purpose: ListenFor) {
     let keepalive =
         Some(driver.config.tcp_keepalive_seconds).filter(|seconds| *seconds > 0).map(Nanos::from_secs);
     loop {
@@ -284,6 +288,10 @@ async fn accept_all<H: Host>(driver: Rc<Driver<H>>, mut listener: H::Listener) {
         };
         // This fails only if the stream is already closed. Reading will show it.
         let _ = stream.set_keepalive(keepalive);
+        if purpose == ListenFor::Metrics {
+            metrics_port::accepted(&driver, stream);
+            continue;
+        }
         let (peer, local) = (stream.peer(), stream.local());
         let outgoing = Rc::new(Outgoing::default());
         let id = driver.turn(|sentinel, now| {

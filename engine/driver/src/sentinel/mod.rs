@@ -2,11 +2,13 @@
 //! writes the configuration file and starts scripts, and decides nothing.
 //!
 //! `driver` holds what the tasks share and performs the sentinel's effects; `connection` is the task of one connection;
-//! `file` reads sentinel.conf and replaces it.
+//! `file` reads sentinel.conf and replaces it; `metrics_port` serves the page that `metrics` writes.
 
 mod connection;
 mod driver;
 mod file;
+mod metrics;
+mod metrics_port;
 
 use std::pin::Pin;
 use std::rc::Rc;

@@ -3,7 +3,6 @@
 use std::fmt::Write;
 
 use super::{Call, Outcome, REDIS_VERSION};
-use crate::replica_set::ReplicaSet;
 use crate::sentinel::Sentinel;
 
 impl Sentinel {
@@ -31,7 +30,7 @@ impl Sentinel {
 
     fn server_section(&self) -> String {
         let (core, options) = (&self.core, &self.core.options);
-        let uptime = core.now.mono.since(core.started_at).as_secs();
+        let uptime = core.now.mono.since(core.started_at.mono).as_secs();
         format!(
             "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:sentinel\r\nserver_name:squall\r\n\
              squall_version:{}\r\nredis_git_sha1:{}\r\nprocess_id:{}\r\nrun_id:{}\r\ntcp_port:{}\r\n\
@@ -76,7 +75,7 @@ impl Sentinel {
                 text,
                 "master{index}:name={},status={},address={}:{},slaves={replicas},sentinels={sentinels}\r\n",
                 replica_set.name,
-                status(replica_set),
+                replica_set.status(),
                 address.host,
                 address.port,
             );
@@ -87,13 +86,5 @@ impl Sentinel {
             let _ = write!(text, "conflict{index}:{conflict}\r\n");
         }
         text
-    }
-}
-
-fn status(replica_set: &ReplicaSet) -> &'static str {
-    match (replica_set.is_objectively_down(), replica_set.primary().is_down()) {
-        (true, _) => "odown",
-        (_, true) => "sdown",
-        _ => "ok",
     }
 }

@@ -100,10 +100,8 @@ impl Sentinel {
         if let Some(reason) = self.core.write_error() {
             return Err(format!("NOQUORUM This Sentinel cannot vote until it can write its file: {reason}"));
         }
-        let usable = 1 + replica_set.opinions.values().filter(|opinion| opinion.down_since.is_none()).count();
-        let voters = replica_set.opinions.len() + 1;
-        let (has_quorum, has_majority) =
-            (usable >= replica_set.settings.quorum as usize, usable > voters / 2);
+        let quorum = replica_set.quorum();
+        let (usable, has_quorum, has_majority) = (quorum.usable, quorum.is_reached(), quorum.has_majority());
         if has_quorum && has_majority {
             let text =
                 format!("OK {usable} usable Sentinels. Quorum and failover authorization can be reached");

@@ -18,7 +18,11 @@ const SILENT_PERIODS_MAX: u64 = 5;
 impl ReplicaSet {
     /// The replica that the sentinels would promote by themselves.
     pub(super) fn best_candidate(&self, core: &Core) -> Option<Address> {
-        self.best_of(self.eligible_replicas(core).filter(|replica| self.objection_to(replica).is_none()))
+        self.best_of(self.candidates(core))
+    }
+
+    pub(crate) fn candidates(&self, core: &Core) -> impl Iterator<Item = &Server> {
+        self.eligible_replicas(core).filter(|replica| self.objection_to(replica).is_none())
     }
 
     /// The replica that an operator's failover would promote.

@@ -3,6 +3,7 @@
 mod candidates;
 mod configuration;
 mod failovers;
+mod figures;
 mod reports;
 mod users;
 mod votes;

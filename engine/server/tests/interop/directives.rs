@@ -37,7 +37,7 @@ fn line_of(parameter: &Parameter) -> String {
 /// Whether the name says that the parameter decides who is let in, or what a client may do.
 fn restricts_access(parameter: &Parameter) -> bool {
     // These concern listeners, links and commands that only a server has. The last ones restrict nothing.
-    let others = "metrics-bind tls-cluster tls-proxy-port tls-memcached-port enable-protected-configs masterauth \
+    let others = "tls-cluster tls-proxy-port tls-memcached-port enable-protected-configs masterauth \
                   masteruser cluster-accept-bus-secret acllog-max-len tls-dh-params-file hide-user-data-from-log \
                   lazyfree-lazy-user-del lazyfree-lazy-user-flush";
     let marks =
@@ -92,9 +92,8 @@ fn each_directive_is_applied_logged_or_refused_and_none_that_restricts_access_is
 #[test]
 fn the_log_of_a_sentinel_and_its_check_name_each_parameter_that_it_ignores() {
     let ignored = || Parameter::all().iter().filter(|parameter| !Mode::Sentinel.applies(parameter));
-    let metrics_port = free_port();
     let lines: String = ignored().map(line_of).collect();
-    let sentinel = Sentinel::start(&format!("{lines}metrics-port {metrics_port}\ntls-cluster yes\n"), &[]);
+    let sentinel = Sentinel::start(&format!("{lines}tls-cluster yes\n"), &[]);
     let (log, checked) = (sentinel.log(), sentinel.tool("--check"));
     assert!(checked.contains("no faults"), "{checked}");
     for remark in ignored().map(|parameter| format!("'{}' changes nothing here", parameter.name)) {

@@ -46,6 +46,7 @@ mod managed;
 mod many;
 mod memcached;
 mod memory_limit;
+mod metrics_port;
 mod moving;
 mod one_server;
 mod openssl;
