@@ -97,6 +97,7 @@ fn run_for_server(context: &mut Context<'_>) -> CommandResult {
         // Scripts read the version from it.
         Kind::Info if context.engine.data.caller.in_script => return run_here(context),
         _ if context.engine.data.caller.in_script => return Err(row.unsupported_with_shards(" in a script")),
+        Kind::Merged if row.full_name == "ready" => (Question::Readiness, None),
         Kind::Merged => (Question::Command(request.clone()), Some(capture(context, Protocol::Resp2).1)),
         Kind::Info => (Question::Info(request.clone()), None),
         Kind::OnFigures => (Question::Figures, None),

@@ -46,9 +46,8 @@ pub fn ask_for_figures(engine: &mut Engine, node: &mut dyn NodeControl) {
 
 /// Asks all shards for their reply to READY. [`receive`] returns the verdict later.
 pub fn ask_for_readiness(engine: &mut Engine, node: &mut dyn NodeControl) {
-    let question = Question::Command(vec![Bytes::from_static(b"ready")]);
-    let own = answer(engine, node, &question);
-    engine.siblings.ask(&engine.config, Asker::Readiness, question, own);
+    let own = answer(engine, node, &Question::Readiness);
+    engine.siblings.ask(&engine.config, Asker::Readiness, Question::Readiness, own);
 }
 
 /// Takes a message of the shard `from`.
@@ -62,6 +61,10 @@ pub fn receive(
         Body::Ask(survey, question @ Question::Change(_)) => {
             engine.siblings.postponed.push_back((from, survey, question));
             apply_changes(engine, node);
+        }
+        Body::Ask(survey, Question::Readiness) => {
+            engine.siblings.readiness_checks.push((from, survey));
+            tell_readiness(engine, node);
         }
         Body::Ask(survey, question) => respond(engine, node, (from, survey, question)),
         Body::Answer(number, answer) => {
@@ -98,6 +101,15 @@ pub fn apply_changes(engine: &mut Engine, node: &mut dyn NodeControl) {
     }
 }
 
+/// Answers the other shards' questions for readiness, unless clients wait for a script.
+pub fn tell_readiness(engine: &mut Engine, node: &mut dyn NodeControl) {
+    if !engine.clients_wait_for_script() {
+        for (from, survey) in std::mem::take(&mut engine.siblings.readiness_checks) {
+            respond(engine, node, (from, survey, Question::Readiness));
+        }
+    }
+}
+
 fn respond(
     engine: &mut Engine,
     node: &mut dyn NodeControl,
@@ -116,6 +128,9 @@ fn answer(engine: &mut Engine, node: &mut dyn NodeControl, question: &Question) 
     let mut answer = Answer::default();
     match question {
         Question::Command(request) => answer.reply = commands::reply_to(engine, node, request),
+        Question::Readiness => {
+            answer.reply = commands::reply_to(engine, node, &[Bytes::from_static(b"ready")])
+        }
         Question::Info(request) => {
             discount_links(engine);
             answer.reply = commands::reply_to(engine, node, request);

@@ -45,6 +45,8 @@ pub(crate) enum Question {
     /// INFO with these arguments, and the figures.
     Info(Vec<Bytes>),
     Figures,
+    /// READY. It waits until a script ends or counts as busy, as it does when a client sends it to that shard.
+    Readiness,
     MemcachedStatistics(Bytes),
     /// Waits for the end of a script.
     Change(Change),
@@ -104,6 +106,8 @@ pub struct Siblings {
     last_survey: u64,
     /// Changes that wait for the end of a script, with their senders and surveys.
     pub(crate) postponed: VecDeque<(u16, Option<u64>, Question)>,
+    /// The senders and surveys of the questions for readiness that wait for a script.
+    pub(crate) readiness_checks: Vec<(u16, Option<u64>)>,
     /// As each shard has last told it, this one included.
     pub(crate) usage: Vec<Usage>,
     /// This shard evicts until it has so many bytes.

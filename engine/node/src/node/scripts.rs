@@ -52,6 +52,7 @@ impl Subsystems {
             self.waiters.wake(|hold| hold == Hold::Script);
             self.effects.wake_all_clients(engine);
         }
+        squall_commands::shards::tell_readiness(engine, self);
         if self.metrics.awaits_script {
             self.answer_readiness_check(engine);
         }

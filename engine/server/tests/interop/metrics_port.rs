@@ -49,6 +49,23 @@ fn ready_over_http_follows_the_command_with_threads_and_with_shards() {
 }
 
 #[test]
+fn a_script_below_the_busy_threshold_makes_no_shard_unready() {
+    let port = free_port();
+    let server =
+        Server::with_shards(&["--metrics-port", &port.to_string(), "--busy-reply-threshold", "60000"]);
+    let (mut caller, mut admin) = (server.client(), server.client());
+    for key in ["a", "b", "c"] {
+        std::thread::scope(|scope| {
+            let script = scope.spawn(|| caller.done(&["EVAL", "for i = 1, 30000000 do end", "1", key]));
+            let checks = scope.spawn(|| (0..20).for_each(|_| _ = admin.done(&["READY"])));
+            while !script.is_finished() || !checks.is_finished() {
+                assert_eq!(http(port, "GET /ready").0, 200);
+            }
+        });
+    }
+}
+
+#[test]
 fn the_metrics_of_a_sentinel_show_a_failover_and_the_loss_of_its_quorum() {
     let primary = Server::squall(&["--repl-diskless-sync-delay", "0"]);
     let replica = Server::squall(&["--replicaof", "127.0.0.1", &primary.port().to_string()]);
