@@ -52,6 +52,10 @@ impl Subsystems {
             self.waiters.wake(|hold| hold == Hold::Script);
             self.effects.wake_all_clients(engine);
         }
+        squall_commands::shards::tell_readiness(engine, self);
+        if self.metrics.awaits_script {
+            self.answer_readiness_check(engine);
+        }
     }
 
     /// Answers `caller`, and resumes everything that has waited for its script.
