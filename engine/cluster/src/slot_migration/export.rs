@@ -317,8 +317,8 @@ impl Cluster {
             }
             (_, MigrationMessage::Refused(reason)) => {
                 self.close_migration_link(link);
-                if reason.starts_with("OOM ") {
-                    // Another attempt would fill the target again.
+                if reason.starts_with("OOM ") || reason.starts_with("NOREPLICAS ") {
+                    // Another attempt would fill the target again, or leave the slots with too few copies.
                     self.end_attempt(name, &reason);
                     return self.end_export(name, JobState::Failed, &reason);
                 }

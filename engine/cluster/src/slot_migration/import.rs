@@ -10,6 +10,10 @@ use crate::durability::Deferred;
 use crate::slots::SlotSet;
 use crate::{JobId, ManagementOptions, NodeId};
 
+const REPLICA_OUT_OF_STEP: &str = "A replica of mine is out of step";
+/// Why a target gives a move of the manager up. The source knows it by its code, and does not try again.
+const LACKS_COPY: &str = "NOREPLICAS the target's shard lacks one of its copies";
+
 /// A migration at its target.
 pub(crate) struct Import {
     pub slots: SlotSet,
@@ -177,6 +181,9 @@ impl Cluster {
             self.end_import(other, JobState::Cancelled, "the source has begun another one");
         }
         if let Some(reason) = self.refusal_reason(name, source, &slots) {
+            if reason == REPLICA_OUT_OF_STEP && self.manager_plans_moves() {
+                return self.give_up_for_lack_of_copy(link, name);
+            }
             return self.send_migration_message(link, MigrationMessage::Refused(format!("ERR {reason}")));
         }
         let now = self.now;
@@ -227,7 +234,7 @@ impl Cluster {
             return Some("That migration is at another point");
         }
         if self.has_replica_out_of_step() {
-            return Some("A replica of mine is out of step");
+            return Some(REPLICA_OUT_OF_STEP);
         }
         if self.migrations.is_busy_with(slots, Some(name)) {
             return Some("Another migration has some of these slots");
@@ -312,11 +319,17 @@ impl Cluster {
     pub(super) fn import_recorded(&mut self, name: JobId) {
         let now = self.now;
         let lacks_replica = self.has_replica_out_of_step();
+        let is_planned = self.manager_plans_moves();
         let Some(import) = self.migrations.imports.get_mut(&name) else { return };
         import.awaits_record = false;
         if import.state == State::Recording
             && let Some(link) = import.link
         {
+            if lacks_replica && is_planned {
+                // The source closes the connection. If this node did, the reason would not arrive.
+                import.link = None;
+                return self.give_up_for_lack_of_copy(link, name);
+            }
             if lacks_replica {
                 return self.drop_copy(name, AfterDeletion::Retry, "a replica of this node is out of step");
             }
@@ -356,6 +369,24 @@ impl Cluster {
             |node: &&crate::Member| node.has_joined() && !node.is_failed() && !node.no_failover;
         let successors = self.members.replicas_of(self.my_id()).filter(may_be_elected).count();
         successors > self.replication.replicas_online
+    }
+
+    /// Whether a manager decides which slots move, and so orders a failed move again when it can be made.
+    fn manager_plans_moves(&self) -> bool {
+        self.options.management.as_ref().is_some_and(|policy| !policy.is_paused)
+    }
+
+    /// Ends a move at both sides, because a replica of this node is out of step. The manager then plans with the
+    /// copies that are left. Further attempts would only wait until the replica no longer counts:
+    ///
+    /// 1. The manager orders slots from A to B, since both shards have two copies. B1 loses its disk.
+    /// 2. B refuses each attempt, until B1 has failed or is forgotten. Its shard gets no new replica meanwhile.
+    /// 3. B takes the slots, and A's shard deletes their keys, which have a single copy now.
+    fn give_up_for_lack_of_copy(&mut self, link: MigrationLink, name: JobId) {
+        self.send_migration_message(link, MigrationMessage::Refused(LACKS_COPY.to_owned()));
+        if self.migrations.imports.contains_key(&name) {
+            self.drop_copy(name, AfterDeletion::End(JobState::Failed), LACKS_COPY);
+        }
     }
 
     /// The import that uses this connection, if it is in that state. Otherwise the other end gets an error.
