@@ -9,6 +9,8 @@ use super::store::{StoreClient, sequence_of};
 
 /// A job waits at most one second for the store to accept its lease. The rest is a margin for latency.
 const LEASE_WAIT_MAX: Nanos = Nanos::from_millis(1_500);
+/// A restore writes nothing else but the mark of a damaged piece, for which it waits at most five seconds.
+const MARK_WAIT_MAX: Nanos = Nanos::from_millis(5_500);
 /// Enough room for the object with which retention announces the removal of a single piece.
 const ANNOUNCEMENT_BYTES: u64 = 128;
 
@@ -34,6 +36,9 @@ impl Backups {
         }
         if trouble.lease_wait > LEASE_WAIT_MAX {
             self.accuse("a restore waits for its lease".to_owned());
+        }
+        if trouble.write_wait > MARK_WAIT_MAX {
+            self.accuse("a restore waits for a store that takes no writes".to_owned());
         }
     }
 

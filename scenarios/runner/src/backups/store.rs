@@ -88,7 +88,7 @@ pub(super) struct StoreClient {
     stalls_at: Cell<Option<StoreRequest>>,
     pub(super) is_killed: Cell<bool>,
     pub(super) trouble: Rc<Cell<Trouble>>,
-    /// When the last request is answered that is not about a lease.
+    /// When the last request that is not about a lease is answered or repeated.
     busy_until: Cell<Mono>,
 }
 
@@ -101,6 +101,8 @@ pub(super) struct Trouble {
     pub(super) room_at_refusal: Option<u64>,
     /// The longest time in which the process has done nothing but repeat a request about its lease.
     pub(super) lease_wait: Nanos,
+    /// The longest time for which the process has repeated another write to a read-only store.
+    pub(super) write_wait: Nanos,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -338,8 +340,15 @@ impl StoreClient {
         let world = &self.store.world;
         let began = world.now();
         while world.now() < self.store.state.borrow().read_only_until {
+            if access == Access::Write {
+                self.busy_until.update(|until| until.max(world.now() + RETRY_PAUSE));
+            }
             world.sleep(RETRY_PAUSE).await;
-            if access == Access::Lease {
+            if access == Access::Write {
+                let waited = world.now().since(began);
+                self.trouble
+                    .update(|trouble| Trouble { write_wait: trouble.write_wait.max(waited), ..trouble });
+            } else {
                 let idle = world.now().since(self.busy_until.get().clamp(began, world.now()));
                 self.trouble
                     .update(|trouble| Trouble { lease_wait: trouble.lease_wait.max(idle), ..trouble });
