@@ -99,6 +99,17 @@ impl Scenario {
     /// Returns why the set-up cannot serve a workload, if it cannot.
     pub(crate) fn workload_fault(&self, work: &Workload) -> Option<String> {
         let nodes = || self.nodes.iter().map(|node| node.get_ref().name.as_str());
+        let adds_databases = |node| {
+            ["cluster-databases", "cluster-whole-databases"]
+                .iter()
+                .any(|it| self.directive(node, it).is_some())
+        };
+        if self.cluster.is_some() && work.database > 0 && !nodes().any(adds_databases) {
+            return Some(format!(
+                "database is {}, but a cluster has only database 0; set cluster-databases in [server]",
+                work.database
+            ));
+        }
         if work.kind == WorkloadKind::CompareAndSwap {
             let port = MEMCACHED_PORT.to_string();
             let other =

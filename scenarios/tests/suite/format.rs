@@ -129,6 +129,15 @@ fn assert_refused(text: &str, complaint: &str) {
     assert!(error.message.contains(complaint), "{text}\n{error}");
 }
 
+/// The run would otherwise fail only at its end, when the data cannot be read.
+#[test]
+fn a_database_that_the_cluster_lacks_is_refused() {
+    let text = "cluster = { primaries = 3, replicas = 1 }\nclients = [{ work.database = 2 }]";
+    assert_refused(text, "a cluster has only database 0");
+    let with_databases = format!("{text}\nserver.cluster-databases = 4");
+    Scenario::read("right.toml", &with_databases, &SquallRules).expect("the cluster has the database");
+}
+
 #[test]
 fn numbers_that_would_exhaust_a_run_are_refused() {
     for (line, complaint) in [
