@@ -107,6 +107,15 @@ fn move_whole_database(seed: u64, scenario: &mut Scenario) {
     let step = send_once(at_ms, &format!("primary of shard {owner}"), &words);
     let position = scenario.operator.partition_point(|other| other.get_ref().at <= step.at);
     scenario.operator.insert(position, unspanned(step));
+    // The target takes the slot under a new epoch. If it fails meanwhile, its successor skips one more.
+    let target = format!("a{}", 1 + owner % cluster.primaries);
+    let epochs = 1 + u64::from(faults(scenario).any(|fault| stops(fault, &target)));
+    for expected in scenario.expectations.iter_mut().map(|it| it.get_mut()).filter(|it| it.measure == "epoch")
+    {
+        if let Some(Bound::Count(most)) = &mut expected.at_most {
+            *most += epochs;
+        }
+    }
 }
 
 /// In some clusters of groups, a rolling restart after the faults makes a further database whole, which a client then
@@ -196,13 +205,35 @@ pub(super) fn add_shared_parameters(seed: u64, scenario: &mut Scenario) {
     }
 }
 
-/// Sets a parameter while all nodes are well. Each has it on its disk then, so it must survive while any disk does.
+/// Whether the settings that all nodes have before the faults must survive them. That takes one disk that is not lost.
+///
+/// Under sentinels, a replica gives settings back only to its own restarted primary. So they are given up together with the
+/// data if an empty primary fails again before any replica with a disk is back, and its empty replica is promoted.
+pub(super) fn keeps_shared_settings(scenario: &Scenario) -> bool {
+    let is_wiped = |name: &String| lost_disks(scenario).into_iter().any(|fault| stops(fault, name));
+    let names = scenario.nodes.iter().map(|node| &node.get_ref().name);
+    let (wiped, intact): (Vec<&String>, Vec<&String>) = names.partition(|name| is_wiped(name));
+    let steps = || scenario.faults.iter().map(|step| step.get_ref());
+    let is_down = |name: &str, at: Span| {
+        steps().any(|step| {
+            stops(&step.fault, name) && step.at <= at && step.lasting.is_none_or(|it| at.0 < step.at.0 + it.0)
+        })
+    };
+    let fails_again = steps().any(|step| {
+        matches!(&step.fault, Fault::Crash { node } if wiped.contains(&node))
+            && intact.iter().all(|name| is_down(name, step.at))
+    });
+    let may_promote_empty_replica = !scenario.sentinels.is_empty() && wiped.len() > 1 && fails_again;
+    !intact.is_empty() && !may_promote_empty_replica
+}
+
+/// Sets a parameter while all nodes are well, so that each has it on its disk.
 fn set_before_faults(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
     let fault_times = scenario.faults.iter().map(|step| step.get_ref().at);
     let mut times = fault_times.chain(scenario.operator.iter().map(|step| step.get_ref().at));
     let begins_calmly = !scenario.forms_by_itself() && times.all(|at| at >= Span::from_secs(1));
     let nodes = remaining_nodes(scenario);
-    if !begins_calmly || lost_disks(scenario).len() >= nodes.len() {
+    if !begins_calmly || lost_disks(scenario).len() >= nodes.len() || !keeps_shared_settings(scenario) {
         return;
     }
     let order = Order::SendToProxy {
@@ -306,6 +337,10 @@ fn remaining_nodes(scenario: &Scenario) -> Vec<String> {
 
 fn lost_disks(scenario: &Scenario) -> Vec<&Fault> {
     faults(scenario).filter(|fault| matches!(fault, Fault::PowerLoss { empty_disk: true, .. })).collect()
+}
+
+fn stops(fault: &Fault, name: &str) -> bool {
+    matches!(fault, Fault::Crash { node } | Fault::PowerLoss { node, .. } if node == name)
 }
 
 fn faults(scenario: &Scenario) -> impl Iterator<Item = &Fault> {
