@@ -71,6 +71,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "managed-strangers-stay-out",
     "managed-drain-has-to-wait",
     "managed-drain-needs-a-copy",
+    "managed-target-loses-a-copy",
     "managed-drain-beside-a-silent-node",
     "managed-order-comes-late",
     "managed-huge-key",

@@ -3,7 +3,7 @@
 
 use squall_scenario_format::file::{ClientGroup, Order, Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
-use squall_sim::{Fault, MEMCACHED_PORT, Span, Workload, WorkloadKind};
+use squall_sim::{MEMCACHED_PORT, Span, Workload, WorkloadKind};
 
 use super::swarm::{expect_zero, pick, unspanned};
 use super::{cluster_group_swarm, cluster_swarm, features, group_swarm, managed_swarm, sentinel_swarm};
@@ -69,7 +69,7 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
         ..Workload::on_nodes(kind, nodes.clone(), timeout_ms)
     };
     let moving = moving_slots(scenario);
-    let keeps_users = nodes.iter().any(|node| keeps_disk(scenario, node));
+    let keeps_users = features::keeps_shared_settings(scenario);
     let user = Workload { own_user: true, reads: 0.7, rate: 10.0, ..plain(WorkloadKind::Counters) };
     let channels = match chance(rng, 0.7) {
         true => Workload { keys: 2, subscribers_publish: chance(rng, 0.7), ..plain(WorkloadKind::Channels) },
@@ -119,9 +119,4 @@ fn moving_slots(scenario: &Scenario) -> Option<[u16; 2]> {
 fn is_drained(scenario: &Scenario, name: &str) -> bool {
     let drains = |order: &Order| matches!(order, Order::Send { node, words } if node == name && words == &["CLUSTER", "DRAIN"]);
     scenario.operator.iter().any(|step| drains(&step.get_ref().order))
-}
-
-fn keeps_disk(scenario: &Scenario, name: &str) -> bool {
-    let erases = |fault: &Fault| matches!(fault, Fault::PowerLoss { node, empty_disk: true } if node == name);
-    !scenario.faults.iter().any(|step| erases(&step.get_ref().fault))
 }
