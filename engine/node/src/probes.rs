@@ -69,6 +69,7 @@ marks! {
         WaitAnswered "wait-answered" "a client had to wait for replicas, and they came",
         WaitExpired "wait-expired" "a client waited in vain for replicas",
         WaitUnblocked "wait-unblocked" "a client that waited was sent away by a change of role",
+        ReadAtReplica "read-at-replica" "a replica served a read of a client of proxy-port",
     }
     turns in a cluster {
         Suspected "node-suspected" "a node of the cluster was silent for another (PFAIL)",

@@ -101,6 +101,7 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     slow_command_fields(source, &mut fields);
     pipeline_fields(stats, &mut fields);
     fields.add("proxy_forwarded_requests", stats.proxy.forwarded);
+    fields.add("proxy_replica_reads", stats.proxy.replica_reads);
     fields.add("proxy_retried_requests", stats.proxy.retried);
     fields.add("proxy_timed_out_requests", stats.proxy.timed_out);
     fields.add("proxy_closed_connections", stats.proxy.closed);

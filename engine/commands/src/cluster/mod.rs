@@ -390,7 +390,10 @@ fn readwrite(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn set_read_only(context: &mut Context<'_>, read_only: bool) -> CommandResult {
-    if !context.engine.config.has_cluster_bus() && context.engine.node_status.group.is_none() {
+    let config = &context.engine.config;
+    // Behind one address, a client may reach a primary as well as its replicas. A server with `shards` has none.
+    let is_at_proxy = context.session.frontend.uses_proxy() && config.shard.is_none();
+    if !is_at_proxy && !config.has_cluster_bus() && context.engine.node_status.group.is_none() {
         return Err(DISABLED);
     }
     context.session.read_only = read_only;

@@ -11,9 +11,10 @@ use squall_clock::Nanos;
 use squall_resp::{Args, Output, Protocol, Reply};
 use squall_store::{SLOT_COUNT, Slot, parse_i64};
 
+use super::replica_reads::ReplicaRead;
 use crate::session::Transaction;
 pub use crate::state::frontend::{IMPORTED, UNBLOCKED};
-use crate::state::frontend::{LinkState, NextRequest};
+use crate::state::frontend::{LinkState, NextRequest, StreamPosition};
 use crate::state::routing::SlotOwner;
 use crate::state::subscriptions::{SubscriptionKind, Subscriptions};
 use crate::{Dataset, Dispatched, Engine, Flag, Hold, NodeControl, Session};
@@ -37,6 +38,9 @@ pub const ANYWHERE: &[u8] = b"@anywhere";
 /// The next request is a part of one that the proxy has checked the client's rights for.
 pub const TRUSTED: &[u8] = b"@trusted";
 /// `@slot number`: the next request needs all keys of this slot, although it names none.
+///
+/// `@slot number history offset`: it is a read for a replica that has reached this position. A replica of release 0.5.0
+/// ignores the position, and refuses the request as it does any other.
 pub const SLOT: &[u8] = b"@slot";
 /// `@owns digest`: the next request needs this node to own exactly the slots with that digest.
 pub const OWNS: &[u8] = b"@owns";
@@ -46,6 +50,9 @@ pub const WAITED: &[u8] = b"@waited";
 pub const PARTS: &[u8] = b"@parts";
 
 /// A request that does nothing.
+///
+/// `@sync digest` asks the primary of these slots for its position, which it gives as a history and an offset if it can
+/// vouch for it. A server of release 0.5.0 never does, so its replicas get no reads.
 pub const SYNC: &[u8] = b"@sync";
 /// A request: `@receivers channel` counts who gets a message on the channel here.
 pub const RECEIVERS: &[u8] = b"@receivers";
@@ -67,6 +74,8 @@ pub const PRIMARY: &str = "PRIMARY";
 pub const ENDING: &str = "ENDING";
 /// This is the right server, but it has paused such requests.
 pub const PAUSED: &str = "PAUSED";
+/// This replica lacks what the read needs. It is the only refusal that does not extend to later requests.
+pub const LACKING: &str = "LACKING";
 const NOT_HERE: &str = "NOTHERE";
 
 /// Whether a request under this hold waits at its client's proxy, which alone can see the client leave. Otherwise:
@@ -80,7 +89,8 @@ pub fn waits_at_proxy(hold: Hold) -> bool {
 }
 
 impl Engine {
-    /// Takes a directive or a request of a link. `is_ending`: the server is shutting down.
+    /// Takes a directive or a request of a link. `is_ending`: the server is shutting down. `position` is
+    /// that of its dataset, and may be left out unless [`crate::Frontend::needs_stream_position`].
     pub fn dispatch_forwarded(
         &mut self,
         session: &mut Session,
@@ -88,6 +98,7 @@ impl Engine {
         args: Args<'_>,
         node: &mut dyn NodeControl,
         is_ending: bool,
+        position: Option<StreamPosition>,
     ) -> Dispatched {
         let name = args.at(0);
         let is_internal = matches!(name, [b'@', ..]);
@@ -103,12 +114,23 @@ impl Engine {
             refuse(&mut self.data, session, output, BEHIND);
         } else if is_ending {
             refuse(&mut self.data, session, output, ENDING);
+        } else if let Some(needed) = next.as_replica_at {
+            match self.read_at_replica(session, output, args, node, position, needed) {
+                ReplicaRead::Served => {}
+                ReplicaRead::Lacking => {
+                    refuse(&mut self.data, session, output, LACKING);
+                    session.frontend.link_mut().is_refusing = false;
+                }
+                ReplicaRead::Unavailable => refuse(&mut self.data, session, output, NOT_HERE),
+            }
         } else if !self.may_run_forwarded(next) {
             let primary =
                 self.config.replicaof.as_ref().map(|(host, port)| format!("{PRIMARY} {host} {port}"));
             refuse(&mut self.data, session, output, primary.as_deref().unwrap_or(NOT_HERE));
         } else if is_internal {
-            answer_internal(&self.subscriptions, args, &mut Reply::new(output, session.protocol));
+            let slots = args.get(1).and_then(parse_i64);
+            let position = position.filter(|_| slots.is_some_and(|slots| self.vouches_for_position(slots)));
+            answer_internal(&self.subscriptions, position, args, &mut Reply::new(output, session.protocol));
         } else if session.user != b"default" && self.acl.user(&session.user).is_none() {
             if has_shared_user {
                 refuse(&mut self.data, session, output, NOT_HERE);
@@ -225,7 +247,11 @@ impl Engine {
             RESUME => link.is_refusing = false,
             ANYWHERE => link.next.runs_anywhere = true,
             TRUSTED => link.next.is_trusted = true,
-            SLOT => link.next.slot = Some(Slot::checked(u64::try_from(number(1)?).ok()?)?),
+            SLOT => {
+                link.next.slot = Some(Slot::checked(u64::try_from(number(1)?).ok()?)?);
+                link.next.as_replica_at =
+                    number(2).zip(number(3)).map(|(history, offset)| StreamPosition { history, offset });
+            }
             OWNS => link.next.owns = Some(number(1)?),
             WAITED => link.next.waited = Some(Nanos(u64::try_from(number(1)?).ok()?)),
             PARTS => link.next.parts = usize::try_from(number(1)?).ok()?,
@@ -243,8 +269,18 @@ fn refuse(data: &mut Dataset, session: &mut Session, output: &mut Output, reason
     session.frontend.link_mut().refuse(output, reason);
 }
 
-fn answer_internal(subscriptions: &Subscriptions, args: Args<'_>, reply: &mut Reply<'_>) {
+fn answer_internal(
+    subscriptions: &Subscriptions,
+    position: Option<StreamPosition>,
+    args: Args<'_>,
+    reply: &mut Reply<'_>,
+) {
     match (args.at(0), args.get(1)) {
+        (SYNC, _) if let Some(StreamPosition { history, offset }) = position => {
+            reply.array(2);
+            reply.integer(history);
+            reply.integer(offset);
+        }
         (RECEIVERS, Some(channel)) => reply.integer(subscriptions.count_receivers(channel) as i64),
         (PATTERNS, _) => {
             let patterns = subscriptions.active_names(SubscriptionKind::Pattern, b"*");

@@ -2,14 +2,17 @@
 //!
 //! - `screening`: the checks at the server that the client is connected to;
 //! - `forwarded`: requests that come from another server, and the directives between them;
+//! - `replica_reads`: the reads of clients that have sent READONLY;
 //! - `scan`: cursors that stay valid when keys move; `copies`: reads that combine keys of several slots.
 
 mod copies;
 pub mod forwarded;
+pub mod replica_reads;
 pub mod scan;
 mod screening;
 
 use crate::state::frontend::LinkState;
+pub use crate::state::frontend::StreamPosition;
 use crate::table::{Argument, Flag, Group};
 pub use crate::table::{Merge, Placement, Split};
 use crate::{Command, CommandError, CommandResult, Context, Frontend};

@@ -54,9 +54,28 @@ pub(crate) struct NextRequest {
     pub(crate) runs_anywhere: bool,
     pub(crate) is_trusted: bool,
     pub(crate) slot: Option<Slot>,
+    /// The position that this server has to have reached, if it gets the request as a replica.
+    pub(crate) as_replica_at: Option<StreamPosition>,
     pub(crate) owns: Option<i64>,
     pub(crate) waited: Option<Nanos>,
     pub(crate) parts: usize,
+}
+
+/// A position in a replication stream, as proxies compare it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StreamPosition {
+    /// A digest of the replication id.
+    pub history: i64,
+    pub offset: i64,
+}
+
+impl StreamPosition {
+    pub fn of(replication_id: &str, offset: u64) -> StreamPosition {
+        let history = replication_id
+            .bytes()
+            .fold(0_i64, |digest, digit| digest.wrapping_mul(131).wrapping_add(digit.into()));
+        StreamPosition { history, offset: offset as i64 }
+    }
 }
 
 /// What a client of `memcached-port` has beside its session.
@@ -142,6 +161,12 @@ impl Frontend {
     /// Whether the proxy has sent the running request to this very node, whatever its role is.
     pub(crate) fn runs_anywhere(&self) -> bool {
         matches!(self, Frontend::Link(link) if link.next.runs_anywhere)
+    }
+
+    /// Whether the next request of a link may depend on the server's position in the replication stream.
+    #[inline]
+    pub fn needs_stream_position(&self) -> bool {
+        matches!(self, Frontend::Link(link) if link.next.runs_anywhere || link.next.as_replica_at.is_some())
     }
 
     /// Into how many parts the proxy has split the running transaction.

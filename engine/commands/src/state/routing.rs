@@ -53,6 +53,8 @@ pub struct Routing {
     pub other_primaries: Vec<(NodeAddress, bool)>,
     /// The other nodes that have joined and have not failed.
     pub other_nodes: Vec<NodeAddress>,
+    /// The numbers of the other nodes that are healthy replicas, each with that of its primary.
+    pub other_replicas: Vec<(u16, u16)>,
     /// The number of this replica's primary.
     pub my_primary: Option<u16>,
     /// Migrating slots, and the number of the destination node.
@@ -83,6 +85,7 @@ impl Default for Routing {
             addresses: Vec::new(),
             other_primaries: Vec::new(),
             other_nodes: Vec::new(),
+            other_replicas: Vec::new(),
             my_primary: None,
             migrating: Vec::new(),
             importing: BTreeSet::new(),

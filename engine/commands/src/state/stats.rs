@@ -27,6 +27,8 @@ pub struct CommandStats {
 #[derive(Default)]
 pub struct ProxyStats {
     pub forwarded: u64,
+    /// Reads that this server has served as a replica, for its own proxy or another one.
+    pub replica_reads: u64,
     /// Sent again after a refusal or the loss of a link.
     pub retried: u64,
     /// Answered with an error after `proxy-timeout`.

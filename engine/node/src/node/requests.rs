@@ -2,6 +2,7 @@
 
 use std::io::IoSlice;
 
+use squall_commands::proxy::StreamPosition;
 use squall_commands::session::Peer;
 use squall_commands::{
     BlockedOn, Client, ClientId, Dispatched, Engine, Flag, Frontend, LogLevel, RoundStage, Session, shards,
@@ -617,7 +618,9 @@ pub(super) fn dispatch(
         frontend if !frontend.is_rerouted() => postponed(engine.dispatch(session, output, args, subsystems)),
         Frontend::Link(_) => {
             let is_ending = subsystems.shutdown.is_some();
-            let dispatched = engine.dispatch_forwarded(session, output, args, subsystems, is_ending);
+            let position = session.frontend.needs_stream_position().then(|| subsystems.stream_position());
+            let dispatched =
+                engine.dispatch_forwarded(session, output, args, subsystems, is_ending, position.flatten());
             half_close::report_blocking(engine, subsystems, session, output);
             postponed(dispatched)
         }
@@ -634,6 +637,16 @@ impl Surroundings for Subsystems {
     #[inline]
     fn proxy(&mut self) -> (&mut Proxy, &mut Effects) {
         (&mut self.proxy, &mut self.effects)
+    }
+
+    fn stream_position(&self) -> Option<StreamPosition> {
+        self.replication
+            .position()
+            .map(|position| StreamPosition::of(position.id.as_str(), position.offset.0))
+    }
+
+    fn has_uncommitted_writes(&self, engine: &Engine) -> bool {
+        self.awaited_commit(engine, true).is_some()
     }
 }
 

@@ -52,7 +52,9 @@ impl Proxy {
     /// to it. A later one is not sent again before the earlier ones have returned.
     pub(super) fn has_to_wait(&self, engine: &Engine, client: &ProxyClient, session: &Session) -> bool {
         let Some(first) = client.queue.entries.front() else { return false };
-        if first.kind.unsent_len() > 0 || client.has_given_up {
+        // A read that a replica has left to the primary is about to be sent there.
+        let on_their_way = first.kind.parts().iter().filter(|part| part.is_back_from_replica).count();
+        if first.kind.unsent_len() > on_their_way || client.has_given_up {
             return true;
         }
         let is_forwarded = first.kind.parts().iter().any(|part| part.lane == Lane::Blocking);

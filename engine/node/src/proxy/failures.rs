@@ -13,7 +13,7 @@ use squall_resp::Value;
 use super::links::{Awaited, IDLE_MAX, ShardLink, Ticket};
 use super::queue::{Kind, Lane, ProxyClient, Repeat, State, Target};
 use super::routes::THIS_SERVER;
-use super::sending::timed_out;
+use super::sending::{OPTIONAL_WAIT, timed_out};
 use super::{Proxy, calls, waits};
 use crate::effect::{Effects, LinkId};
 use crate::peers::{login_advice, tls_failure};
@@ -56,8 +56,10 @@ impl Proxy {
         if let (Some(server), Loss::Rejected(reason) | Loss::Broken(reason)) = (link.server, &loss) {
             effects
                 .log(LogLevel::Verbose, format!("The proxy's link to {} has ended: {reason}", link.peer.to));
-            // A link that ends before its login has carried no write that the server could have lost.
-            if link.peer.holds_requests() {
+            if link.is_for_replica_reads {
+                self.links.rest_replica(server, engine.data.now.mono);
+            } else if link.peer.holds_requests() {
+                // A link that ends before its login has carried no write that the server could have lost.
                 self.links.note_unreachable(server, engine.data.now.mono);
                 self.routes.follow_chain(None);
             } else {
@@ -151,7 +153,8 @@ impl Proxy {
             let quiet = now.since(link.last_active);
             let timeout = link.timeout(engine, is_former);
             // Without a timeout the link is idle, or its request blocks at the client's own wish.
-            if timeout.is_some() && link.server.is_some() && quiet >= waits::SILENT_FOR {
+            let delays_clients = link.awaited.len() > usize::from(link.awaits_position);
+            if timeout.is_some() && link.server.is_some() && delays_clients && quiet >= waits::SILENT_FOR {
                 self.waits.note(now);
             }
             match timeout {
@@ -171,6 +174,7 @@ impl Proxy {
         for (id, loss) in losses {
             self.lose(engine, effects, id, loss);
         }
+        self.sample_positions(engine, effects);
         let mut waiting = BTreeSet::new();
         for client in self.clients.values_mut().flatten().filter(|client| !client.queue.entries.is_empty()) {
             client.queue.give_up_parts(|gather, _| gather.deadline.is_some_and(|deadline| deadline <= now));
@@ -191,15 +195,18 @@ impl ShardLink {
     fn timeout(&self, engine: &Engine, is_former: bool) -> Option<Nanos> {
         match self.awaited.front()? {
             Awaited::Call(_) => Some(calls::timeout(engine)),
+            _ if self.is_for_replica_reads => Some(OPTIONAL_WAIT),
             _ if self.server == Some(THIS_SERVER) => None,
             // This also limits blocking requests, which would otherwise stay at a dead primary for ever.
             _ if is_former => Some(SUCCESSION_GRACE),
             _ if self.peer.holds_requests() => Some(LOGIN_TIMEOUT),
             Awaited::Part { may_block: true, .. } => None,
             Awaited::Heartbeat if self.is_listening => Some(listener_timeout(engine)),
-            Awaited::Part { .. } | Awaited::Heartbeat | Awaited::Handover(_) | Awaited::Release(_) => {
-                Some(Nanos::from_millis(engine.config.proxy_timeout_ms))
-            }
+            Awaited::Part { .. }
+            | Awaited::Heartbeat
+            | Awaited::Handover(_)
+            | Awaited::Release(_)
+            | Awaited::Position(_) => Some(Nanos::from_millis(engine.config.proxy_timeout_ms)),
         }
     }
 }
@@ -222,6 +229,9 @@ fn listener_timeout(engine: &Engine) -> Nanos {
 impl ProxyClient {
     /// Decides what becomes of a part whose link has ended before the reply came.
     fn lose_part(&mut self, engine: &mut Engine, link: &ShardLink, ticket: Ticket, loss: &Loss) {
+        if self.leave_to_primary(ticket) {
+            return;
+        }
         let is_optional = self
             .queue
             .entry_mut(ticket.entry)

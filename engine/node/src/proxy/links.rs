@@ -2,7 +2,8 @@
 //!
 //! Clients share one link to each server for requests that are answered at once. A request that may block, a
 //! client with state, and a query each have a link of their own, so that they delay nobody. Such a link is
-//! used again afterwards.
+//! used again afterwards. Reads at a replica share a further link, which can be given up at any time because it
+//! carries nothing else.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -16,6 +17,7 @@ use squall_commands::{ClientId, Engine};
 use squall_store::Slot;
 
 use super::frames::Framer;
+use super::positions::Question;
 use super::queue::ProxyClient;
 use super::routes::{Routes, ServerId, THIS_SERVER};
 use super::sending::put;
@@ -26,6 +28,8 @@ use crate::peers::{PeerLink, Purpose};
 pub(super) const IDLE_MAX: Nanos = Nanos::from_secs(10);
 /// How long a server that could not be reached is left alone.
 const RECONNECT_DELAY: Nanos = Nanos::from_millis(50);
+/// How long a replica that has failed a read gets no further one.
+const REPLICA_REST: Nanos = Nanos::from_secs(1);
 /// A link takes no further request while this many bytes wait to be sent.
 const WAITING_BYTES_MAX: usize = 4 << 20;
 /// A link takes no further request while this many have no reply.
@@ -35,6 +39,9 @@ const UNANSWERED_MAX: usize = 1 << 16;
 pub(super) struct ShardLinks {
     links: BTreeMap<LinkId, ShardLink>,
     shared: BTreeMap<ServerId, LinkId>,
+    for_replica_reads: BTreeMap<ServerId, LinkId>,
+    /// Replicas that have failed a read, and when they may get the next one.
+    resting_until: BTreeMap<ServerId, Mono>,
     /// The open links that nobody uses, by server. The server is `None` for links of queries.
     idle: BTreeSet<(Option<ServerId>, LinkId)>,
     /// Servers whose last link has failed before its login, and when the next attempt may be.
@@ -76,6 +83,10 @@ pub(super) struct ShardLink {
     pub is_watching: bool,
     /// The server has been a primary while this link was open.
     pub was_primary: bool,
+    /// The link carries only reads that its server gets as a replica.
+    pub is_for_replica_reads: bool,
+    /// The server has been asked for its position, and has not answered yet.
+    pub awaits_position: bool,
 }
 
 /// What a reply on a link will answer.
@@ -91,6 +102,7 @@ pub(super) enum Awaited {
     Handover(Slot),
     /// The heartbeat after an order to release a blocked client, with the number of that release.
     Release(u64),
+    Position(Question),
 }
 
 /// Names a part of an entry in a client's queue.
@@ -200,6 +212,36 @@ impl ShardLinks {
         Some(id)
     }
 
+    /// The link for reads at a replica, if it can take one now. It is opened if necessary, but no read waits for
+    /// that, since the replica may be down.
+    pub fn for_replica_reads(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        routes: &Routes,
+        replica: ServerId,
+    ) -> Option<LinkId> {
+        if self.resting_until.get(&replica).is_some_and(|until| *until > engine.data.now.mono) {
+            return None;
+        }
+        let id = match self.for_replica_reads.get(&replica) {
+            Some(id) => *id,
+            None => {
+                let id = self.borrow(engine, effects, routes, replica, None)?;
+                self.for_replica_reads.insert(replica, id);
+                self.links.get_mut(&id)?.is_for_replica_reads = true;
+                id
+            }
+        };
+        self.links.get(&id).filter(|link| !link.peer.holds_requests() && link.has_room(effects)).map(|_| id)
+    }
+
+    /// Gives a replica no reads for a while, because it has refused one or has not answered.
+    pub fn rest_replica(&mut self, replica: ServerId, now: Mono) {
+        self.resting_until.retain(|_, until| *until > now);
+        self.resting_until.insert(replica, now + REPLICA_REST);
+    }
+
     /// An idle link or a new one. `None` if the server cannot be reached now.
     pub fn borrow(
         &mut self,
@@ -274,6 +316,8 @@ impl ShardLinks {
             tracks_since: 0,
             is_watching: false,
             was_primary: false,
+            is_for_replica_reads: false,
+            awaits_position: false,
         };
         self.links.insert(id, link);
         id
@@ -297,6 +341,9 @@ impl ShardLinks {
         self.idle.remove(&(link.server, id));
         if let Some(server) = link.server.filter(|server| self.shared.get(server) == Some(&id)) {
             self.shared.remove(&server);
+        }
+        if let Some(server) = link.server.filter(|_| link.is_for_replica_reads) {
+            self.for_replica_reads.remove(&server);
         }
         Some(link)
     }

@@ -31,6 +31,7 @@
 //!
 //! `splitting` and `streams` handle requests with keys in several slots, and `shards` those about the shards
 //! of this server. `transactions`, `listeners` and `handovers` handle clients with state at other servers.
+//! `replica_reads` gives the reads of clients that have sent READONLY to replicas that `positions` finds fresh.
 //! `closed_clients` decides when the end of a client's input cancels its requests.
 //! `failures` deals with lost links, silent servers and changed routes, and `waits` notices when they last.
 //! `calls` lends the links to the queries of a cluster, and `invariants` checks what holds between two turns.
@@ -60,7 +61,9 @@ mod listeners;
 mod memcached;
 mod merge;
 mod order;
+mod positions;
 mod queue;
+mod replica_reads;
 mod replies;
 mod requests;
 mod routes;
@@ -78,10 +81,12 @@ use hashbrown::HashMap;
 pub(crate) use invariants::Observed;
 pub(crate) use requests::dispatch;
 use squall_clock::Mono;
-use squall_commands::{BlockedOn, Client, ClientId, Hold, NodeControl};
+use squall_commands::proxy::StreamPosition;
+use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, NodeControl};
 use squall_resp::Output;
 
 use self::links::ShardLinks;
+use self::positions::Positions;
 use self::queue::{Lane, ProxyClient};
 use self::routes::Routes;
 use self::waits::Waits;
@@ -97,6 +102,7 @@ pub(crate) struct Proxy {
     /// The version of the routes that links and clients have been adapted to.
     followed_version: u64,
     links: ShardLinks,
+    positions: Positions,
     /// The times at which clients next try to send their unsent parts.
     retries: BTreeSet<(Mono, ClientId)>,
     /// A reused buffer for the reply of a request that runs here and cannot be delivered yet.
@@ -107,6 +113,12 @@ pub(crate) struct Proxy {
 /// The node around the proxy.
 pub(crate) trait Surroundings: NodeControl {
     fn proxy(&mut self) -> (&mut Proxy, &mut Effects);
+
+    /// The position of the dataset in its replication stream. `None` while no offset is counted.
+    fn stream_position(&self) -> Option<StreamPosition>;
+
+    /// Whether this server is a member of a group, and has writes that it does not know to be committed.
+    fn has_uncommitted_writes(&self, engine: &Engine) -> bool;
 }
 
 /// Why a request has not been taken. It has had no effect.

@@ -8,6 +8,9 @@
 //!
 //! Reads wait too, or `GET ready` and `GET result` could find the flag without the result. Only those of a
 //! Memcached client do not wait for each other, because a series of reads is how it sends one multi-get.
+//!
+//! Reads at replicas do not wait for earlier reads either, since each may show an older state anyway. But
+//! whatever goes to a primary waits for them, so that a read never shows a later write of its client.
 
 use squall_commands::Frontend;
 
@@ -22,18 +25,24 @@ pub(super) struct InFlight {
     /// The server that has got them all, if there is one.
     server: Option<ServerId>,
     has_write: bool,
+    has_replica_read: bool,
 }
 
 impl ProxyClient {
     /// Notes a part that is about to be in flight.
     #[inline]
-    pub fn note_sending(&mut self, server: ServerId, repeat: Repeat) {
-        let first = InFlight { server: Some(server), has_write: false };
+    pub fn note_sending(&mut self, server: ServerId, target: Target, repeat: Repeat) {
+        let first = InFlight { server: Some(server), ..InFlight::default() };
         let earlier = if self.queue.in_flight == 0 { first } else { self.in_flight };
         self.in_flight = InFlight {
             server: earlier.server.filter(|earlier| *earlier == server),
             has_write: earlier.has_write || repeat != Repeat::Always,
+            has_replica_read: earlier.has_replica_read || matches!(target, Target::Replica(_)),
         };
+    }
+
+    pub fn has_write_in_flight(&self) -> bool {
+        self.queue.in_flight > 0 && self.in_flight.has_write
     }
 
     /// Whether a request for this server could overtake a part in flight, and must not. `None` stands for
@@ -50,6 +59,9 @@ impl<N: Surroundings> Request<'_, N> {
     pub fn keep_order(&mut self, target: Option<Target>, only_reads: bool) -> Taken {
         if self.client.queue.in_flight == 0 {
             return Ok(());
+        }
+        if self.client.in_flight.has_replica_read {
+            return Err(Wait::Replies);
         }
         let is_multi_get = only_reads
             && !self.client.in_flight.has_write

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{Bytes, BytesMut};
 use squall_clock::Mono;
 use squall_commands::ClientId;
-use squall_commands::proxy::{Merge, WINDOW_MAX};
+use squall_commands::proxy::{Merge, StreamPosition, WINDOW_MAX};
 use squall_commands::scripts::ScriptDigest;
 use squall_resp::{Output, OwnedArgs};
 use squall_store::Slot;
@@ -64,6 +64,10 @@ pub(super) struct ProxyClient {
     /// reply, or it would take the lost write for replicated. The next write ends that, so that a pooled
     /// connection stays usable.
     pub has_reported_loss: bool,
+    /// The number of the first question for a primary's position that was asked after the client's writes.
+    pub first_question: u64,
+    /// The client has written since `first_question` was set.
+    pub has_new_writes: bool,
     /// Messages that need not wait for the blocking request in the queue.
     pub pushes: Vec<Kind>,
     pub handovers: Handovers,
@@ -153,6 +157,8 @@ pub(super) struct Part {
     pub began: Option<Mono>,
     /// Whether a link has ended after this part had left, so that its outcome is unknown.
     pub may_have_run: bool,
+    /// A replica has not served this read, and the primary has yet to be tried.
+    pub is_back_from_replica: bool,
 }
 
 /// Where a part goes. The server is looked up again for each attempt.
@@ -162,6 +168,16 @@ pub(super) enum Target {
     NearestPrimary,
     /// One particular server. If that server is lost, or is not the right one, the part is missing.
     Server(ServerId),
+    /// A replica, for one attempt. After that the part goes to its slot.
+    Replica(AtReplica),
+}
+
+/// The replica that gets a read of a slot, and the position that it has to have reached.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct AtReplica {
+    pub server: ServerId,
+    pub slot: Slot,
+    pub position: StreamPosition,
 }
 
 /// The kind of link that a part takes.
@@ -278,6 +294,8 @@ impl ProxyClient {
             is_subscription_prepared: false,
             written: Vec::new(),
             has_reported_loss: false,
+            first_question: 0,
+            has_new_writes: false,
             pushes: Vec::new(),
             handovers: Handovers::default(),
             must_close: false,
@@ -516,6 +534,7 @@ impl Part {
             state,
             began: None,
             may_have_run: false,
+            is_back_from_replica: false,
         }
     }
 

@@ -1,7 +1,9 @@
 //! What comes back over links: replies, refusals and pushes. They go to their clients in order.
 
 use bytes::{Buf, Bytes, BytesMut};
-use squall_commands::proxy::forwarded::{ASK, BEHIND, BLOCKED_PUSH, ENDING, PAUSED, PRIMARY, UNBLOCKED};
+use squall_commands::proxy::forwarded::{
+    ASK, BEHIND, BLOCKED_PUSH, ENDING, LACKING, PAUSED, PRIMARY, UNBLOCKED,
+};
 use squall_commands::release::confirm_release;
 use squall_commands::{BlockedOn, Client, Engine, TOO_MANY_CLIENTS};
 use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
@@ -15,6 +17,7 @@ use super::sending::timed_out;
 use super::{Proxy, frames, merge, waits};
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::PeerError;
+use crate::probes::Probe;
 
 impl Proxy {
     /// Handles all complete frames that have arrived on a link, and leaves the rest in `input`.
@@ -78,9 +81,14 @@ impl Proxy {
             };
             // A blob error is a refusal, since no command can produce one.
             if input[0] == b'!' {
-                link.is_refusing = true;
-                link.is_ending |= frames::content(&input[..len]) == Some(ENDING.as_bytes());
+                let reason = frames::content(&input[..len]);
+                link.is_refusing |= reason != Some(LACKING.as_bytes());
+                link.is_ending |= reason == Some(ENDING.as_bytes());
+            } else if link.is_for_replica_reads {
+                effects.probe(Probe::ReadAtReplica);
             }
+            link.awaits_position &= !matches!(awaited, Some(Awaited::Position(_)));
+            let failing_replica = link.server.filter(|_| link.is_for_replica_reads && link.is_refusing);
             // The server may have dropped scripts that this link has sent, so they have to be sent again.
             if input.starts_with(b"-NOSCRIPT") {
                 link.scripts.clear();
@@ -90,6 +98,9 @@ impl Proxy {
             } else {
                 link.holder
             };
+            if let Some(replica) = failing_replica {
+                self.links.rest_replica(replica, engine.data.now.mono);
+            }
             if current.as_ref().map(|client| client.id) != owner {
                 if let Some(client) = current.take() {
                     self.deliver(engine, effects, client);
@@ -110,6 +121,7 @@ impl Proxy {
                 }
                 (Some(Awaited::Handover(slot)), Some(client)) => client.advance_handover(engine, id, slot),
                 (Some(Awaited::Release(number)), _) => confirm_release(engine, number),
+                (Some(Awaited::Position(question)), _) => self.positions.take_answer(question, &input[..len]),
                 (None, Some(client)) => self.order_push(engine, effects, client, id, &input[..len]),
                 _ => {}
             }
@@ -189,6 +201,9 @@ impl Proxy {
         ticket: Ticket,
         refusal: &[u8],
     ) {
+        if client.leave_to_primary(ticket) {
+            return;
+        }
         let refusal = String::from_utf8_lossy(refusal);
         let mut words = refusal.split(' ');
         let reason = words.next().unwrap_or_default();
@@ -236,6 +251,7 @@ impl Proxy {
         if client.queue.entries.is_empty() {
             client.awaits_drain = false;
             client.has_data_requests = false;
+            client.note_writes_answered(self.positions.next_number);
             client.queue.adapt_window();
             self.release_links(engine, effects, &mut client, session);
         }

@@ -407,6 +407,12 @@ impl<N: Surroundings> Request<'_, N> {
         let lane =
             if may_block || row.command.flags.has(Flag::SendsKeys) { Lane::Blocking } else { Lane::Shared };
         if let Ok(slot) = self.slot_of_keys(row, args, self.session.db) {
+            if let Some(slot) = slot
+                && self.may_read_at_replica(row, args)
+                && self.read_at_replica(row, args, slot)
+            {
+                return Ok(());
+            }
             return self.forward(
                 row,
                 args,
@@ -439,8 +445,11 @@ impl<N: Surroundings> Request<'_, N> {
             key_indexes(row, args).into_iter().map(|index| Bytes::copy_from_slice(args.at(index))).collect();
         keys.sort();
         keys.dedup();
+        let may_use_replicas = self.may_read_at_replica(row, args);
         let parts = keys.iter().map(|key| {
-            let route = Route::to(Target::Slot(slot_of(key)), Lane::Shared);
+            let slot = slot_of(key);
+            let at_replica = may_use_replicas.then(|| self.replica_route(slot)).flatten();
+            let route = at_replica.unwrap_or(Route::to(Target::Slot(slot), Lane::Shared));
             // The user's rights were checked for the request itself, and need not include DUMP.
             self.part(row, OwnedArgs::from_slices(&[b"DUMP", key]).as_args(), route, &[TRUSTED])
         });
@@ -635,7 +644,7 @@ pub(super) fn put_directives<'r>(
 
 /// Whether the request may wait for data.
 #[inline]
-fn blocks(row: &Row, args: Args<'_>) -> bool {
+pub(super) fn blocks(row: &Row, args: Args<'_>) -> bool {
     let is_stream_read = || matches!(row.command.name, "xread" | "xreadgroup");
     row.command.flags.has(Flag::Blocking)
         && (!is_stream_read() || StreamRead::parse(args).is_some_and(|read| read.blocks))

@@ -34,7 +34,9 @@ pub(super) struct Routes {
     /// The first slot of each range, and its owner.
     ranges: Vec<(u16, Option<ServerId>)>,
     /// The primary of this node's shard.
-    own_primary: Option<ServerId>,
+    pub own_primary: Option<ServerId>,
+    /// In a cluster, the healthy replicas of each primary, apart from this node.
+    replicas: BTreeMap<ServerId, Vec<NodeAddress>>,
     ids: BTreeMap<NodeAddress, ServerId>,
     addresses: BTreeMap<ServerId, NodeAddress>,
     last_id: u32,
@@ -128,6 +130,12 @@ impl Routes {
             SlotOwner::OtherNode(number) => (first, Some(self.id_of(&routing.address(number)))),
         });
         let ranges = ranges.collect();
+        self.replicas.clear();
+        for (replica, primary) in &routing.other_replicas {
+            if let Some(primary) = self.ids.get(&routing.address(*primary)) {
+                self.replicas.entry(*primary).or_default().push(routing.address(*replica));
+            }
+        }
         self.set_ranges(ranges)
     }
 
@@ -175,6 +183,20 @@ impl Routes {
     pub fn owner(&self, slot: Slot) -> Option<ServerId> {
         let after = self.ranges.partition_point(|(first, _)| *first <= slot.number());
         self.ranges.get(after.checked_sub(1)?)?.1
+    }
+
+    pub fn replica_count(&self, primary: ServerId) -> usize {
+        self.replicas.get(&primary).map_or(0, Vec::len)
+    }
+
+    /// One of the replicas of a primary. Consecutive numbers give each of them in turn.
+    pub fn replica(&mut self, primary: ServerId, number: usize) -> Option<ServerId> {
+        let replicas = self.replicas.get(&primary)?;
+        let address = &replicas[number % replicas.len()];
+        match self.ids.get(address) {
+            Some(id) => Some(*id),
+            None => Some(self.id_of(&address.clone())),
+        }
     }
 
     pub fn has_all_slots(&self) -> bool {

@@ -2,12 +2,12 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use squall_clock::{Mono, Nanos};
-use squall_commands::proxy::forwarded::{AS, CLIENT, DO, OWNS, RESUME, SCRIPT, UNBLOCK, WAITED};
+use squall_commands::proxy::forwarded::{AS, CLIENT, DO, OWNS, RESUME, SCRIPT, SLOT, UNBLOCK, WAITED};
 use squall_commands::{ClientId, Engine, Session};
 use squall_resp::{Protocol, encode_command};
 
 use super::links::{Awaited, ShardLink, Ticket};
-use super::queue::{GatherRound, Kind, Lane, Part, ProxyClient, Repeat, State, Target};
+use super::queue::{AtReplica, GatherRound, Kind, Lane, Part, ProxyClient, Repeat, State, Target};
 use super::routes::{Primary, ServerId, THIS_SERVER};
 use super::{Proxy, waits};
 use crate::effect::{Effects, LinkId};
@@ -70,6 +70,7 @@ impl ProxyClient {
     #[inline]
     pub fn note_write(&mut self, server: ServerId, routes_version: u64) {
         self.has_reported_loss = false;
+        self.has_new_writes = true;
         if !self.written.iter().any(|(written, _)| *written == server) {
             self.written.push((server, routes_version));
         }
@@ -166,7 +167,7 @@ impl Proxy {
         match target {
             Target::Slot(slot) => self.routes.owner(slot),
             Target::NearestPrimary => self.routes.nearest_primary(),
-            Target::Server(server) => Some(server),
+            Target::Server(server) | Target::Replica(AtReplica { server, .. }) => Some(server),
         }
     }
 
@@ -186,6 +187,8 @@ impl Proxy {
         let kind = &mut client.queue.entries[index].kind;
         let is_optional = matches!(kind, Kind::Gather(gather) if gather.deadline.is_some_and(|at| at <= now + OPTIONAL_WAIT));
         let part = &mut kind.parts_mut()[number];
+        part.is_back_from_replica = false;
+        let ticket = Ticket { client: client.id, entry, part: number };
         let waited = part.began.map(|began| now.since(began));
         if part.lane == Lane::Blocking {
             part.began.get_or_insert(now);
@@ -197,12 +200,18 @@ impl Proxy {
         if server.is_some_and(|server| self.lacks_file(engine, effects, client, server, lane)) {
             return client.queue.set_state(entry, number, State::Answered(Bytes::from_static(NO_FILE)));
         }
-        let id = server.and_then(|server| self.link_to(engine, effects, client, server, lane));
+        let id = server.and_then(|server| match target {
+            Target::Replica(_) => self.links.for_replica_reads(engine, effects, &self.routes, server),
+            _ => self.link_to(engine, effects, client, server, lane),
+        });
         let link = id.and_then(|id| self.links.get_mut(id));
         // A server that is already silent would only make each optional part wait for its deadline.
         let link = link.filter(|link| !is_optional || link.silence(now) < OPTIONAL_WAIT);
         let is_reachable = link.is_some();
         let (Some(link), Some(server)) = (link.filter(|link| link.has_room(effects)), server) else {
+            if client.leave_to_primary(ticket) {
+                return;
+            }
             // A full link will have room again, and a slot may get another owner. But a part for one
             // unreachable server has nowhere else to go.
             let is_final = matches!(target, Target::Server(_)) && !is_reachable;
@@ -234,6 +243,13 @@ impl Proxy {
             if asked.is_some() {
                 put(out, &[DO, b"ASKING"]);
             }
+            if let Target::Replica(AtReplica { slot, position, .. }) = target {
+                let mut buffers = [itoa::Buffer::new(); 3];
+                let [number, history, offset] = &mut buffers;
+                let number = number.format(slot.number()).as_bytes();
+                let history = history.format(position.history).as_bytes();
+                put(out, &[SLOT, number, history, offset.format(position.offset).as_bytes()]);
+            }
             // A blocking request that is sent again must not get its whole timeout anew.
             if let Some(waited) = waited {
                 put_number(out, WAITED, waited.0 as i64);
@@ -243,7 +259,6 @@ impl Proxy {
                 link.held_parts.push((client.id, start..out.len()));
             }
         });
-        let ticket = Ticket { client: client.id, entry, part: number };
         link.expect(Awaited::Part { ticket, may_block: lane == Lane::Blocking }, now);
         if client.is_tracking && !std::mem::replace(&mut link.is_tracking, true) {
             link.tracks_since = self.routes.version;
@@ -253,7 +268,7 @@ impl Proxy {
         if repeat == Repeat::IfRefused {
             client.note_write(server, self.routes.version);
         }
-        client.note_sending(server, repeat);
+        client.note_sending(server, target, repeat);
         client.queue.set_state(entry, number, State::InFlight);
     }
 

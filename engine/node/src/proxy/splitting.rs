@@ -51,6 +51,11 @@ impl<N: Surroundings> Request<'_, N> {
     /// Makes the part for one piece. If the slot is here, the piece runs at once and the part is already
     /// answered.
     fn part_for_slot(&mut self, row: &'static Row, args: Args<'_>, slot: Slot) -> Part {
+        if self.may_read_at_replica(row, args)
+            && let Some(part) = self.part_at_replica(row, args, slot)
+        {
+            return part;
+        }
         let route = Route::to(Target::Slot(slot), Lane::Shared);
         if self.is_local(route)
             && let (Dispatched::Done, reply) = self.answer_here(args)

@@ -28,6 +28,8 @@ struct Needs {
     has_keys: bool,
     /// Whether a command has to run at a primary.
     primary: bool,
+    /// Whether a replica may serve all of them.
+    suits_replica: bool,
     /// Whether a command such as AUTH is among them, which must not run on a link.
     changes_session: bool,
     /// The commands such as SELECT that change the connection. They run on the link, and then again here.
@@ -91,9 +93,12 @@ impl<N: Surroundings> Request<'_, N> {
             }
         };
         let target = needs.slot.map_or(Target::NearestPrimary, Target::Slot);
-        self.keep_order(Some(target), false)?;
         let lane = if is_exclusive { Lane::Own } else { Lane::Shared };
-        let route = Route { target, lane, is_guarded: !needs.has_keys };
+        let at_replica = needs.slot.filter(|_| needs.suits_replica).and_then(|slot| self.replica_route(slot));
+        if at_replica.is_none() {
+            self.keep_order(Some(target), false)?;
+        }
+        let route = at_replica.unwrap_or(Route { target, lane, is_guarded: !needs.has_keys });
         // The queue has to be empty, because a script in the transaction may answer in a later turn, too late
         // for its reply to be put behind the others.
         if !is_exclusive
@@ -135,12 +140,14 @@ impl<N: Surroundings> Request<'_, N> {
             slot: watched,
             has_keys: false,
             primary: false,
+            suits_replica: watched.is_none(),
             changes_session: false,
             changes: Vec::new(),
         };
         let mut db = self.session.db;
         for args in queued.iter().map(OwnedArgs::as_args) {
             let row = self.engine.table.row_of(args).expect("only known commands are queued");
+            needs.suits_replica &= self.may_read_at_replica(row, args);
             let slot = match row.placement {
                 Placement::Here | Placement::Server | Placement::Unwatch => continue,
                 Placement::Connection => {

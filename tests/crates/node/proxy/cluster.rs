@@ -13,7 +13,7 @@ use super::{PORT, Plain, order, shown, stall};
 use crate::mesh::{A, B, C, Mesh, port, seconds};
 
 /// A has the key `b` (slot 3300) and B the key `a` (15495), and database 1. C replicates A.
-fn cluster(settings: &[&str]) -> Mesh {
+pub(super) fn cluster(settings: &[&str]) -> Mesh {
     let own = ["--cluster-enabled", "yes", "--cluster-whole-databases", "1"];
     let mut mesh = Mesh::of(3, &[&PORT, &own[..], settings].concat());
     order(&mut mesh, A, "CLUSTER ADDSLOTSRANGE 0 8191");

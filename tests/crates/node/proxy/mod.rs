@@ -4,6 +4,7 @@ mod closed_clients;
 mod cluster;
 mod differential;
 mod one_shard;
+mod replica_reads;
 mod sessions;
 
 use std::io::IoSlice;
