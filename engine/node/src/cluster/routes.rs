@@ -33,6 +33,13 @@ pub(crate) fn routing(cluster: &Cluster, config: &Config) -> Routing {
         if node.id != me.id && node.has_joined() && !node.is_failed() {
             routing.other_nodes.push((node.host.clone(), node.ports.client));
         }
+        if node.id != me.id
+            && node.has_joined()
+            && node.is_healthy()
+            && let Some(primary) = node.primary.and_then(|primary| numbers.get(&primary))
+        {
+            routing.other_replicas.push((numbers[&node.id], *primary));
+        }
         for (first, last) in node.slots.ranges() {
             routing.set_owner_of_range(*first, *last, owner);
         }

@@ -152,6 +152,7 @@ const COUNTERS: &[Field] = &[
     ("evicted_keys", "evicted_keys_total"),
     ("evicted_clients", "evicted_clients_total"),
     ("proxy_forwarded_requests", "proxy_forwarded_requests_total"),
+    ("proxy_replica_reads", "proxy_replica_reads_total"),
     ("proxy_retried_requests", "proxy_retried_requests_total"),
     ("proxy_timed_out_requests", "proxy_timed_out_requests_total"),
     ("proxy_closed_connections", "proxy_closed_connections_total"),

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_analysis::outage::Outages;
 use squall_clock::{Mono, Nanos};
@@ -12,10 +12,10 @@ use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{
     AtomicityViolations, DeliveryReport, Divergence, FencingReport, ImpossibleOffset, Linearizability,
     LockOverlap, LostWrites, MemoryReport, MessageOrder, OffsetSample, PubSubReport, RateLimitReport,
-    SessionViolations, StaleReads, TransactionReport, check_atomicity, check_deliveries, check_fencing,
-    check_memory, check_pubsub, check_rate_limits, check_sessions, check_transactions, find_divergences,
-    impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, reordered_requests, stale_reads,
-    withdrawn_reads,
+    SessionViolations, StaleReads, TransactionReport, backdate_reads, check_atomicity, check_deliveries,
+    check_fencing, check_memory, check_pubsub, check_rate_limits, check_sessions, check_transactions,
+    find_divergences, impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, reordered_requests,
+    stale_reads, withdrawn_reads,
 };
 use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
@@ -72,7 +72,8 @@ results! {
     fencing(run): FencingReport = check_fencing(&run.record.history);
     rate_limits(run): RateLimitReport = check_rate_limits(&run.record.history);
     reads(run): StaleReads = stale_reads(&run.record.history);
-    linearizability(run): BTreeMap<String, Linearizability> = linearizable_keys(&run.record.history);
+    linearizability(run): BTreeMap<String, Linearizability> =
+        linearizable_keys(&backdate_reads(&run.record.history, &replica_readers_at_proxy(run.scenario)));
     sessions(run): SessionViolations = check_sessions(run.history_by_session());
     reordered_requests(run): Vec<OpId> =
         reordered_requests(&run.record.history, &run.record.dispatches, &run.final_data);
@@ -99,6 +100,13 @@ results! {
     divergences(run): Vec<Divergence> =
         [find_divergences(&run.record.digests), find_divergences(&run.record.final_datasets)].concat();
     cluster(run): ClusterChecks = ClusterChecks::check(run.record);
+}
+
+/// The names of the clients that send READONLY at `proxy-port`.
+fn replica_readers_at_proxy(scenario: &Scenario) -> BTreeSet<String> {
+    let groups = scenario.clients.iter().map(|group| group.get_ref());
+    let readers = groups.filter(|group| group.work.proxy && group.work.replica_reads);
+    readers.flat_map(|group| group.machine_names()).collect()
 }
 
 impl<'a> CheckedRun<'a> {
