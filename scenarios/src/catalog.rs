@@ -229,6 +229,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "indexes-while-slots-move",
     "shared-settings-reach-every-node",
     "proxy-handovers-are-pauses",
+    "proxy-reads-at-replicas",
     "proxy-repeats-no-write",
     "proxy-while-slots-move",
     "proxy-subscriber-behind-a-silent-link",

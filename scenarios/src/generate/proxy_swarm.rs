@@ -19,15 +19,51 @@ pub fn draw(seed: u64) -> Scenario {
     ];
     let mut scenario = swarms[(seed % swarms.len() as u64) as usize](seed);
     for group in &mut scenario.clients {
-        let work = &mut group.get_mut().work;
-        (work.proxy, work.replica_reads) = (true, false);
+        group.get_mut().work.proxy = true;
     }
+    add_replica_reads(seed, &mut scenario);
     add_plain_clients(seed, &mut scenario);
     features::add_cross_slot_transactions(seed, &mut scenario);
     features::add_newest_commands_at_proxy(seed, &mut scenario);
     features::add_shared_parameters(seed, &mut scenario);
     add_closing_clients(&mut scenario);
     scenario
+}
+
+/// Lets further clients send READONLY, and adds some that do so at every node and mostly read. They share their
+/// counters with clients that do not.
+fn add_replica_reads(seed: u64, scenario: &mut Scenario) {
+    let rng = &mut seeded_rng(seed, "replica reads at the proxy", 0);
+    // That measure allows no stale read of a register, whoever makes it.
+    let may_be_stale = !scenario.expects("stale-reads");
+    for group in &mut scenario.clients {
+        let work = &mut group.get_mut().work;
+        let suits = match work.kind {
+            WorkloadKind::Registers => may_be_stale,
+            kind => matches!(kind, WorkloadKind::Counters | WorkloadKind::Transactions),
+        };
+        work.replica_reads |= suits && work.reads > 0.0 && chance(rng, 0.4);
+    }
+    // A limit of the outage is made for the scenario's own clients.
+    if !scenario.expects("longest-outage") && chance(rng, 0.7) {
+        let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
+        let work = Workload {
+            proxy: true,
+            replica_reads: true,
+            reads: 0.8,
+            keys: 4,
+            slots: moving_slots(scenario),
+            ..Workload::on_nodes(WorkloadKind::Counters, nodes, 2_000)
+        };
+        scenario.clients.push(unspanned(ClientGroup { name: "readonly".to_owned(), count: 3, work }));
+    }
+    // The other swarms drop this expectation if a client reads at replicas. At `proxy-port` such reads have a bound
+    // that the measure knows, so it also shows that they are fresh enough and show only committed writes.
+    let has_groups = scenario.server.contains_key("group-members")
+        || scenario.cluster.as_ref().is_some_and(|cluster| cluster.groups);
+    if has_groups && scenario.expects("lost-writes") && !scenario.expects("non-linearizable-keys") {
+        scenario.expectations.push(unspanned(expect_zero("non-linearizable-keys")));
+    }
 }
 
 /// Adds clients whose timeout is shorter than a failover. Each timeout closes the connection, and the next append goes

@@ -26,6 +26,7 @@ mod offsets;
 mod pipelines;
 mod pubsub;
 mod rate_limits;
+mod replica_reads;
 mod sessions;
 mod stale_reads;
 mod transactions;
@@ -48,6 +49,7 @@ pub use offsets::{ImpossibleOffset, OffsetSample, impossible_offsets};
 pub use pipelines::reordered_requests;
 pub use pubsub::{DELIVERY_TIME_MAX, MessageOrder, PubSubReport, check_pubsub};
 pub use rate_limits::{RateLimitReport, check_rate_limits};
+pub use replica_reads::backdate_reads;
 pub use sessions::{SessionViolations, check_sessions};
 pub use stale_reads::{StaleReads, stale_reads};
 pub use transactions::{

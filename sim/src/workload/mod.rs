@@ -95,7 +95,7 @@ pub struct Workload {
     pub subscribers_publish: bool,
     /// Reads are sent with READONLY, so that replicas of a cluster or group serve them. In a cluster they go to replicas
     /// only. With `sentinel` they go to a replica that the sentinels name, or to the primary if none is up. Otherwise they
-    /// go to `read_from`.
+    /// go to `read_from`. With `proxy`, the proxy chooses, and the check of linearizability lets them be a second stale.
     #[serde(default, skip_serializing_if = "is_false")]
     pub replica_reads: bool,
     /// In a cluster: all keys are in this range of slots, given by its first and last slot.
@@ -378,9 +378,6 @@ impl Workload {
         }
         self.check_confirmation()?;
         self.check_sentinel()?;
-        if self.proxy && self.replica_reads {
-            return Err("at proxy-port the primary serves all reads; replica_reads must be false".to_owned());
-        }
         if self.own_user && (!self.proxy || self.kind == WorkloadKind::CompareAndSwap) {
             return Err("own_user needs proxy, and clients of Redis's protocol".to_owned());
         }

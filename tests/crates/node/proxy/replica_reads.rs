@@ -38,6 +38,7 @@ fn stall_stream(mesh: &mut Mesh, replica: usize) {
 fn a_replica_serves_reads_between_readonly_and_readwrite_or_reset() {
     for mesh in [&mut replicated(&[]), &mut group()] {
         order(mesh, A, "MSET a 1 b 2");
+        mesh.run(millis(100));
         assert_eq!(Plain::at(mesh, A).ask(mesh, "READONLY; GET a"), "OK; 1");
         for end in ["READWRITE", "RESET"] {
             let client = &mut reader(mesh, B, "a");
@@ -120,6 +121,7 @@ fn a_member_shows_no_uncommitted_write_and_keeps_its_client() {
     let mesh = &mut Mesh::of(5, &[&PORT[..], &["--group-members", members]].concat());
     mesh.run(seconds(2));
     order(mesh, A, "SET k committed");
+    mesh.run(millis(100));
     let client = &mut reader(mesh, B, "k");
     assert_eq!(ask_counting(mesh, client, B, "GET k"), ("committed".to_owned(), 1));
     mesh.divide(Some(C));
