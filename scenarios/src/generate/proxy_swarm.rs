@@ -31,7 +31,7 @@ pub fn draw(seed: u64) -> Scenario {
 }
 
 /// Lets further clients send READONLY, and adds some that do so at every node and mostly read. They share their
-/// counters with clients that do not.
+/// keys with clients that do not.
 fn add_replica_reads(seed: u64, scenario: &mut Scenario) {
     let rng = &mut seeded_rng(seed, "replica reads at the proxy", 0);
     // That measure allows no stale read of a register, whoever makes it.
@@ -44,8 +44,13 @@ fn add_replica_reads(seed: u64, scenario: &mut Scenario) {
         };
         work.replica_reads |= suits && work.reads > 0.0 && chance(rng, 0.4);
     }
+    let has_groups = scenario.server.contains_key("group-members")
+        || scenario.cluster.as_ref().is_some_and(|cluster| cluster.groups);
+    // Counters show a read that is taken back, which only a group rules out. Elsewhere two primaries may return the same
+    // count, and behind a proxy `oldest-lost-write` cannot tell which of these increments is lost.
+    let kind = if has_groups { WorkloadKind::Counters } else { WorkloadKind::Registers };
     // A limit of the outage is made for the scenario's own clients.
-    if !scenario.expects("longest-outage") && chance(rng, 0.7) {
+    if !scenario.expects("longest-outage") && (has_groups || may_be_stale) && chance(rng, 0.7) {
         let nodes = scenario.nodes.iter().map(|node| node.get_ref().name.clone()).collect();
         let work = Workload {
             proxy: true,
@@ -53,14 +58,12 @@ fn add_replica_reads(seed: u64, scenario: &mut Scenario) {
             reads: 0.8,
             keys: 4,
             slots: moving_slots(scenario),
-            ..Workload::on_nodes(WorkloadKind::Counters, nodes, 2_000)
+            ..Workload::on_nodes(kind, nodes, 2_000)
         };
         scenario.clients.push(unspanned(ClientGroup { name: "readonly".to_owned(), count: 3, work }));
     }
     // The other swarms drop this expectation if a client reads at replicas. At `proxy-port` such reads have a bound
     // that the measure knows, so it also shows that they are fresh enough and show only committed writes.
-    let has_groups = scenario.server.contains_key("group-members")
-        || scenario.cluster.as_ref().is_some_and(|cluster| cluster.groups);
     if has_groups && scenario.expects("lost-writes") && !scenario.expects("non-linearizable-keys") {
         scenario.expectations.push(unspanned(expect_zero("non-linearizable-keys")));
     }
