@@ -12,6 +12,7 @@ use crate::admission::Admission;
 use crate::engine::Engine;
 use crate::node_control::{LogLevel, NodeControl};
 use crate::request::Request;
+use crate::session::ReadQuestion;
 use crate::state::command_log::FinishedCommand;
 use crate::state::frontend::is_about_routing;
 use crate::state::scripts::RunningCommand;
@@ -176,6 +177,11 @@ impl Engine {
         let error = match admission {
             Ok(()) if session.transaction.is_none() || row.command.flags.has(Flag::NeverQueued) => {
                 return None;
+            }
+            Err(Admission::Wait(Hold::Question)) if session.question_after_request().is_none() => {
+                let number = self.node_status.replica_reads.next_question;
+                session.read_question = Some(ReadQuestion { number, input_end: session.input_end });
+                return Some(Dispatched::Postponed(Hold::Question));
             }
             Err(Admission::Wait(hold)) => return Some(Dispatched::Postponed(hold)),
             Ok(()) => match session.queue(&self.config, &mut self.stats, args) {

@@ -357,6 +357,8 @@ impl Engine {
     pub fn is_held(&self, hold: Hold) -> bool {
         match hold {
             Hold::Break => self.node_status.break_until.is_some(),
+            // The node wakes these reads whenever a question is settled.
+            Hold::Question => self.node_status.group.is_some(),
             Hold::Script => self.scripts.is_suspended(),
             Hold::KeysInTransit => !self.migrating_keys.is_empty(),
             Hold::Disk => self.node_status.aof_write_error.is_some(),

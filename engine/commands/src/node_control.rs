@@ -28,6 +28,10 @@ pub struct PendingBytes {
 pub enum GroupChange {
     Add(String, u16),
     Remove(String, u16),
+    /// This server founds a group with those of its replicas that are named.
+    Create(Vec<(String, u16)>),
+    /// The members that still answer become the whole group.
+    Recover,
 }
 
 /// A subcommand of SITES that concerns the other sites.
@@ -167,8 +171,14 @@ pub trait ReplicationControl {
         request: FailoverRequest,
         reply: &mut Reply<'_>,
     ) -> CommandResult;
-    /// `GROUP ADD` and `GROUP REMOVE`.
-    fn change_group(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult;
+    /// The subcommands of GROUP that change the members.
+    fn change_group(
+        &mut self,
+        engine: &mut Engine,
+        session: &mut Session,
+        change: GroupChange,
+        reply: &mut Reply<'_>,
+    ) -> CommandResult;
     /// `SITES`, at a server with `site-id`.
     fn sites(
         &mut self,

@@ -1,6 +1,6 @@
 //! Defaults that follow from other parameters. A value that the user has named always wins over them.
 
-use crate::{Config, OutputLimits, Parameter};
+use crate::{AppendFsync, Config, OutputLimits, Parameter};
 
 /// A parameter's default in the configurations to which it applies.
 struct Implied {
@@ -45,6 +45,14 @@ impl Config {
     pub(crate) fn imply_defaults(&mut self) {
         self.imply(&AT_THE_START);
         self.imply_tls_on_links();
+    }
+
+    /// Gives a server that enters a group the persistence that a start as a member would imply.
+    pub fn imply_persistence_of_member(&mut self) {
+        self.appendonly |= !self.names("appendonly");
+        if !self.names("appendfsync") {
+            self.appendfsync = AppendFsync::Always;
+        }
     }
 
     pub(crate) fn imply_tls_on_links(&mut self) {

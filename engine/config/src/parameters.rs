@@ -57,6 +57,10 @@ macro_rules! parameters {
             /// Whether `replicaof` was given where CONFIG REWRITE cannot change it: on the command line, on standard
             /// input, or in an included file.
             pub replicaof_outlives_rewrite: bool,
+            /// Whether `group_members` comes from `group.conf`, because the server has entered its group while it was running.
+            pub has_entered_group: bool,
+            /// The last list of a group that this server has left because it ended, as `group.ended` has it.
+            pub ended_group: Option<String>,
         }
 
         impl Default for Config {
@@ -71,6 +75,8 @@ macro_rules! parameters {
                     renamed_commands: Vec::new(),
                     ignored_lines: Vec::new(),
                     shard: None,
+                    has_entered_group: false,
+                    ended_group: None,
                     has_automatic_threads: false,
                     cores: 1,
                     maxmemory_percent: None,

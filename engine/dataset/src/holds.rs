@@ -14,6 +14,8 @@ pub enum Hold {
     Failover,
     /// This primary of a group has not heard from the others for a moment.
     Group,
+    /// A read at a replica of a group waits until the primary has said how much is committed. Only requests wait.
+    Question,
     /// The node takes a break from a long pipeline, to attend to its cluster or its group. Only requests wait.
     Break,
     /// A dataset is being loaded.
@@ -110,7 +112,7 @@ impl Dataset {
             Hold::Import => self.config.import_mode,
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
             Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
-            Hold::Site | Hold::Backpressure | Hold::Break => false,
+            Hold::Site | Hold::Backpressure | Hold::Break | Hold::Question => false,
         }
     }
 

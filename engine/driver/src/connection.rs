@@ -97,7 +97,13 @@ impl<H: Host, S: Stream> Connection<H, S> {
         stream: S,
     ) -> Connection<H, S> {
         let shared_writer = match kind {
-            ConnectionKind::Link(id) => driver.watchdogs.share_writer(id, &stream),
+            ConnectionKind::Link(id) => {
+                // The node may have entered its group since the start.
+                if matches!(id, LinkId::Member(_)) {
+                    crate::watchdog::start(&driver);
+                }
+                driver.watchdogs.share_writer(id, &stream)
+            }
             ConnectionKind::Client(_) => None,
         };
         Connection {

@@ -116,13 +116,16 @@ impl Watchdogs {
         }
     }
 
-    /// Reports that the node is running. Returns the time until the next report, or `None` without such an audience.
-    fn report_alive(&self, audience: Audience, node: &Node) -> Option<Nanos> {
-        let sign = node.sign_of_life(audience)?;
+    /// Reports that the node is running. Returns the time until the next report.
+    fn report_alive(&self, audience: Audience, node: &Node) -> Nanos {
         let mut shared = lock(&self.of(audience).shared);
-        shared.sign = sign;
+        match node.sign_of_life(audience) {
+            Some(sign) => shared.sign = sign,
+            // The node has left its group.
+            None => shared.sign.message = None,
+        }
         shared.checks_since_report = 0;
-        Some(Nanos(shared.check_interval().0 / 2))
+        Nanos(shared.check_interval().0 / 2)
     }
 
     fn of(&self, audience: Audience) -> &Watchdog {
@@ -153,13 +156,14 @@ impl Shared {
     }
 }
 
-/// Starts the watchdogs that this node needs. They run for as long as the server does.
+/// Starts the watchdogs that this node needs and lacks. They run for as long as the server does.
 pub(crate) fn start<H: Host>(driver: &Rc<Driver<H>>) {
     let watchdogs = &driver.watchdogs;
     for audience in [Audience::Cluster, Audience::Group] {
-        if watchdogs.report_alive(audience, &driver.node()).is_none() {
+        if watchdogs.of(audience).is_running.get() || driver.node().sign_of_life(audience).is_none() {
             continue;
         }
+        watchdogs.report_alive(audience, &driver.node());
         let shared = Arc::downgrade(&watchdogs.of(audience).shared);
         let has_spoken = Arc::clone(&watchdogs.has_spoken);
         let check = move || shared.upgrade().map(|shared| lock(&shared).check(&has_spoken));
@@ -171,7 +175,8 @@ pub(crate) fn start<H: Host>(driver: &Rc<Driver<H>>) {
 }
 
 async fn report_alive_periodically<H: Host>(driver: Rc<Driver<H>>, audience: Audience) {
-    while let Some(pause) = driver.inspect(|node| driver.watchdogs.report_alive(audience, node)) {
+    loop {
+        let pause = driver.inspect(|node| driver.watchdogs.report_alive(audience, node));
         driver.host.sleep_until(driver.host.now().mono + pause).await;
     }
 }

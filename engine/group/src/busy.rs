@@ -48,6 +48,7 @@ impl Group {
                 // The promise grows too, or one member that does not hear the primary would get this one's vote.
                 self.promise.until = self.promise.until.max(self.now + self.promise_duration());
                 self.promise.election_deadline = self.promise.until + self.jitter();
+                self.excuse_reads();
             }
             // All replicas apply a slow write at the same time, so none of them answers heartbeats.
             Role::Primary(_) if self.hears_majority() => self.wait_for_lease(),

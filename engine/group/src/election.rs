@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::{Mono, Nanos};
 
+use crate::comparison::QUESTION;
 use crate::group::{Group, GroupEvent, Role};
 use crate::message::VoteReason;
 use crate::primary::PrimaryState;
@@ -66,6 +67,9 @@ impl Group {
         if !self.may_be_elected() || self.hindrances.cannot_lead || self.has_stalled_log() {
             self.promise.election_deadline = now + self.options.timeout;
             self.step_down();
+            if !self.may_be_elected() {
+                self.ask_for_news();
+            }
             return self.notice_removal();
         }
         self.step_down();
@@ -92,6 +96,16 @@ impl Group {
             self.send_to(member, Message::PreVote { term, end });
         }
         self.count_votes();
+    }
+
+    /// Makes a server that is not listed, and hears no primary, ask the others. Their replies tell it whether the group has
+    /// ended, or has lost its majority.
+    fn ask_for_news(&mut self) {
+        let end = self.compared_end();
+        let awaited = self.joining.iter().filter(|address| Some(*address) != self.own_address()).cloned();
+        for address in BTreeSet::from_iter(self.peers().into_iter().chain(awaited)) {
+            self.send_to(address, Message::PreVote { term: QUESTION, end });
+        }
     }
 
     /// Whether this member belongs to the group, as far as it knows. A removed member must not lead, because
@@ -438,7 +452,7 @@ impl Group {
             self.update_stored(|stored| stored.id = own.unwrap_or(stored.id));
         }
         self.awaited.clear();
-        self.role = Role::Primary(PrimaryState::new(term, is_recovery, self.now));
+        self.role = Role::Primary(Box::new(PrimaryState::new(term, is_recovery, self.now)));
         self.events.push_back(GroupEvent::Lead(record));
     }
 }

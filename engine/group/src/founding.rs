@@ -22,7 +22,7 @@ use crate::stored::sorted;
 use crate::{Address, GroupId, MemberId, MemberList, Membership, Message, Record, Stored, Term};
 
 /// A group of two would stop with the failure of either member.
-const MEMBERS_MIN: usize = 3;
+pub const MEMBERS_MIN: usize = 3;
 /// How long a hello counts for the founding. The sender of an older one may have stopped, or restarted with
 /// data.
 const HELLO_AGE_MAX: Nanos = Nanos::from_secs(1);
@@ -254,6 +254,12 @@ impl Group {
             .iter()
             .filter_map(|hello| hello.from.as_ref().map(|from| (number(from), hello.process)))
             .collect();
+        self.found(own, list, founders);
+        self.start_store();
+    }
+
+    /// Makes this server, which has the address `own` in `list`, the first primary of a new group.
+    pub(crate) fn found(&mut self, own: Address, list: MemberList, founders: Vec<(MemberId, u64)>) {
         let high = u128::from(self.rng.next_u64());
         let low = u128::from(self.rng.next_u64());
         let term = self.end.term.next();
@@ -266,13 +272,12 @@ impl Group {
             stored.vote = Some(id);
             stored.founders = founders;
         });
-        self.role = Role::Primary(PrimaryState::new(term, false, self.now));
+        self.role = Role::Primary(Box::new(PrimaryState::new(term, false, self.now)));
         self.events.push_back(GroupEvent::Lead(record));
-        self.start_store();
     }
 
     /// Creates the first content of `group.conf`. `record` supplies the list until the stream brings one.
-    fn join(&mut self, address: Address, record: Record, id: MemberId, is_short: bool) {
+    pub(crate) fn join(&mut self, address: Address, record: Record, id: MemberId, is_short: bool) {
         self.stored = Some(Stored {
             group: record.group,
             id,
@@ -287,6 +292,7 @@ impl Group {
             founders: Vec::new(),
             recovers_in: None,
             joining: Vec::new(),
+            entered_with: None,
             records: vec![(record, 0, 0)],
         });
         self.storage.mark_dirty();

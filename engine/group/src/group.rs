@@ -16,6 +16,7 @@ use crate::membership::Membership;
 use crate::message::MemberReport;
 use crate::primary::PrimaryState;
 use crate::progress::Progress;
+use crate::reads::Reads;
 use crate::recovery::SurvivingLog;
 use crate::status::Contact;
 use crate::storage::Storage;
@@ -105,6 +106,7 @@ pub struct Group {
     pub(crate) committed: u64,
     /// For how long `committed` has stood still under the current primary.
     pub(crate) commit_progress: Progress,
+    pub(crate) reads: Reads,
     /// The term and the committed offset in the first heartbeat that this process has got. No record up to there can
     /// have been written for this process.
     pub(crate) first_heard: Option<LogEnd>,
@@ -138,7 +140,7 @@ pub(crate) enum Role {
     Replica(Replica),
     /// The member stands for election.
     Candidate(Election),
-    Primary(PrimaryState),
+    Primary(Box<PrimaryState>),
 }
 
 /// The state of a member that follows a primary, or waits to hear of one.
@@ -199,6 +201,7 @@ impl Group {
             pre_vote_answers: BTreeMap::new(),
             committed: 0,
             commit_progress: Progress::default(),
+            reads: Reads::new(process),
             first_heard: None,
             process,
             sender: None,
@@ -300,6 +303,9 @@ impl Group {
         self.sender = address.filter(|address| self.knows(address)).map(|address| (from, address));
         let Some(address) = self.address_of(from) else { return };
         self.record_contact(address.clone(), is_short);
+        if let Message::PreVote { end, .. } | Message::PreVoteReply { end, .. } = &message {
+            self.contacts.entry(address.clone()).and_modify(|contact| contact.end = *end);
+        }
         let latest = message.latest_term();
         // Terms never go back. One wrong message with the largest term would spread to all members, and leave
         // no term for another election.
@@ -312,7 +318,7 @@ impl Group {
             ));
         }
         match message {
-            Message::Hello(_) | Message::Welcome { .. } => {}
+            Message::Hello(_) | Message::Welcome { .. } | Message::Invite(_) => {}
             Message::PreVote { term, end } => self.handle_pre_vote(from, is_short, term, end),
             Message::PreVoteReply { term: QUESTION, own, past, .. } => self.compare_history(from, own, &past),
             Message::PreVoteReply { term, yes, own, end, past } => {
@@ -332,6 +338,10 @@ impl Group {
                 self.handle_heartbeat_reply(from, is_short, term, round)
             }
             Message::Holds { term, offset } => self.handle_ack(from, is_short, term, offset),
+            Message::AskCommit { term, number, offset } => {
+                self.handle_commit_question(from, term, number, offset)
+            }
+            Message::Commit { term, number, committed } => self.handle_commit_answer(term, number, committed),
             Message::Busy { term, leads } => self.handle_busy(from, term, leads),
             Message::RequestPlace { term } => self.handle_failover_request(from, term),
             Message::TakeOver(released) => self.handle_take_over(from, released),
@@ -373,7 +383,10 @@ impl Group {
         if is_new {
             match &self.role {
                 Role::Primary(_) => self.advance_commit(),
-                Role::Replica(_) => self.send_ack(),
+                Role::Replica(_) => {
+                    self.send_ack();
+                    self.advance_reads();
+                }
                 Role::Founding(_) | Role::Candidate(_) => {}
             }
         }
@@ -463,6 +476,7 @@ impl Group {
             replica.is_streaming = true;
         }
         self.send_ack();
+        self.advance_reads();
     }
 
     /// Reports that a full synchronisation has replaced this member's dataset. `records` came with the new
@@ -630,6 +644,11 @@ impl Group {
     pub(crate) fn adopt_term(&mut self, term: Term) {
         assert!(term > self.term(), "a term is never taken back");
         self.update_stored(|stored| {
+            // An operator has given this member up, or lets it join anew: see `forcing`.
+            if term.era() > stored.term.era() {
+                stored.is_short = true;
+                stored.recovers_in = None;
+            }
             stored.term = term;
             stored.vote = None;
         });
@@ -669,6 +688,8 @@ impl Group {
             self.events.push_back(GroupEvent::Detach);
         }
         self.commit_progress = Progress::default();
+        self.end_leading_reads();
+        self.reads.abandon();
         self.role = Role::Replica(Replica::of(None));
     }
 

@@ -114,14 +114,10 @@ impl Group {
         // 3. C's heartbeat reaches B first. B takes its own writes for committed and shows them to a
         //    `READONLY` client, just before it discards them.
         if let Role::Replica(Replica { is_streaming: true, .. }) = &self.role {
-            let committed = commit.min(self.end.offset);
-            if committed > self.committed {
-                self.committed = committed;
-                self.failed_elections = 0;
-            }
+            self.learn_commit(commit);
             self.commit_progress.observe(self.committed, self.end.offset, self.heartbeat_period(), self.now);
-            self.check_readmission();
         }
+        self.review_reads(commit);
         // A primary whose lease rested on this member would keep its role, although it could commit nothing.
         if self.hindrances.is_overdue {
             return;
@@ -135,6 +131,16 @@ impl Group {
             self.send(from, reply);
         }
         self.repeat_ack();
+    }
+
+    /// Takes over the committed offset of the primary whose stream this member reads.
+    pub(crate) fn learn_commit(&mut self, commit: u64) {
+        let committed = commit.min(self.end.offset);
+        if committed > self.committed {
+            self.committed = committed;
+            self.failed_elections = 0;
+        }
+        self.check_readmission();
     }
 
     /// For how long this member's promises last.

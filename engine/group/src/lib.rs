@@ -41,6 +41,10 @@
 //! `storage` keep `group.conf`, the file with a member's term and vote. `busy` keeps long commands from
 //! causing elections, and `hindrances` keeps a member that cannot serve from blocking its group. `progress`
 //! finds members that answer but store nothing. `comparison` notices a primary that lacks committed writes.
+//! `reads` lets replicas serve reads.
+//!
+//! Operators have three procedures: `invitation` makes a group out of running servers, `ending` dissolves one, and
+//! `forcing` goes on without a majority that is gone for good.
 //!
 //! The examples in the comments have three members A, B and C, unless they say otherwise. Numbered events
 //! show what would happen *without* the rule beside which they stand.
@@ -54,10 +58,13 @@
 mod busy;
 mod comparison;
 mod election;
+mod ending;
+mod forcing;
 mod founding;
 mod group;
 mod hindrances;
 mod invariants;
+mod invitation;
 mod lease;
 mod members;
 mod membership;
@@ -65,18 +72,22 @@ mod message;
 mod primary;
 mod progress;
 mod readmission;
+mod reads;
 mod record;
 mod recovery;
 mod status;
 mod storage;
 mod stored;
 
+pub use founding::MEMBERS_MIN;
 pub use group::{Group, GroupEvent, GroupOptions, Service};
 pub use hindrances::Hindrances;
 pub use invariants::Observed;
+pub use invitation::Invitation;
 pub use members::{Member, MemberId, MemberList};
-pub use membership::Membership;
+pub use membership::{JOINING_MAX, Membership};
 pub use message::{Envelope, Hello, MemberReport, Message, Released, VoteReason};
+pub use reads::Questions;
 pub use record::{GroupId, LogEnd, Record, Term};
 pub use recovery::Past;
 pub use squall_base::Address;

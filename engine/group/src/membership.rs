@@ -17,7 +17,7 @@ use crate::group::{Group, Role};
 use crate::{Address, MemberId, MemberList, Record, Term};
 
 /// How many servers may be awaited at the same time.
-const JOINING_MAX: usize = 8;
+pub const JOINING_MAX: usize = 8;
 
 /// The newest list that a member knows. It is the reply to each message of another member.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,6 +60,10 @@ impl Group {
         // newest for ever.
         if self.group() != Some(told.record.group) || !self.term().can_lead_to(told.record.term) {
             return;
+        }
+        // Members that have forgotten a removed server send it no messages, but their replies show that they run.
+        if self.is_removed && self.is_silent(by) {
+            self.record_contact(by.clone(), false);
         }
         match &self.role {
             // `GROUP ADD` is not in the stream, so a replica copies the awaited servers from its primary. It
@@ -199,13 +203,14 @@ impl Group {
 
     /// Stops awaiting the servers that are in the list now.
     pub(crate) fn forget_joined(&mut self) {
-        let Some(list) = self.newest_list().cloned() else { return };
+        // The primary of a group that ends awaits each member before it removes it.
+        let Some(list) = self.newest_list().filter(|_| !self.is_ending()).cloned() else { return };
         self.joining.retain(|address| list.at(address).is_none());
         self.store_joining();
     }
 
     /// Writes a change of the awaited servers to `group.conf`. Otherwise a restart of all members would undo `GROUP ADD`.
-    fn store_joining(&mut self) {
+    pub(crate) fn store_joining(&mut self) {
         let Some(stored) = self.stored.as_mut().filter(|stored| stored.joining != self.joining) else {
             return;
         };

@@ -7,7 +7,7 @@
 
 use std::str::FromStr;
 
-use crate::{Address, GroupId, LogEnd, MemberId, MemberList, MemberState, Past, Term};
+use crate::{Address, GroupId, Invitation, LogEnd, MemberId, MemberList, MemberState, Past, Record, Term};
 
 /// A message with what is known of its sender.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
@@ -40,6 +40,8 @@ pub enum Message {
         /// lost anything.
         founders: Vec<(MemberId, u64)>,
     },
+    /// The primary awaits the receiver, which may be a plain replica.
+    Invite(Invitation),
     /// A candidate, whose log ends at `end`, asks whether the receiver would vote for it in `term`.
     PreVote { term: Term, end: LogEnd },
     /// The answer to the pre-vote for `term`.
@@ -72,12 +74,15 @@ pub enum Message {
     /// An acknowledgement: the sender has stored this term's stream up to `offset`, as safely as its
     /// configuration says.
     Holds { term: Term, offset: u64 },
+    /// A replica wants to hear when `offset` is committed. `number` counts its questions.
+    AskCommit { term: Term, number: u64, offset: u64 },
+    /// The answer of a primary that has a lease.
+    Commit { term: Term, number: u64, committed: u64 },
     /// An operator wants the sender to be the primary.
     RequestPlace { term: Term },
     /// The primary wants the receiver to stand at once (Raft's TimeoutNow).
     TakeOver(Released),
-    /// The sender is alive, but busy with a long command. `leads` says whether it is the primary. Releases up to 0.3
-    /// answer with an error, and do not wait for the sender.
+    /// The sender is alive, but busy with a long command. `leads` says whether it is the primary.
     Busy { term: Term, leads: bool },
 }
 
@@ -163,6 +168,7 @@ impl Message {
         let newest = |past: &Past| past.0.iter().map(|(term, _)| *term).max().unwrap_or_default();
         match self {
             Message::Hello(_) => Term(0),
+            Message::Invite(invitation) => invitation.record().term,
             Message::PreVote { term, end } => *term.max(&end.term),
             Message::PreVoteReply { term, own, end, past, .. } => {
                 newest(past).max(*term).max(*own).max(end.term)
@@ -177,6 +183,8 @@ impl Message {
             | Message::Heartbeat { term, .. }
             | Message::HeartbeatReply { term, .. }
             | Message::Holds { term, .. }
+            | Message::AskCommit { term, .. }
+            | Message::Commit { term, .. }
             | Message::Busy { term, .. }
             | Message::RequestPlace { term }
             | Message::TakeOver(Released { term, .. }) => *term,
@@ -195,6 +203,12 @@ impl Message {
             }
             Message::Welcome { process, id, term, list, founders } => {
                 words("WELCOME", &[process, &id.0, &term.0, list, &joined(founders, |id| u64::from(id.0))])
+            }
+            Message::Invite(Invitation { to, records }) => {
+                let records = records.iter().flat_map(|(record, begin, end)| {
+                    [begin.to_string(), end.to_string(), record.to_string()]
+                });
+                ["INVITE".to_owned(), to.to_string()].into_iter().chain(records).collect()
             }
             Message::PreVote { term, end } => words("ASK", &[&term.0, &end.term.0, &end.offset]),
             Message::PreVoteReply { term, yes, own, end, past } => {
@@ -227,6 +241,8 @@ impl Message {
             }
             Message::HeartbeatReply { term, round } => words("HEARD", &[&term.0, round]),
             Message::Holds { term, offset } => words("HOLDS", &[&term.0, offset]),
+            Message::AskCommit { term, number, offset } => words("ASKCOMMIT", &[&term.0, number, offset]),
+            Message::Commit { term, number, committed } => words("COMMIT", &[&term.0, number, committed]),
             Message::Busy { term, leads } => words("BUSY", &[&term.0, &u8::from(*leads)]),
             Message::RequestPlace { term } => words("REQUESTPLACE", &[&term.0]),
             Message::TakeOver(released) => words("TAKEOVER", &[&released.term.0, &released.round]),
@@ -257,6 +273,12 @@ impl Message {
                 list: words.value()?,
                 founders: words.pairs(|id| u32::try_from(id).ok().map(MemberId))?,
             },
+            "INVITE" => {
+                let to = words.value()?;
+                let mut records = vec![words.record()?];
+                records.extend(std::iter::from_fn(|| words.record()));
+                Message::Invite(Invitation { to, records })
+            }
             "ASK" => Message::PreVote { term: words.term()?, end: words.end()? },
             "ANSWER" => Message::PreVoteReply {
                 term: words.term()?,
@@ -287,6 +309,12 @@ impl Message {
             },
             "HEARD" => Message::HeartbeatReply { term: words.term()?, round: words.value()? },
             "HOLDS" => Message::Holds { term: words.term()?, offset: words.value()? },
+            "ASKCOMMIT" => {
+                Message::AskCommit { term: words.term()?, number: words.value()?, offset: words.value()? }
+            }
+            "COMMIT" => {
+                Message::Commit { term: words.term()?, number: words.value()?, committed: words.value()? }
+            }
             "BUSY" => Message::Busy { term: words.term()?, leads: words.flag()? },
             "REQUESTPLACE" => Message::RequestPlace { term: words.term()? },
             "TAKEOVER" => Message::TakeOver(words.released()?),
@@ -349,6 +377,13 @@ impl<'a, I: Iterator<Item = &'a [u8]>> Words<I> {
             Some((first(one.parse().ok()?)?, other.parse().ok()?))
         };
         self.text()?.split(',').filter(|text| !text.is_empty()).map(pair).collect()
+    }
+
+    /// Parses the offsets at which a record begins and ends, and the record.
+    fn record(&mut self) -> Option<(Record, u64, u64)> {
+        let begin = self.value()?;
+        let end = self.value()?;
+        Some((self.value()?, begin, end))
     }
 
     fn released(&mut self) -> Option<Released> {

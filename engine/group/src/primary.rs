@@ -18,6 +18,9 @@ use crate::{Address, Member, MemberId, MemberList, Message, Record, Term};
 /// How many of the latest heartbeats are remembered. An answer to an older one makes no lease.
 const HEARTBEATS_REMEMBERED: usize = 32;
 
+/// By how many heartbeats a server may be behind when it gets its number.
+const LAG_OF_NEW_MEMBER_MAX: usize = 4;
+
 /// The least time between two handovers for a failing disk. If all disks are full, the role would otherwise
 /// go round without a pause.
 const RESIGNATION_PERIOD: Nanos = Nanos::from_secs(5);
@@ -54,6 +57,12 @@ pub(crate) struct PrimaryState {
     pub(crate) excused_until: Mono,
     /// The member that is to take over, during a handover.
     pub(crate) successor: Option<Successor>,
+    /// While the group is being ended: when the primary gives that up, and serves again.
+    pub(crate) ends_by: Option<Mono>,
+    /// The open question of each replica: its number, and the offset that has to be committed.
+    pub(crate) questions: BTreeMap<Address, (u64, u64)>,
+    /// The committed offsets in the latest heartbeats, oldest first.
+    pub(crate) recent_commits: VecDeque<u64>,
     /// When this member was elected.
     pub(crate) since: Mono,
     /// When the primary may next step down of its own accord.
@@ -94,6 +103,9 @@ impl PrimaryState {
     /// Requests wait without a lease, since another primary may exist. They also wait during a handover, so
     /// that the successor can reach the end of the stream.
     pub fn service(&self, now: Mono) -> Service {
+        if self.ends_by.is_some() {
+            return Service::Waits;
+        }
         if self.successor.is_none() && self.has_lease(now) { Service::Serves } else { Service::Waits }
     }
 
@@ -137,6 +149,8 @@ impl Group {
             // the members have time to answer new heartbeats.
             primary.lease_until = now;
             self.warning("No member has taken over: this one goes on as the primary");
+        } else if primary.ends_by.is_some_and(|deadline| deadline <= now) {
+            self.abandon_ending();
         }
         let me = self.me();
         let list_of_one = self.list().filter(|list| list.members.len() == 1).cloned();
@@ -168,6 +182,11 @@ impl Group {
         let term = primary.term;
         let round = primary.round;
         let committed = self.committed;
+        primary.recent_commits.push_back(committed);
+        if primary.recent_commits.len() > LAG_OF_NEW_MEMBER_MAX {
+            primary.recent_commits.pop_front();
+        }
+        self.answer_questions();
         self.watch_progress();
         let reports = self.watch_members();
         let message = Message::Heartbeat { term, round, committed, timeout_ms: timeout.as_millis(), reports };
@@ -175,6 +194,7 @@ impl Group {
             self.send(member, message.clone());
         }
         for address in self.joining.clone() {
+            self.invite(&address);
             self.send_to(address, message.clone());
         }
     }
@@ -199,6 +219,7 @@ impl Group {
             let last = primary.acked_rounds.entry(from).or_default();
             *last = round.max(*last);
             primary.renew_lease(me, &list, timeout);
+            self.answer_questions();
         }
     }
 
@@ -274,6 +295,7 @@ impl Group {
                     stored.recovers_in = None;
                 });
             }
+            self.answer_questions();
         }
     }
 
@@ -345,6 +367,7 @@ impl Group {
         let furthest = held.max_by_key(|(member, offset)| (*offset, self.spoke_at(&member.address)));
         let (member, _) = furthest.ok_or("no such member follows the stream, and answers")?;
         let id = member.id;
+        self.abandon_ending();
         let Role::Primary(primary) = &mut self.role else { unreachable!("looked at above") };
         let deadline = now + timeout.unwrap_or(Nanos(self.options.timeout.0 * 2));
         primary.successor = Some(Successor { id, is_asked: false, deadline });

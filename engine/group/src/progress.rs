@@ -24,7 +24,7 @@ use crate::{Member, MemberId};
 
 /// The least time after which anything counts as stalled. A healthy disk can take a second or two for a sync, and a
 /// short `group-busy-timeout` must not turn that into a failover.
-const STALL_TIME_MIN: Nanos = Nanos::from_secs(3);
+pub(crate) const STALL_TIME_MIN: Nanos = Nanos::from_secs(3);
 
 /// How many of the latest heartbeats a replica may have left unanswered, and still count as answering.
 const UNANSWERED_HEARTBEATS_MAX: u64 = 8;

@@ -20,7 +20,12 @@ impl Group {
         // The server has to catch up first. A new member may enlarge the majority, and writes that needed its
         // acknowledgement would wait until it had loaded everything. A member repeats its acknowledgement, so
         // a change that is not allowed now is made later.
-        if offset < self.committed || !self.may_change_members() {
+        //
+        // The committed offset itself would be too much to ask. A primary that is the only member commits each write before
+        // a replica can acknowledge it.
+        let Role::Primary(primary) = &self.role else { return };
+        let lately_committed = primary.recent_commits.front().copied().max(primary.opening_end);
+        if Some(offset) < lately_committed || !self.may_change_members() || self.is_ending() {
             return;
         }
         let Some(list) = self.list() else { return };

@@ -14,7 +14,21 @@ pub struct Term(pub u64);
 /// member.
 const TERMS_AHEAD_MAX: u64 = 1 << 32;
 
+/// How many terms make an era. A group needs months of uninterrupted elections for so many.
+const ERA_TERMS: u64 = 1 << 24;
+
 impl Term {
+    /// The number of the era, which `GROUP RECOVER` raises.
+    pub(crate) fn era(self) -> u64 {
+        self.0 / ERA_TERMS
+    }
+
+    /// An early term of the next era. It is random because a term names a history, and two survivors that cannot reach
+    /// each other may both be told to go on.
+    pub(crate) fn in_next_era(self, random: u64) -> Term {
+        Term((self.era() + 1).saturating_mul(ERA_TERMS).saturating_add(random % (ERA_TERMS / 16)))
+    }
+
     /// The term of the next election. The last term of all is its own successor, so that nothing overflows.
     pub fn next(self) -> Term {
         Term(self.0.saturating_add(1))

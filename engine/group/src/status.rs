@@ -5,7 +5,7 @@
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
-use crate::{Address, Member, MemberId, MemberList, MemberReport};
+use crate::{Address, LogEnd, Member, MemberId, MemberList, MemberReport};
 
 /// A member's state, as far as the reporting member knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -35,7 +35,9 @@ pub enum MemberState {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Contact {
     at: Mono,
-    is_short: bool,
+    pub is_short: bool,
+    /// The end of the member's log in its latest pre-vote, or answer to one.
+    pub end: LogEnd,
     /// How far the member has acknowledged this primary's stream.
     offset: u64,
     /// Whether the log has said that the member does not answer.
@@ -115,7 +117,7 @@ impl Group {
 
     /// Whether a member has said nothing for two `group-timeout`s. This serves operators and the choice of a
     /// successor. No vote depends on it.
-    pub(crate) fn is_silent(&self, address: &Address) -> bool {
+    pub fn is_silent(&self, address: &Address) -> bool {
         let spoke = self.contacts.get(address).map(|contact| contact.at);
         // Replicas do not talk to each other, so a new primary counts silence only from its election.
         let since = if let Role::Primary(primary) = &self.role { Some(primary.since) } else { None };
@@ -130,7 +132,7 @@ impl Group {
     /// Notes that a message has come from the member at `address`.
     pub(crate) fn record_contact(&mut self, address: Address, is_short: bool) {
         let now = self.now;
-        let first = Contact { at: now, is_short, offset: 0, is_missed: false };
+        let first = Contact { at: now, is_short, end: LogEnd::default(), offset: 0, is_missed: false };
         let contact = self.contacts.entry(address.clone()).or_insert(first);
         contact.at = now;
         contact.is_short = is_short;
@@ -157,7 +159,8 @@ impl Group {
         for address in
             others.filter(|address| !is_excused && self.is_silent(address)).cloned().collect::<Vec<_>>()
         {
-            let never = Contact { at: Mono(0), is_short: true, offset: 0, is_missed: false };
+            let never =
+                Contact { at: Mono(0), is_short: true, end: LogEnd::default(), offset: 0, is_missed: false };
             let contact = self.contacts.entry(address.clone()).or_insert(never);
             if !std::mem::replace(&mut contact.is_missed, true) {
                 self.warning(format!("The member {address} does not answer"));

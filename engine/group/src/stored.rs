@@ -52,6 +52,9 @@ pub struct Stored {
     pub recovers_in: Option<Term>,
     /// The servers that `GROUP ADD` has named, and that are not in the list yet.
     pub joining: Vec<Address>,
+    /// The name of the server's snapshot, if it has entered the group while it was running. Its configuration then says
+    /// nothing of the group, and this name tells it from other servers in the same directory.
+    pub entered_with: Option<String>,
     /// The latest records in the order of the stream, each with the offsets at which it begins and ends.
     pub records: Vec<(Record, u64, u64)>,
 }
@@ -149,6 +152,9 @@ impl Stored {
         for address in &self.joining {
             writeln!(text, "#joining {address}").expect("writing to a string");
         }
+        if let Some(snapshot) = &self.entered_with {
+            writeln!(text, "entered-with {snapshot}").expect("writing to a string");
+        }
         for (id, process) in &self.founders {
             writeln!(text, "founder {} {process}", id.0).expect("writing to a string");
         }
@@ -181,6 +187,7 @@ impl FromStr for Stored {
             founders: Vec::new(),
             recovers_in: None,
             joining: Vec::new(),
+            entered_with: None,
             records: Vec::new(),
         };
         let mut has_ended = false;
@@ -224,6 +231,7 @@ impl Stored {
             "stopped" => self.ended_at = Some(LogEnd { term: Term(number()?), offset: number()? }),
             "#held" => self.held = Some(LogEnd { term: Term(number()?), offset: number()? }),
             "#joining" => self.joining.push(value.parse().ok()?),
+            "entered-with" => self.entered_with = Some(value.to_owned()),
             "founder" => self.founders.push((MemberId(u32::try_from(number()?).ok()?), number()?)),
             "recovers" => self.recovers_in = Some(Term(number()?)),
             "record" => {

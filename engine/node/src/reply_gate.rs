@@ -165,6 +165,10 @@ impl Progress {
         self.is_before(end).then_some(self.reached)
     }
 
+    pub fn has_clients(&self) -> bool {
+        !self.clients.is_empty()
+    }
+
     fn is_far_before(&self, position: u64) -> bool {
         position.saturating_sub(self.reached) > UNSAFE_BYTES_MAX
     }

@@ -79,6 +79,7 @@ impl Leftover {
             &config.cluster_config_file,
             &config.shared_settings_file,
             "group.conf",
+            "group.ended",
         ];
         let state = states.into_iter().find(|state| is_numbered(name, &format!("{state}."), ".tmp"))?;
         path.with_file_name(state).exists().then_some(Leftover::State)

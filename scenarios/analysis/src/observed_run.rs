@@ -93,6 +93,7 @@ impl CompletedOrder {
     pub fn may_lose_writes(&self) -> bool {
         match &self.order {
             Order::Promote { .. } | Order::Replicate { .. } | Order::Demote { .. } => true,
+            Order::RecoverGroup { .. } => true,
             Order::Stop { .. } | Order::Restore { .. } | Order::ShortenLog { .. } => true,
             Order::RemoveFiles { .. } | Order::PutFiles { .. } | Order::MoveFromRedis { .. } => true,
             Order::Restart { .. } | Order::RollingRestart { .. } | Order::Upgrade { .. } => true,

@@ -450,6 +450,11 @@ impl Scenario {
         self.cluster.is_some() || !self.sentinels.is_empty() || self.has_group() || self.has_cluster_sites()
     }
 
+    /// Tells whether an order makes a group out of running servers.
+    pub fn creates_group(&self) -> bool {
+        self.operator.iter().any(|step| matches!(step.get_ref().order, Order::CreateGroup { .. }))
+    }
+
     /// Tells whether the cluster is formed while the faults happen.
     pub fn forms_by_itself(&self) -> bool {
         self.cluster.is_some_and(|spec| spec.formed == ClusterFormation::ByItself)

@@ -257,6 +257,8 @@ impl Order {
             | Order::Await { node, .. } => Some(node),
             Order::RollingRestart { .. }
             | Order::HoldSyncs { .. }
+            | Order::CreateGroup { .. }
+            | Order::RecoverGroup { .. }
             | Order::Reshard { .. }
             | Order::Close { .. }
             | Order::Heal

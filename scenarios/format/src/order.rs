@@ -158,6 +158,17 @@ pub enum Order {
         /// The replica that takes over.
         node: String,
     },
+    /// Makes a group out of a running primary and its replicas: `GROUP CREATE`, or `GROUP ADD` if the primary has a group.
+    /// It is repeated until all of them vote. `switch-over` to a replica outside ends the group.
+    CreateGroup {
+        /// The members, by their names.
+        nodes: Vec<String>,
+    },
+    /// Makes a smaller group after the loss of a majority: `GROUP RECOVER` at the member that the survivors name for it.
+    RecoverGroup {
+        /// The survivors, by their names.
+        nodes: Vec<String>,
+    },
     /// As `replicate`, and gives up the appends that the node has acknowledged since the last `promote`. They do not
     /// count as lost, and the run fails if they are there at the end.
     Demote {
@@ -349,9 +360,10 @@ impl Order {
                 vec![node, of]
             }
             Order::Reshard { from, to, .. } => vec![from, to],
-            Order::RollingRestart { nodes, .. } | Order::HoldSyncs { nodes, .. } => {
-                nodes.iter().map(String::as_str).collect()
-            }
+            Order::RollingRestart { nodes, .. }
+            | Order::HoldSyncs { nodes, .. }
+            | Order::CreateGroup { nodes }
+            | Order::RecoverGroup { nodes } => nodes.iter().map(String::as_str).collect(),
             Order::Close { .. } | Order::Heal | Order::Wait { .. } | Order::Settle => Vec::new(),
         }
     }

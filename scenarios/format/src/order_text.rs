@@ -42,6 +42,8 @@ impl fmt::Display for Order {
             Order::Start { node, empty: true, .. } => write!(f, "start {node} without data"),
             Order::Interrupt { node, after, .. } => write!(f, "interrupt {node} after {after}"),
             Order::SwitchOver { node } => write!(f, "switch over to {node}"),
+            Order::CreateGroup { nodes } => write!(f, "make a group of {}", nodes.join(", ")),
+            Order::RecoverGroup { nodes } => write!(f, "recover the group with {}", nodes.join(", ")),
             Order::Demote { node, of } => write!(f, "demote {node} to a replica of {of}"),
             Order::BackUp { node } => write!(f, "back up {node}"),
             Order::Restore { node } => write!(f, "restore {node}"),

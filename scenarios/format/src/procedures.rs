@@ -25,6 +25,8 @@ impl Order {
                 | Order::Start { .. }
                 | Order::Interrupt { .. }
                 | Order::SwitchOver { .. }
+                | Order::CreateGroup { .. }
+                | Order::RecoverGroup { .. }
                 | Order::Demote { .. }
                 | Order::BackUp { .. }
                 | Order::Restore { .. }

@@ -81,9 +81,9 @@ pub fn draw(seed: u64) -> Scenario {
             "withdrawn-reads",
         ]);
     }
-    // A group promises linearizable reads only at its primary. A client with `replica_reads` may rightly get an old
+    // A group promises linearizable reads only without READONLY. A client with `replica_reads` may rightly get an old
     // value, and this measure judges all operations of a key together, so it cannot leave those reads out.
-    // `stale-reads` holds even then, because it judges registers, and only counters are read at replicas.
+    // `stale-reads` holds even then, because it judges registers, and only counters are read with READONLY.
     if !may_lose && !clients.iter().any(|group| group.work.replica_reads) {
         zeros.push("non-linearizable-keys");
     }
@@ -144,9 +144,11 @@ fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
             ..Workload::on_nodes(kind, names.to_vec(), *pick(rng, &[200, 500, 1_000]))
         };
         let count = 1 + below(rng, 4) as u32;
-        let at_replicas = kind == WorkloadKind::Counters && chance(rng, 0.4);
+        let replica_reads = kind == WorkloadKind::Counters && chance(rng, 0.4);
+        // Without READONLY, as from a Sentinel-aware library, a read at a replica has to be linearizable.
+        let at_replicas = replica_reads || kind == WorkloadKind::Registers && count.is_multiple_of(2);
         let read_from = if at_replicas { names.to_vec() } else { Vec::new() };
-        let work = Workload { replica_reads: at_replicas, read_from, ..work };
+        let work = Workload { replica_reads, read_from, ..work };
         if wanted {
             groups.push(ClientGroup { name: name.to_owned(), count, work });
         }

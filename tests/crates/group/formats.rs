@@ -27,6 +27,7 @@ fn group_conf_is_read_as_it_was_written() {
         founders: vec![(MemberId(1), u64::MAX)],
         recovers_in: Some(Term(9)),
         joining: vec![Address { host: "10.0.0.8".to_owned(), port: 6379 }],
+        entered_with: Some("my dump.rdb".to_owned()),
         records: vec![(record(1), 0, 90), (record(8), 1000, 1090)],
     };
     assert_eq!(stored.render().parse(), Ok(stored.clone()));

@@ -17,6 +17,8 @@ mod decisions;
 mod drains;
 mod failover;
 mod group_disks;
+mod group_moves;
+mod group_reads;
 mod group_waits;
 mod groups;
 mod half_close;

@@ -27,12 +27,13 @@ use std::path::Path;
 use squall_clock::Nanos;
 use squall_net::real::platform;
 use squall_net::{FileLock, LockFile, OpenMode};
-use squall_node::check::GROUP_CONF;
+use squall_node::check::{GROUP_CONF, GROUP_ENDED, resume_membership, stay_out_of_group};
 use squall_node::resharding::Layout;
 use squall_node::{Config, NOT_LOADED_PREFIX};
 
 use crate::error::{About, Result};
 use crate::host::{DynDisk, DynHost};
+use crate::source::read_small_file;
 pub(crate) use files::lock_file_of;
 use files::{LOCK_EXTENSION, Named, keeps_data, with_fixed_names};
 pub(crate) use record::Owner;
@@ -126,6 +127,7 @@ pub async fn claim_files(
         claim.named_file(file, config, follows_snapshot, has_shards).await?;
     }
     claim.check_name_of_log(config).await?;
+    claim.follow_group_files(config).await;
     // The group would discard what a member has written alone. A server with other file names is not that member.
     let is_member = !config.group_members.is_empty() || config.cluster_groups;
     if !is_member
@@ -198,6 +200,22 @@ fn is_reserved(config: &Config, earlier: Option<&Owner>) -> bool {
 }
 
 impl Claim<'_> {
+    /// Brings the configuration up to date if the server has entered or left a group while it was running.
+    async fn follow_group_files(&mut self, config: &mut Config) {
+        let (name, apply): (_, fn(&mut Config, &str) -> Option<String>) = match self.has(GROUP_CONF) {
+            true if config.group_members.is_empty() || config.replicaof.is_some() => {
+                (GROUP_CONF, resume_membership)
+            }
+            false if self.has(GROUP_ENDED) => (GROUP_ENDED, stay_out_of_group),
+            _ => return,
+        };
+        if !config.cluster_enabled
+            && let Ok(Some(text)) = read_small_file(self.host.disk(), name).await
+        {
+            self.ownership.notices.extend(apply(config, &String::from_utf8_lossy(&text)));
+        }
+    }
+
     fn has(&self, name: &str) -> bool {
         self.entries.iter().any(|entry| entry == name)
     }

@@ -1,6 +1,6 @@
 //! Requests at a member of a group. Only the primary works with data, and only while no other primary can exist. A
-//! replica answers reads of clients that have sent READONLY. In a cluster, the routing redirects all others to the
-//! primary.
+//! replica answers a read once it has all that its primary had committed when the read arrived, or at once if the client
+//! has sent READONLY and the replica is recent. In a cluster, the routing redirects clients without READONLY to the primary.
 //!
 //! The members' own messages arrive as requests too. They touch no data, and **never wait** for what holds up clients,
 //! such as a script or CLIENT PAUSE. The others would take this member for dead, or miss its vote.
@@ -8,7 +8,7 @@
 use squall_dataset::error::READONLY;
 
 use super::Admission;
-use crate::node_status::GroupService;
+use crate::node_status::{GroupService, ReplicaReads};
 use crate::request::Request;
 use crate::session::Peer;
 use crate::table::{Call, Flag, Flags, Row};
@@ -50,12 +50,14 @@ impl GroupService {
         &self,
         request: &Request<'_>,
         session: &Session,
+        reads: &ReplicaReads,
         is_shard: bool,
     ) -> Result<bool, Admission> {
         if !session.authenticated || !request.any_flags(uses_data) {
             return Ok(false);
         }
         let writes = request.writes();
+        let accepts_stale = session.read_only && !writes;
         let refuse = |line: &'static str| Err(CommandError::line(line).into());
         match self {
             GroupService::Serves => {}
@@ -66,23 +68,35 @@ impl GroupService {
                     "MASTERDOWN This server is no member of its group any more. GROUP ADD at the primary takes it in again.",
                 );
             }
-            GroupService::Replica { .. } if session.read_only && !writes => {}
             GroupService::Waits => return Err(Admission::Wait(Hold::Group)),
-            GroupService::Replica { .. } if is_shard => {}
+            GroupService::Replica { .. } if accepts_stale && reads.is_recent && !reads.is_stalled => {}
+            GroupService::Replica { .. } if is_shard && !accepts_stale => {}
             GroupService::Replica { primary: None } => {
                 return refuse(
                     "MASTERDOWN This member knows no primary of its group. Without a majority there is none.",
                 );
             }
-            GroupService::Replica { primary: Some((host, port)) } if session.supports_redirect => {
+            GroupService::Replica { primary: Some((host, port)) }
+                if session.supports_redirect && !accepts_stale =>
+            {
                 return Err(CommandError::line(format!("REDIRECT {host}:{port}")).into());
             }
             GroupService::Replica { .. } if writes => return refuse(READONLY),
-            GroupService::Replica { .. } => {
+            GroupService::Replica { .. } if reads.is_stalled => {
                 return refuse(
-                    "READONLY This member of the group is a replica. Send READONLY first for reads that may be stale.",
+                    "MASTERDOWN This member has writes that it or its group does not store, and must not show them. \
+                     GROUP MEMBERS says who is stalled.",
                 );
             }
+            GroupService::Replica { .. } => match session.question_after_request() {
+                Some(question) if question.number <= reads.answered => {}
+                Some(question) if question.number <= reads.settled => {
+                    return refuse(
+                        "MASTERDOWN This member is too far behind the primary of its group to serve reads.",
+                    );
+                }
+                _ => return Err(Admission::Wait(Hold::Question)),
+            },
         }
         Ok(true)
     }

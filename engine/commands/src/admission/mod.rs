@@ -81,7 +81,8 @@ impl Engine {
             if self.clients_wait_for_script() && self.may_be_member(session) {
                 return Err(Admission::Wait(Hold::Script));
             }
-            let uses_data = service.admit(request, session, self.routing.is_some())?;
+            let uses_data =
+                service.admit(request, session, &self.node_status.replica_reads, self.routing.is_some())?;
             needs_stalled_group = uses_data && *service == GroupService::Stalled;
             // An election takes several exchanges, each of which may have to wait for a break.
             if uses_data && self.takes_break(self.config.group_timeout_ms / 16) {

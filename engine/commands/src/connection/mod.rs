@@ -118,6 +118,7 @@ fn reset(context: &mut Context<'_>) -> CommandResult {
     session.library_version = before.library_version;
     session.commands_processed = before.commands_processed;
     session.input_bytes = before.input_bytes;
+    session.input_end = before.input_end;
     session.output_bytes = before.output_bytes;
     // RESET turns replies on again. The dispatcher writes the reply.
     if before.reply_mode == ReplyMode::On {

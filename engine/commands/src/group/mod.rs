@@ -17,6 +17,7 @@ const ADMIN: &[Flag] = &[Flag::Admin, Flag::Stale, Flag::NoScript, Flag::NoMulti
 /// A member that is stuck in a script still tells clients where the primary is.
 const QUERY: &[Flag] = &[Flag::Loading, Flag::Stale, Flag::AllowBusy];
 const MEMBER: &[Argument] = &[Argument::string("host:port")];
+const MEMBERS: &[Argument] = &[Argument::string("host:port").multiple()];
 
 const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags).since("8.2.0")
@@ -35,20 +36,46 @@ pub const COMMANDS: &[Command] = &[
 
 const GROUP: &[Command] = &[
     command("add", 3, add, ADMIN).summary("Takes a server into the group.").arguments(MEMBER),
+    command("create", -3, create, ADMIN)
+        .summary("Makes a group out of this primary and its replicas.")
+        .arguments(MEMBERS),
     Command::help().group(Group::Server).since("8.2.0"),
     command("members", 2, members, QUERY).summary("Returns the members, and which of them is the primary."),
+    command("recover", 2, recover, ADMIN)
+        .summary("Gives up the members of a majority that is gone for good."),
     command("remove", 3, remove, ADMIN).summary("Takes a member out of the group.").arguments(MEMBER),
 ];
 
-const NO_GROUP: CommandError =
-    CommandError::Line(std::borrow::Cow::Borrowed("ERR This server belongs to no group. Set group-members"));
+const NO_GROUP: CommandError = CommandError::Line(std::borrow::Cow::Borrowed(
+    "ERR This server belongs to no group. Set group-members, or use GROUP CREATE",
+));
 
 fn add(context: &mut Context<'_>) -> CommandResult {
-    change(context, GroupChange::Add)
+    let (host, port) = address(context.arg(2))?;
+    change(context, GroupChange::Add(host, port))
 }
 
 fn remove(context: &mut Context<'_>) -> CommandResult {
-    change(context, GroupChange::Remove)
+    let (host, port) = address(context.arg(2))?;
+    change(context, GroupChange::Remove(host, port))
+}
+
+fn recover(context: &mut Context<'_>) -> CommandResult {
+    change(context, GroupChange::Recover)
+}
+
+fn create(context: &mut Context<'_>) -> CommandResult {
+    let members = context.args.iter().skip(2).map(address).collect::<Result<_, _>>()?;
+    context.node.change_group(
+        context.engine,
+        context.session,
+        GroupChange::Create(members),
+        &mut context.reply,
+    )
+}
+
+fn address(word: &[u8]) -> Result<(String, u16), CommandError> {
+    member_address(word).ok_or(CommandError::line("ERR Name the member as host:port"))
 }
 
 /// Whether the client came to `group-sentinel-port`. Some libraries use a server as a Sentinel only if ROLE says so.
@@ -56,15 +83,11 @@ pub(crate) fn is_sentinel_connection(engine: &Engine, session: &Session) -> bool
     session.local_port() == Some(engine.config.group_sentinel_port)
 }
 
-fn change(context: &mut Context<'_>, kind: fn(String, u16) -> GroupChange) -> CommandResult {
+fn change(context: &mut Context<'_>, change: GroupChange) -> CommandResult {
     if context.engine.node_status.group.is_none() {
         return Err(NO_GROUP);
     }
-    let (host, port) =
-        member_address(context.arg(2)).ok_or(CommandError::line("ERR Name the member as host:port"))?;
-    context.node.change_group(context.engine, kind(host, port))?;
-    context.reply.ok();
-    Ok(())
+    context.node.change_group(context.engine, context.session, change, &mut context.reply)
 }
 
 /// Whether this client may learn of the group. At the proxy of a cluster, its members have only a part of the data.

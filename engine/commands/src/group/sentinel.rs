@@ -131,6 +131,8 @@ fn describe(reply: &mut Reply<'_>, engine: &Engine, member: &GroupMember, member
     let flags = match (member.is_primary, member.state) {
         (true, _) => "master",
         (false, MemberState::Silent) => "s_down,slave,disconnected",
+        // Such a replica would refuse reads.
+        (false, MemberState::Syncing | MemberState::Stalled) => "s_down,slave",
         (false, _) => "slave",
     };
     let fields: [(&str, &str); 9] = [

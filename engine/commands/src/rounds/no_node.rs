@@ -21,7 +21,7 @@ impl ReplicationControl for NoNode {
     never_called! {
         replica_of(&mut Self, &mut Engine, &mut Session, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
         failover(&mut Self, &mut Engine, &mut Session, FailoverRequest, &mut Reply<'_>) -> CommandResult;
-        change_group(&mut Self, &mut Engine, GroupChange) -> CommandResult;
+        change_group(&mut Self, &mut Engine, &mut Session, GroupChange, &mut Reply<'_>) -> CommandResult;
         role(&mut Self, &Engine, &Session, &mut Reply<'_>);
         replconf(&mut Self, &mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;
         psync(&mut Self, &mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;

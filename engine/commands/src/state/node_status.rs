@@ -38,6 +38,7 @@ pub struct NodeStatus {
     pub break_until: Option<Mono>,
     /// What this server may do with data as a member of a group. `None` for a server that belongs to none.
     pub group: Option<GroupService>,
+    pub replica_reads: ReplicaReads,
     /// In a cluster: the identity of the node that has to answer at each address.
     pub expected_nodes: BTreeMap<NodeAddress, String>,
 }
@@ -108,6 +109,21 @@ pub enum GroupService {
     Removed,
 }
 
+/// Which reads a replica of a group may serve now. It asks its primary how much is committed, and numbers these questions.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct ReplicaReads {
+    /// Whether the replica has lately had all committed writes, which is enough after READONLY.
+    pub is_recent: bool,
+    /// Whether the replica has writes that it cannot store, or that its group has stopped committing.
+    pub is_stalled: bool,
+    /// The number of the next question.
+    pub next_question: u64,
+    /// The latest question whose answer the replica has caught up with.
+    pub answered: u64,
+    /// The latest question that has been answered or given up.
+    pub settled: u64,
+}
+
 /// Memory that replication holds in addition to the dataset.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct ReplicationBuffers {
@@ -134,6 +150,8 @@ pub struct GroupView {
     pub joining: Vec<String>,
     /// Members without which there is no primary.
     pub awaited: Vec<String>,
+    /// If the members that answer cannot elect a primary: the one at which GROUP RECOVER loses least.
+    pub best_survivor: Option<String>,
     /// Whether the group has a primary, but has stopped committing its writes.
     pub is_stalled: bool,
     /// Whether this member is the primary, and its writes have waited for a commit for some seconds.

@@ -112,6 +112,13 @@ pub struct Session {
     /// `CLIENT CAPA redirect`.
     pub supports_redirect: bool,
     pub read_only: bool,
+    /// At a replica of a group: the question to the primary for which this client's reads have waited last.
+    pub read_question: Option<ReadQuestion>,
+    /// The number of bytes that the client had sent before its current request, and so far.
+    pub request_start: u64,
+    pub input_end: u64,
+    /// Whether a blocked read has been served with the primary's stream since the last flush.
+    pub has_read_stream: bool,
     /// `ASKING`: the next command was redirected to this node.
     pub asking: bool,
     pub close_after_reply: bool,
@@ -150,6 +157,14 @@ pub struct Session {
     pub over_soft_limit_since: Option<Mono>,
 }
 
+/// A question of a replica to its group's primary, whose answer makes some of a client's reads linearizable.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReadQuestion {
+    pub number: u64,
+    /// The end of the client's input before the question left. A later request may follow writes that the answer lacks.
+    pub input_end: u64,
+}
+
 /// How far a server has to come before replies may leave. Zero where they need not wait.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct ReplyWait {
@@ -166,6 +181,11 @@ impl Session {
     pub fn wrote(&mut self, replication_offset: u64, aof_offset: u64) {
         self.last_write_replication_offset = replication_offset;
         self.last_write_aof_offset = aof_offset;
+    }
+
+    /// The question to the group's primary that has left, or will leave, after the current request has arrived.
+    pub fn question_after_request(&self) -> Option<ReadQuestion> {
+        self.read_question.filter(|question| self.request_start < question.input_end)
     }
 
     /// Whether its commands are those of a primary.
@@ -239,6 +259,10 @@ impl Session {
             no_touch: false,
             supports_redirect: false,
             read_only: false,
+            read_question: None,
+            request_start: 0,
+            input_end: 0,
+            has_read_stream: false,
             asking: false,
             close_after_reply: false,
             last_write_replication_offset: 0,

@@ -19,6 +19,17 @@ use crate::peers::{self, PeerError, PeerLink, Purpose};
 /// How many messages may wait for a connection. The oldest are dropped, since newer ones supersede them.
 const MESSAGES_WAITING_MAX: usize = 32;
 
+/// The first word of the reply with which a former member reports the end of the group.
+pub(super) const ENDED: &str = "ENDED";
+
+/// What the reply of another server says.
+pub(crate) enum Said {
+    /// The newest list that a member knows.
+    List(Membership),
+    /// The group has ended with this list.
+    Ended(Membership),
+}
+
 #[derive(Default)]
 pub(crate) struct MemberLinks {
     links: BTreeMap<Address, MemberLink>,
@@ -95,14 +106,13 @@ impl MemberLinks {
         member.peer = None;
     }
 
-    /// Reads the replies of another member. Returns its address and the last list of members that it has
-    /// named.
+    /// Reads the replies of another member. Returns its address and what the last of them says.
     pub fn data(
         &mut self,
         effects: &mut Effects,
         id: LinkId,
         input: &mut BytesMut,
-    ) -> Option<(Address, Membership)> {
+    ) -> Option<(Address, Said)> {
         let Some((address, member)) = self.find(id) else {
             input.clear();
             return None;
@@ -110,9 +120,11 @@ impl MemberLinks {
         let mut said = None;
         while let Some(reply) = member.peer.as_mut().and_then(|peer| peer.next_reply(input).transpose()) {
             match reply.map(|reply| reply.value) {
-                Ok(Value::Simple(line)) => {
-                    said = line.strip_prefix("OK ").and_then(|list| list.parse().ok()).or(said)
-                }
+                Ok(Value::Simple(line)) => match line.split_once(' ') {
+                    Some(("OK", list)) => said = list.parse().ok().map(Said::List).or(said),
+                    Some((ENDED, list)) => said = list.parse().ok().map(Said::Ended).or(said),
+                    _ => {}
+                },
                 Ok(Value::Error(error)) | Err(PeerError::Tls(error)) => {
                     member.log_once(effects, address, error)
                 }
@@ -123,7 +135,7 @@ impl MemberLinks {
                 }
             }
         }
-        said.map(|membership| (address.clone(), membership))
+        said.map(|said| (address.clone(), said))
     }
 
     fn find(&mut self, id: LinkId) -> Option<(&Address, &mut MemberLink)> {

@@ -18,14 +18,19 @@
 //! 3. Each turn begins by telling the engine the current service, and ends by carrying out the protocol's
 //!    events (`part`). Replies wait until the data that they show is committed.
 //! 4. Commands, INFO and subscribers learn who the members and the primary are (`view`).
+//!
+//! A running server can also enter and leave a group. It checks the other servers first (`inquiry`), and its `files` tell
+//! the next start.
 
+pub(crate) mod files;
+pub(crate) mod inquiry;
 mod links;
 pub(crate) mod original;
 mod part;
 pub(crate) mod position_file;
 pub(crate) mod view;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
 use squall_base::FileIdentity;
@@ -33,11 +38,13 @@ use squall_clock::Mono;
 use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
 use squall_commands::node_control::ProcessInfo;
-use squall_group::{Address, Group, GroupEvent, GroupId, GroupOptions, Kept, LogEnd, Record, Stored, Term};
+use squall_group::{
+    Address, Group, GroupEvent, GroupId, GroupOptions, Kept, LogEnd, Membership, Record, Stored, Term,
+};
 use squall_replication::{Position, ReplId, ReplOffset};
 
 pub(crate) use self::links::{MemberLinks, encode_message};
-pub(crate) use self::part::changes_role;
+pub(crate) use self::part::{changes_role, check_sender};
 use self::position_file::PositionFile;
 use crate::atomic_file::FileRead;
 use crate::effect::{DiskOwner, DiskTicket, Effects, LinkId};
@@ -82,6 +89,10 @@ pub(crate) struct GroupState {
     /// The primary that lacks committed writes of this member, and the file in which the dataset has to be set aside
     /// before this member follows it.
     pub setting_aside: Option<(Address, String)>,
+    /// The last list of a group that has ended, as a former member has reported it.
+    pub reported_end: Option<Membership>,
+    /// The latest question to the primary for whose outcome the waiting reads have been woken.
+    pub woken_for: u64,
 }
 
 impl GroupFile {
@@ -115,6 +126,8 @@ impl GroupState {
             has_noted_end: false,
             last_primary: None,
             setting_aside: None,
+            reported_end: None,
+            woken_for: 0,
         }
     }
 
@@ -161,6 +174,17 @@ impl GroupState {
 /// Whether this server is a member of a group, or can be made one by its cluster's manager.
 pub(crate) fn is_enabled(config: &Config) -> bool {
     config.cluster_groups || !config.group_members.is_empty()
+}
+
+/// `group-members` for a server that has entered a group while it was running, as CONFIG REWRITE writes it.
+pub(crate) fn configured_members(
+    records: &[(Record, u64, u64)],
+    own: &Address,
+    joining: &[Address],
+) -> Vec<(String, u16)> {
+    let listed = records.last().into_iter().flat_map(|(record, ..)| &record.list.members);
+    let addresses = BTreeSet::from_iter(listed.map(|member| &member.address).chain(joining).chain([own]));
+    addresses.into_iter().map(|address| (address.host.clone(), address.port)).collect()
 }
 
 pub(crate) fn options(config: &Config) -> GroupOptions {

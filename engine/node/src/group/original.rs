@@ -11,5 +11,4 @@
 
 pub(crate) const COPY_WARNING: &str = "group.conf is a copy, so this directory may be outdated: this member has no vote \
     until it has the primary's data. If most members were copied or moved, the group goes on when all of them answer. \
-    If one is gone for good, found the group anew: correct group-members, delete group.conf at the member with the newest \
-    data, and empty the others";
+    If one is gone for good, use GROUP RECOVER";

@@ -4,12 +4,12 @@
 use bytes::BytesMut;
 use squall_clock::{Mono, soonest};
 use squall_commands::node_control::GroupChange;
-use squall_commands::node_status::GroupService;
-use squall_commands::session::Peer;
+use squall_commands::node_status::{GroupService, ReplicaReads};
 use squall_commands::{CommandError, CommandResult, Engine, Session};
-use squall_group::{Address, Envelope, GroupEvent, Message, Record, Service};
-use squall_resp::{Args, Reply};
+use squall_group::{Address, Envelope, GroupEvent, Membership, Message, Questions, Record, Service};
+use squall_resp::Reply;
 
+use super::links::{ENDED, Said};
 use super::{GroupFile, GroupPart, GroupState, record_text};
 use crate::effect::{Effects, LinkId};
 
@@ -17,6 +17,14 @@ impl GroupPart {
     /// Tells the engine what this member may do for clients now.
     pub fn update_service(&self, engine: &mut Engine) {
         let Some(GroupState { group, .. }) = self.running() else { return };
+        let Questions { asked, answered, settled } = group.questions();
+        engine.node_status.replica_reads = ReplicaReads {
+            is_recent: group.is_recent(engine.data.now.mono),
+            is_stalled: group.has_stalled_commit() || group.has_stalled_log(),
+            next_question: asked + 1,
+            answered,
+            settled,
+        };
         let primary = group.primary().map(|member| &member.address);
         let service = match group.service(engine.data.now.mono) {
             Service::Serves => GroupService::Serves,
@@ -51,7 +59,10 @@ impl GroupPart {
         if engine.config.group_members.is_empty() {
             return;
         }
-        if engine.config.replicaof.is_some() {
+        // The configuration of a server that has entered the group while it was running still names its former primary.
+        if engine.config.has_entered_group {
+            engine.set_replicaof(None);
+        } else if engine.config.replicaof.is_some() {
             return effects
                 .fatal("group-members cannot be combined with replicaof: the members elect their primary");
         }
@@ -108,7 +119,7 @@ impl GroupPart {
         self.is_configured() && !self.leads()
     }
 
-    /// `GROUP ADD` and `GROUP REMOVE`. Returns the record that has to be written, if the list of members changes.
+    /// `GROUP ADD`, `GROUP REMOVE` and `GROUP RECOVER`. Returns the record that has to be written, if the list of members changes.
     pub fn change_members(
         &mut self,
         engine: &Engine,
@@ -117,34 +128,41 @@ impl GroupPart {
         let now = engine.data.now.mono;
         let state = self.for_command()?;
         let result = match change {
-            GroupChange::Add(host, port) => state.group.add(Address { host, port }, now),
-            GroupChange::Remove(host, port) => state.group.remove(&Address { host, port }, now),
+            GroupChange::Add(host, port) => {
+                state.group.add(Address { host, port }, now).map_err(str::to_owned)
+            }
+            GroupChange::Remove(host, port) => {
+                state.group.remove(&Address { host, port }, now).map_err(str::to_owned)
+            }
+            GroupChange::Recover => state.group.recover(now),
+            GroupChange::Create(_) => Err("this server belongs to a group already".to_owned()),
         };
         result.map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
         Ok(state.group.poll_record())
     }
 
-    /// `REPLCONF GROUP`: takes a message of another member, and answers with the list of members. Returns whether
-    /// the message says that the primary is busy.
+    /// Takes a message of another member, and answers with the list of members. Returns whether the message says that the
+    /// primary is busy.
     pub fn receive(
         &mut self,
         engine: &mut Engine,
-        session: &mut Session,
-        args: Args<'_>,
+        envelope: Envelope,
         reply: &mut Reply<'_>,
     ) -> Result<bool, CommandError> {
         if !self.is_configured() {
-            return Err(CommandError::line("ERR this server has no group-members"));
+            let last = engine.config.ended_group.as_ref().and_then(|last| last.parse::<Membership>().ok());
+            match last.filter(|last| Some(last.record.group) == envelope.group) {
+                Some(last) => reply.simple(&format!("{ENDED} {last}")),
+                // A replica gets these until it has caught up and accepts its invitation.
+                None if envelope.group.is_some() && engine.config.replicaof.is_some() => reply.ok(),
+                None => {
+                    return Err(CommandError::line(
+                        "ERR this server has no group-members, and is no replica",
+                    ));
+                }
+            }
+            return Ok(false);
         }
-        // Without this check, any client that may use REPLCONF could send votes and heartbeats.
-        if !engine.acl.may_speak_for_member(session, &engine.config) {
-            return Err(CommandError::line(
-                "NOPERM Messages of a group's members need the user of masteruser, or one that may use GROUP",
-            ));
-        }
-        session.peer = Peer::Member;
-        let envelope = Envelope::parse(args.iter().skip(2))
-            .ok_or(CommandError::line("ERR this message of a group is not understood"))?;
         let state = self.running_mut();
         let state = state.ok_or(CommandError::line("LOADING Redis is loading the dataset in memory"))?;
         if let Envelope { message: Message::Busy { .. }, address: Some(address), .. } = &envelope {
@@ -169,9 +187,13 @@ impl GroupPart {
         input: &mut BytesMut,
     ) {
         let Some(state) = self.running_mut() else { return input.clear() };
-        if let Some((by, membership)) = state.links.data(effects, id, input) {
-            state.group.told(&by, membership, engine.data.now.mono);
-            self.publish(engine);
+        match state.links.data(effects, id, input) {
+            Some((by, Said::List(membership))) => {
+                state.group.told(&by, membership, engine.data.now.mono);
+                self.publish(engine);
+            }
+            Some((_, Said::Ended(last))) => state.reported_end = Some(last),
+            None => {}
         }
     }
 
@@ -188,6 +210,17 @@ impl GroupPart {
     fn for_command(&mut self) -> Result<&mut GroupState, CommandError> {
         self.running_mut().ok_or(CommandError::line("ERR This server does not take part in its group yet"))
     }
+}
+
+/// Checks that the session may send the messages of a group. Otherwise any client that may use REPLCONF could send votes
+/// and heartbeats.
+pub(crate) fn check_sender(engine: &Engine, session: &Session) -> CommandResult {
+    if !engine.acl.may_speak_for_member(session, &engine.config) {
+        return Err(CommandError::line(
+            "NOPERM Messages of a group's members need the user of masteruser, or one that may use GROUP",
+        ));
+    }
+    Ok(())
 }
 
 /// Whether the event changes the role or writes to the stream. Such an event waits for the end of a script,

@@ -42,6 +42,7 @@ impl GroupPart {
             term: group.term().0,
             joining: texts(group.joining()),
             awaited: texts(group.awaited()),
+            best_survivor: group.best_survivor().ok().map(Address::to_string),
             is_stalled: group.has_stalled_commit() || group.is_primary() && group.has_stalled_log(),
             has_overdue_commit: group.is_primary() && group.has_overdue_commit(),
         };
@@ -85,5 +86,8 @@ pub(crate) fn info(engine: &Engine, text: &mut String) {
         if !addresses.is_empty() {
             fields.add(name, addresses.join(","));
         }
+    }
+    if let Some(survivor) = &view.best_survivor {
+        fields.add("group_best_survivor", survivor.as_str());
     }
 }

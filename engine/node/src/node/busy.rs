@@ -32,7 +32,7 @@ pub struct SignOfLife {
 }
 
 impl Node {
-    /// The current sign of life for an audience. Returns `None` if this process will never have one.
+    /// The current sign of life for an audience. Returns `None` if this node has no such audience.
     pub fn sign_of_life(&self, audience: Audience) -> Option<SignOfLife> {
         let config = self.config();
         match audience {

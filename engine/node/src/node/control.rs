@@ -2,6 +2,7 @@
 //! Most methods only pass the request to the subsystem that it concerns.
 
 use bytes::Bytes;
+use squall_base::Address;
 use squall_clock::Nanos;
 use squall_commands::administration::info::InfoFields;
 use squall_commands::cluster::NodeAddress;
@@ -22,7 +23,7 @@ use super::cron::Cron;
 use super::shutdown::Restart;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
-use super::{config_set, shutdown};
+use super::{config_set, group_entry, shutdown};
 use crate::acl_file::AclRequest;
 use crate::cluster::options;
 use crate::config_rewrite::ConfigRewrite;
@@ -56,13 +57,25 @@ impl ReplicationControl for Subsystems {
     ) -> CommandResult {
         self.end_batch(engine, session);
         if self.group_state.is_configured() {
-            return self.fail_over_group(engine, request, reply);
+            return self.fail_over_group(engine, session, request, reply);
         }
         self.replication.failover(engine, &mut self.effects, session, request, reply)
     }
 
-    fn change_group(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult {
-        self.change_members(engine, change)
+    fn change_group(
+        &mut self,
+        engine: &mut Engine,
+        session: &mut Session,
+        change: GroupChange,
+        reply: &mut Reply<'_>,
+    ) -> CommandResult {
+        match change {
+            GroupChange::Create(members) if !self.group_state.is_configured() => {
+                let members = members.into_iter().map(|(host, port)| Address { host, port });
+                self.create_group(engine, session, members.collect())
+            }
+            change => self.change_members(engine, change).map(|()| reply.ok()),
+        }
     }
 
     fn sites(
@@ -95,11 +108,10 @@ impl ReplicationControl for Subsystems {
     ) -> CommandResult {
         // The members of a group send each other their protocol messages as REPLCONF GROUP.
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")) {
-            let is_primary_busy = self.group_state.receive(engine, session, args, reply)?;
-            if is_primary_busy {
-                self.replication.excuse_silence(engine, engine.data.now.mono);
-            }
-            return Ok(());
+            return self.receive_group_message(engine, session, args, reply);
+        }
+        if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(group_entry::CHECK_OPTION.as_bytes())) {
+            return self.check_for_group(engine, session, args, reply);
         }
         if args.len() == 3 && args.at(1).eq_ignore_ascii_case(EXPECT_NODE.as_bytes()) {
             return self.cluster_state.check_identity(engine, session, args.at(2)).map(|()| reply.ok());
@@ -137,9 +149,8 @@ impl ReplicationControl for Subsystems {
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         self.end_batch(engine, session);
-        if self.group_state.has_left_primary_to_others() {
-            return Err(CommandError::line("NOMASTERLINK This member of the group is not the primary"));
-        }
+        let group = self.group_state.running().and_then(|state| state.group.group());
+        self.replication.check_sync_in_group(engine, session, args, group)?;
         // The replica takes this empty node for the one that had its address before, and a sync would erase
         // its data. Redis and Valkey do not name the node that they expect.
         if args.len() > 1 && self.cluster_state.has_nothing_to_replicate(engine) {

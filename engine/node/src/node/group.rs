@@ -5,10 +5,12 @@ use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
 use squall_commands::node_control::GroupChange;
 use squall_commands::session::Peer;
-use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest};
-use squall_group::{Address, Group, GroupEvent, Hindrances, Kept, Record, Stored, Term};
-use squall_resp::Reply;
+use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest, Hold, Session};
+use squall_group::{Address, Envelope, Group, GroupEvent, Hindrances, Kept, Message, Record, Stored, Term};
+use squall_resp::{Args, Reply};
 
+use super::group_entry::Creation;
+use super::group_exit::Exit;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, Effect};
@@ -19,9 +21,23 @@ use crate::state_file::{FileOutcome, named_identity};
 const SCRIPT_STOPPED: &str =
     "MASTERDOWN The script was stopped before any write, because the group has elected a new primary.";
 
+/// A command of an operator that takes several turns. A server carries out one at a time.
+pub(crate) enum Procedure {
+    Create(Creation),
+    /// A replica's part in the check with which `GROUP CREATE` begins.
+    Check(Vec<Address>),
+    Exit(Exit),
+}
+
+/// The status or the error with which a procedure is answered. `None` while it goes on.
+pub(super) type Outcome = Option<Result<String, String>>;
+
 impl Subsystems {
-    /// Handles the result of a disk operation on `group.conf` or `group.position`.
+    /// Handles the result of a disk operation on one of the group's files.
     pub fn group_conf_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
+        if let Some(departure) = &mut self.departure {
+            return departure.disk_done(&mut self.effects, done, engine.data.now.mono);
+        }
         match &mut self.group_state {
             GroupPart::Reading(reading) if reading.file.owns(done.ticket) => {
                 let content = match reading.file.advance(&mut self.effects, done) {
@@ -137,6 +153,7 @@ impl Subsystems {
 
     /// Tells the protocol how far this member's data goes, and carries out what it decides.
     pub fn poll_group(&mut self, engine: &mut Engine) {
+        self.advance_procedures(engine);
         self.review_hindrances(engine);
         self.set_committed_writes_aside(engine);
         let now = engine.data.now.mono;
@@ -151,6 +168,7 @@ impl Subsystems {
         }
         loop {
             self.report_to_group(engine);
+            self.serve_replica_reads(engine);
             let Some(event) = self.group_state.next_event(engine) else { break };
             let changes_role = group::changes_role(&event);
             self.carry_out(engine, event);
@@ -163,10 +181,27 @@ impl Subsystems {
         if let Some(state) = self.group_state.running_mut() {
             state.links.close_overdue(engine, &mut self.effects);
             self.effects.release_committed(state.group.committed());
+            self.replication.set_committed(&mut self.effects, Some(state.group.committed()));
         }
         self.close_stalled_clients(engine);
         self.group_state.begin_turn(engine);
         self.inform_cluster(engine);
+    }
+
+    /// Wakes the reads whose question to the primary is settled, and asks the next one if a read or a reply waits.
+    fn serve_replica_reads(&mut self, engine: &Engine) {
+        let Some(GroupState { group, woken_for, .. }) = self.group_state.running_mut() else { return };
+        let settled = group.questions().settled;
+        if std::mem::replace(woken_for, settled) != settled {
+            self.effects
+                .extend(self.waiters.wake(|hold| hold == Hold::Question).into_iter().map(Effect::WakeClient));
+        }
+        if !group.is_primary() {
+            self.effects.release_committed(group.committed());
+            if self.waiters.has_any_for(Hold::Question) || self.effects.gate.committed.has_clients() {
+                group.ask_for_commit(engine.data.now.mono);
+            }
+        }
     }
 
     /// Closes the clients whose replies wait for a commit or a disk that has stalled. Their writes have been executed
@@ -207,7 +242,7 @@ impl Subsystems {
     }
 
     /// Tells the protocol where this member's stream ends, and how much of it the member may acknowledge.
-    fn report_to_group(&mut self, engine: &Engine) {
+    pub(super) fn report_to_group(&mut self, engine: &Engine) {
         let Some(state) = self.group_state.running_mut() else { return };
         let position = self.replication.position().expect("a member counts offsets from its start on");
         // With an append-only file, a write counts towards a majority only when the file has it as
@@ -305,20 +340,29 @@ impl Subsystems {
     /// Tells the protocol of a record that lies between the offsets `begin` and `end` of the stream.
     pub fn record_applied(&mut self, engine: &mut Engine, record: Record, begin: u64, end: u64) {
         let Some(state) = self.group_state.running_mut() else { return };
-        self.replication.belong_to_group(group::replication_id(record.group, Term(0)));
         // The append-only file can reach the disk before `group.conf`, so it needs the record too.
         self.persistence.log.note_position(self.replication.position());
         self.persistence.log.note_record(&group::record_text(&record, begin, end));
+        self.replication.belong_to_group(group::replication_id(record.group, Term(0)));
         state.group.recorded(record, begin, end, engine.data.now.mono);
-        self.group_state.keep_records_for_snapshots(engine);
+        self.records_changed(engine);
         self.group_state.publish(engine);
+    }
+
+    /// Passes the group's records on to snapshots, and to replicas that continue from an earlier term.
+    pub(super) fn records_changed(&mut self, engine: &mut Engine) {
+        self.group_state.keep_records_for_snapshots(engine);
+        if let Some(state) = self.group_state.running() {
+            self.replication.set_earlier_terms(group::earlier_positions(&state.group));
+        }
     }
 
     /// Tells the protocol that the primary's dataset, with the primary's records, has replaced this member's.
     pub fn group_dataset_replaced(&mut self, engine: &mut Engine) {
         let Some(records) = self.replication.take_group_records() else { return };
+        let mut records = group::parse_records(&records);
         if self.group_state.running().is_none() {
-            return;
+            return self.replication.note_members(engine, records.pop().map(|(record, ..)| record));
         }
         // Replies that wait show the data that is gone, and the new offsets say nothing about it.
         self.close_unanswered_clients(engine);
@@ -326,12 +370,11 @@ impl Subsystems {
         // This member acknowledges nothing until its append-only file has the new dataset. If that were left to the
         // periodic work, the group's writes could wait for up to a second.
         self.persistence.start_due_rewrite(engine, &mut self.effects);
-        let records = group::parse_records(&records);
         let position = self.replication.position().expect("a dataset of a primary has a position");
         let Some(GroupState { group, .. }) = self.group_state.running_mut() else { return };
         let end = group::log_end(group.group(), position);
         group.dataset_replaced(records, end, engine.data.now.mono);
-        self.group_state.keep_records_for_snapshots(engine);
+        self.records_changed(engine);
     }
 
     /// Stops following the primary during a shutdown. Otherwise this member could acknowledge writes that its
@@ -371,29 +414,115 @@ impl Subsystems {
         group.is_settled()
     }
 
+    /// Executes `REPLCONF GROUP`, which carries a message of a member.
+    pub fn receive_group_message(
+        &mut self,
+        engine: &mut Engine,
+        session: &mut Session,
+        args: Args<'_>,
+        reply: &mut Reply<'_>,
+    ) -> CommandResult {
+        group::check_sender(engine, session)?;
+        session.peer = Peer::Member;
+        let envelope = Envelope::parse(args.iter().skip(2))
+            .ok_or(CommandError::line("ERR this message of a group is not understood"))?;
+        if let Message::Invite(invitation) = &envelope.message
+            && !self.group_state.is_configured()
+        {
+            self.accept_invitation(engine, invitation.clone())?;
+        }
+        let is_primary_busy = self.group_state.receive(engine, envelope, reply)?;
+        if is_primary_busy {
+            self.replication.excuse_silence(engine, engine.data.now.mono);
+        }
+        Ok(())
+    }
+
     // --- Orders ---
 
-    /// Executes GROUP ADD or GROUP REMOVE. The reply to a new list of members waits for its commit, like that to a
+    /// Makes the session wait for the result of a procedure. One that has only been waiting for others gives way.
+    pub(super) fn begin_procedure(
+        &mut self,
+        engine: &mut Engine,
+        session: &mut Session,
+        procedure: Procedure,
+    ) {
+        if let Some((requester, _)) = self.procedure.replace((session.ticket(), procedure)) {
+            self.effects.answer_with(
+                engine,
+                requester,
+                Err("Another command has replaced this one".to_owned()),
+            );
+        }
+        session.reply_later();
+        self.review_phases(engine);
+    }
+
+    /// Continues the way into or out of a group. The role must not change in the middle of a script.
+    fn advance_procedures(&mut self, engine: &mut Engine) {
+        if engine.scripts.is_suspended() {
+            return;
+        }
+        self.follow_heir(engine);
+        if self.procedure.is_none() && self.departure.is_none() {
+            return;
+        }
+        if let Some((requester, mut procedure)) = self.procedure.take() {
+            let result = match &mut procedure {
+                Procedure::Create(creation) => self.advance_creation(engine, creation),
+                Procedure::Check(members) => self.advance_check(engine, members),
+                Procedure::Exit(exit) => self.advance_exit(engine, exit),
+            };
+            match result {
+                None => self.procedure = Some((requester, procedure)),
+                Some(Ok(line)) => self.effects.answer(engine, requester, |reply| reply.simple(&line)),
+                Some(Err(line)) => self.effects.answer(engine, requester, |reply| reply.error(&line)),
+            }
+        }
+        self.advance_departure(engine);
+        self.review_phases(engine);
+    }
+
+    /// Executes GROUP ADD, GROUP REMOVE or GROUP RECOVER. The reply to a new list of members waits for its commit, like that to a
     /// write. Otherwise a primary without a majority would confirm a removal that its successor never learns of.
     pub fn change_members(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult {
+        let is_recovery = change == GroupChange::Recover;
         if let Some(record) = self.group_state.change_members(engine, change)? {
             self.write_record(engine, record);
+            engine.must_await_commit = true;
+        }
+        if is_recovery {
+            while let Some(event) = self.group_state.next_event(engine) {
+                self.carry_out(engine, event);
+            }
             engine.must_await_commit = true;
         }
         Ok(())
     }
 
-    /// Executes FAILOVER in a group: another member becomes the primary, and no request is lost.
+    /// Executes FAILOVER in a group: another member or a replica outside becomes the primary, and no request is lost.
     pub fn fail_over_group(
         &mut self,
         engine: &mut Engine,
+        session: &mut Session,
         request: FailoverRequest,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         let FailoverRequest::Begin { target, timeout, .. } = request else {
-            return Err(CommandError::line("ERR No failover in progress."));
+            let state = self.group_state.running_mut().filter(|state| state.group.is_ending());
+            state.ok_or(CommandError::line("ERR No failover in progress."))?.group.abandon_ending();
+            reply.ok();
+            return Ok(());
         };
         let target = target.map(|(host, port)| Address { host, port: u16::try_from(port).unwrap_or(0) });
+        let list = self.group_state.running().and_then(|state| state.group.list());
+        let may_end =
+            self.group_state.leads() && !engine.config.cluster_enabled && engine.config.site_id.is_empty();
+        if let Some(target) =
+            target.clone().filter(|target| may_end && list.is_some_and(|it| it.at(target).is_none()))
+        {
+            return self.hand_over_to_outsider(engine, session, target, timeout);
+        }
         self.give_up_leading(engine, target.as_ref(), timeout)
             .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
         // The rest of this batch must wait for the handover too, so the engine learns of it at once.

@@ -2,12 +2,14 @@
 //! simulator and the tests check them. A server in production does not.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 use squall_cluster::{NodeId, ShardId};
-use squall_commands::{Engine, Role};
+use squall_commands::session::Peer;
+use squall_commands::{ClientId, Engine, Role};
 
 use super::subsystems::Subsystems;
 use super::{Node, site_invariants};
@@ -29,13 +31,12 @@ pub struct Observed {
 }
 
 /// A member of a group at the end of a turn.
-#[derive(Clone, Copy)]
 struct Member {
     leads: bool,
     offset: u64,
     hits: u64,
-    commands: u64,
-    clients: usize,
+    /// How many commands each client has had executed.
+    commands: BTreeMap<ClientId, u64>,
 }
 
 /// A node of a cluster at the end of a turn.
@@ -113,10 +114,11 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
     ensure(gate.is_before(group.committed() + 1), "no reply is released before its commit")?;
     let offset = subsystems.replication.shown_offset();
     let hits = engine.data.stats.keyspace_hits;
-    let commands = engine.stats.commands_processed;
-    let after = Member { leads: group.is_primary(), offset, hits, commands, clients: engine.clients.len() };
+    let sessions = || engine.clients.iter().map(|client| &client.session);
+    let commands = sessions().map(|session| (session.id, session.commands_processed)).collect();
+    let after = Member { leads: group.is_primary(), offset, hits, commands };
     let Some(before) = observed.member.replace(after) else { return Ok(()) };
-    if before.leads && !after.leads {
+    if before.leads && !group.is_primary() {
         let mut open = engine
             .clients
             .iter()
@@ -124,16 +126,18 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         let waits = open.any(|client| gate.is_before(client.session.reply_wait.committed));
         ensure(!waits, "a former primary answers no request that its group has not committed")?;
     }
-    // The check sees no requests, so it infers a read: a command has found a key, and the stream has not
-    // grown.
-    let has_read = hits > before.hits
-        && after.commands > before.commands
-        && offset == before.offset
-        && !engine.scripts.is_suspended();
-    // A member that cannot learn of the commit closes the reader's connection, and the reply goes with it.
-    let is_withheld = after.clients < before.clients || awaited().any(|awaited| awaited >= offset);
+    // The check sees no requests, so it infers a read: a command has found a key, and the stream has not grown.
+    let has_read = hits > before.hits && offset == before.offset && !engine.scripts.is_suspended();
+    // The reply of a client that has been closed never leaves, and so shows nothing.
+    let mut readers = engine.clients.iter().filter(|client| {
+        let has_run =
+            client.session.commands_processed > before.commands.get(&client.session.id).copied().unwrap_or(0);
+        has_run && client.session.peer == Peer::Client && !client.output.is_empty()
+    });
     ensure(
-        !has_read || offset <= group.committed() || is_withheld,
+        !has_read
+            || offset <= group.committed()
+            || readers.all(|client| client.session.reply_wait.committed >= offset),
         "a read waits for the commit of what it shows",
     )
 }

@@ -43,6 +43,8 @@ mod control;
 mod cron;
 mod decisions;
 mod group;
+mod group_entry;
+mod group_exit;
 mod half_close;
 pub(crate) mod invariants;
 mod log_reload;

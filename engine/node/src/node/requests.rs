@@ -147,6 +147,7 @@ pub(crate) fn data(
     }
     client.session.spared_input_bytes = 0;
     let answered_bytes = resume_after_round(&mut client.session);
+    client.session.input_end = client.session.input_bytes + input.len() as u64;
     let mut taken = execute_requests(engine, subsystems, &mut client, &input[answered_bytes..]);
     taken.consumed += answered_bytes;
     if !matches!(client.session.round_stage, RoundStage::Gathered(_)) {
@@ -457,6 +458,7 @@ fn execute_requests(
         output_limits::pace(engine, client, input.len());
     }
     while may_execute(engine, subsystems, client) {
+        client.session.request_start = client.session.input_end - rest.len() as u64;
         let step = match client.session.frontend {
             Frontend::Memcached(_) => {
                 memcached::take_request(engine, subsystems, client, rest, &mut cold_bytes)

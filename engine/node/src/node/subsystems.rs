@@ -9,10 +9,11 @@ use squall_commands::acl::Acl;
 use squall_commands::administration::info;
 use squall_commands::rounds::Rounds;
 use squall_commands::shards::{Figures, ask_for_figures};
-use squall_commands::{ClientId, Engine, Waiters};
+use squall_commands::{ClientId, Engine, ReplyTicket, Waiters};
 use squall_group::Record;
 
 use super::cron::Cron;
+use super::group::Procedure;
 use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
 use super::scheduler::{CursorUser, Scheduler};
@@ -27,6 +28,8 @@ use crate::cluster::ClusterPart;
 use crate::cluster::slot_migration::SlotMigrator;
 use crate::config_rewrite::ConfigRewrite;
 use crate::effect::{DiskDone, DiskOwner, Effect, Effects, LinkId};
+use crate::group::files::Departure;
+use crate::group::inquiry::Inquiry;
 use crate::group::{self, GroupPart};
 use crate::listeners::Listeners;
 use crate::metrics::{self, Metrics, Response, Wants};
@@ -61,6 +64,12 @@ pub(crate) struct Subsystems {
     pub securing: Securing,
     /// This node's part in a group, with `group-members`.
     pub group_state: GroupPart,
+    /// The operator's command that takes this server into or out of a group, and who waits for its result.
+    pub procedure: Option<(ReplyTicket, Procedure)>,
+    /// That command's questions to other servers.
+    pub inquiry: Inquiry,
+    /// While the files of a group that has ended are being replaced.
+    pub departure: Option<Departure>,
     /// The exchange with other sites, which only a primary with `site-id` has.
     pub site: Option<Box<SitePrimary>>,
     pub lost_values: LostValues,
@@ -120,6 +129,9 @@ impl Subsystems {
             slot_migrator: SlotMigrator::default(),
             securing: Securing::default(),
             group_state: GroupPart::Absent,
+            procedure: None,
+            inquiry: Inquiry::default(),
+            departure: None,
             site: None,
             lost_values: LostValues::default(),
             provenance_note: ProvenanceNote::default(),
@@ -262,6 +274,7 @@ impl Subsystems {
             LinkId::SlotMigration(_) => {
                 _ = self.with_migrator(engine, |migrator, cx| migrator.link_opened(cx, id))
             }
+            LinkId::Member(_) if self.inquiry.owns(id) => self.inquiry.opened(&mut self.effects, id),
             LinkId::Member(_) => {
                 if let Some(state) = self.group_state.running_mut() {
                     state.links.opened(&mut self.effects, id, engine.data.now.mono);
@@ -302,6 +315,7 @@ impl Subsystems {
             LinkId::SlotMigration(_) => {
                 _ = self.with_migrator(engine, |migrator, cx| migrator.link_closed(cx, id))
             }
+            LinkId::Member(_) if self.inquiry.owns(id) => self.inquiry.closed(id, reason),
             LinkId::Member(_) => {
                 if let Some(state) = self.group_state.running_mut() {
                     state.links.closed(&mut self.effects, id, reason);
@@ -337,6 +351,7 @@ impl Subsystems {
             }
             LinkId::Migrate(_) => self.migrate_jobs.data(engine, &mut self.effects, id, input),
             LinkId::SlotMigration(_) => self.slot_migration_data(engine, id, input),
+            LinkId::Member(_) if self.inquiry.owns(id) => self.inquiry.data(id, input),
             LinkId::Member(_) => self.group_state.link_data(engine, &mut self.effects, id, input),
             LinkId::Primary(_) if self.replication.asks_replica_over(id) => {
                 self.replication.question_data(engine, &mut self.effects, id, input)

@@ -103,6 +103,14 @@ impl Due {
 }
 
 impl Subsystems {
+    /// Sets the phases of every turn anew, after this node has entered or left a group, or begun or ended a procedure.
+    pub(super) fn review_phases(&mut self, engine: &Engine) {
+        self.always_due = Due::always(engine);
+        if self.procedure.is_some() || self.departure.is_some() {
+            self.always_due.mark(Phase::Commit);
+        }
+    }
+
     /// Runs the phases in `due` and all others that the turn has marked.
     #[inline(always)]
     pub(super) fn end_turn(&mut self, engine: &mut Engine, due: Due) {
@@ -267,7 +275,12 @@ impl Subsystems {
                     // WAIT of the client has to cover that write.
                     client.session.wrote(offset, position);
                 }
-                self.effects.gate.hold(&mut client.session, log, commit.filter(|_| has_written));
+                // A blocked read at a replica of a group is served by a write that may not be committed yet.
+                let awaited = match std::mem::take(&mut client.session.has_read_stream) {
+                    true => self.awaited_commit(engine, true),
+                    false => commit.filter(|_| has_written),
+                };
+                self.effects.gate.hold(&mut client.session, log, awaited);
                 if self.effects.gate.holds(&client.session) {
                     self.effects.gate.held_receivers.push(id);
                     self.due.mark(Phase::Segments);

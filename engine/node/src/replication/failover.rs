@@ -69,15 +69,51 @@ impl Replication {
             FailoverRequest::Begin { target, timeout, force } => (target, timeout, force),
         };
         let target = self.target_of_failover(engine, target, timeout, force)?;
-        let named = target.as_ref().map_or("any replica".to_owned(), Address::to_string);
-        effects.notice(format!("FAILOVER requested to {named}."));
         let deadline = timeout.map(|timeout| engine.data.now.mono + timeout);
-        self.failover =
-            Some(Failover::WaitingForSync { target, deadline, force, is_by_sentinel: is_sentinel(session) });
-        self.primary.suppress_pings(true);
-        self.decide_on_writes(engine);
+        let is_by_sentinel = is_sentinel(session);
+        self.begin_failover(engine, effects, target, deadline, force, is_by_sentinel);
         reply.ok();
         Ok(())
+    }
+
+    /// Begins the failover with which the last member of a group hands over.
+    pub fn hand_over_after_group(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        target: Address,
+        timeout: Nanos,
+    ) {
+        self.ask_for_acknowledgements(engine, effects);
+        self.begin_failover(
+            engine,
+            effects,
+            Some(target),
+            Some(engine.data.now.mono + timeout),
+            false,
+            false,
+        );
+    }
+
+    fn begin_failover(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        target: Option<Address>,
+        deadline: Option<Mono>,
+        force: bool,
+        is_by_sentinel: bool,
+    ) {
+        let named = target.as_ref().map_or("any replica".to_owned(), Address::to_string);
+        effects.notice(format!("FAILOVER requested to {named}."));
+        self.failover = Some(Failover::WaitingForSync { target, deadline, force, is_by_sentinel });
+        self.primary.suppress_pings(true);
+        self.decide_on_writes(engine);
+    }
+
+    /// Whether a failover is in progress, or a change of the role has yet to be carried out or recorded.
+    pub fn is_changing_role(&self) -> bool {
+        self.failover.is_some() || self.role_change.is_some() || self.decisions.is_awaited()
     }
 
     /// Whether the successor must not be asked yet. If it took over before this server's new role is on the
@@ -157,6 +193,10 @@ impl Replication {
         // MIGRATE has yet to delete the keys that it has sent. A successor would never get those deletes, and
         // the keys would exist at two servers.
         if engine.is_held(Hold::KeysInTransit) {
+            return None;
+        }
+        // A restart would make this server the primary of its group again, beside the successor.
+        if self.may_return_to_group {
             return None;
         }
         let fits = |address: &&Address| target.is_none_or(|target| *target == **address);

@@ -10,6 +10,7 @@ use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{Args, encode_command};
 
 use super::dataset_id::DatasetId;
+use super::lineage::Tracker;
 use super::primary_link::FollowReason;
 use super::upstream::{UNKNOWN_PRIMARY, Upstream};
 use super::{Replication, fresh_id};
@@ -74,10 +75,48 @@ impl Replication {
     /// This member has been elected. Its history continues under the id of the new term; replicas with one of
     /// the earlier ids can continue.
     pub fn lead(&mut self, engine: &mut Engine, effects: &mut Effects, id: ReplId, earlier: Vec<Position>) {
+        // A primary that founds a group while it runs never stops leading, so its blocked clients stay.
+        if !self.is_following() {
+            self.stream_db = self.selected_database(engine);
+            self.primary.follow();
+        }
         self.promote_as(engine, effects, id);
         self.primary.set_earlier(earlier);
         self.has_led = true;
         effects.probe(Probe::Promoted);
+    }
+
+    /// Sets the ids of the group's earlier terms, from which replicas can continue.
+    pub fn set_earlier_terms(&mut self, earlier: Vec<Position>) {
+        self.primary.set_earlier(earlier);
+    }
+
+    /// Ends what only a plain server does, because the group decides on this one's role from now on.
+    pub fn enter_group(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.decisions.suspend();
+        self.tracker = Tracker::default();
+        self.unsaved_sync = None;
+        self.holds_writers_until = None;
+        self.conflicts.forget();
+        self.call.hang_up(effects);
+        self.end_doubt(effects);
+        self.end_mandate(engine);
+        self.decide_on_writes(engine);
+    }
+
+    /// Makes this former member a plain replica of `heir`, or else a plain primary. Its history goes on under the same id.
+    pub fn leave_group(&mut self, engine: &mut Engine, effects: &mut Effects, heir: Option<Address>) {
+        self.has_led = false;
+        self.may_return_to_group = true;
+        self.primary.detach_members();
+        let aux = self.snapshot_aux(engine);
+        self.load_lineage(engine, Some(&aux));
+        self.decisions.resume();
+        match heir {
+            Some(heir) => self.follow(engine, effects, heir, FollowReason::Ordered),
+            None => self.record_role(engine, effects),
+        }
+        self.serve(engine, effects);
     }
 
     /// Writes a record of the group's protocol into the stream, and returns the offsets before and after it.

@@ -36,7 +36,8 @@
 //! - `empty_start` protects replicas of other makes from a primary that has lost its disk.
 //! - `discarding` keeps a copy of the writes that a sync would discard.
 //! - `cut_off` stops a primary that its sentinels may have replaced.
-//! - `group` takes the roles that a group assigns, and writes the records of its protocol.
+//! - `group` takes the roles that a group assigns, and writes the records of its protocol. `outsiders` is about the
+//!   replicas of a group that are not its members.
 //! - `failover` is the FAILOVER command.
 //! - `write_delay` measures how long writes wait for a slow replica.
 //! - `securing` has replicas make keys durable before another shard deletes them.
@@ -59,6 +60,7 @@ mod group;
 mod incoming_dataset;
 mod lineage;
 mod options;
+mod outsiders;
 mod primary_link;
 mod replicas;
 mod rewind;
@@ -173,6 +175,8 @@ pub(crate) struct Replication {
     generation_at_start: Generation,
     /// This member of a group is the primary.
     has_led: bool,
+    /// This server has left its group, but a restart would still make it a member.
+    pub(crate) may_return_to_group: bool,
     /// The offset after the last write, or the one at which this primary began.
     last_write: u64,
     /// The records of the group that came with the primary's dataset.
@@ -226,6 +230,7 @@ impl Replication {
             offset_at_start: None,
             generation_at_start: Generation::default(),
             has_led: false,
+            may_return_to_group: false,
             last_write: 0,
             new_group_records: None,
             keeps_replicas_ahead: engine.config.cluster_enabled,
@@ -233,7 +238,7 @@ impl Replication {
         let (host, port) = UNKNOWN_PRIMARY;
         let of_group = (!engine.config.group_members.is_empty()).then(|| (host.to_owned(), port));
         engine.data.observer.journal.reach_bytes = options::primary_options(&engine.config).backlog_bytes;
-        let primary = engine.config.replicaof.clone().or(of_group);
+        let primary = of_group.or_else(|| engine.config.replicaof.clone());
         replication.will_follow(engine, primary.map(|(host, port)| Address { host, port }));
         replication
     }

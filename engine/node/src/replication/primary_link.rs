@@ -24,6 +24,12 @@ use crate::probes::Probe;
 /// A replica's relation to one primary. It outlives the single connections to that primary.
 pub(super) struct PrimaryLink {
     pub(super) replica: Replica,
+    /// The primary as it was named. The link leads to another member of its group if it is out of reach.
+    primary: Address,
+    /// The members of that group, if this server is not one of them.
+    members: Vec<Address>,
+    /// On this connection: the primary has stated a lineage, so it belongs to no group.
+    pub(super) has_plain_primary: bool,
     /// The current connection, from the attempt to open it until it is closed.
     pub(super) link: Option<LinkId>,
     pub(super) incoming_dataset: Option<IncomingDataset>,
@@ -91,6 +97,11 @@ pub(super) enum LinkEvent {
 /// After this many rewinds that have not brought the link in sync, the whole dataset is requested.
 const REWIND_ATTEMPTS_MAX: u32 = 2;
 
+/// How often a replica outside a group tries one member before it turns to the next. An election is over by then.
+const ATTEMPTS_PER_MEMBER: u64 = 2;
+/// The silence after which such a replica gives a connection up. A group's stream has two pings a second.
+const MEMBER_SILENCE_MAX: Nanos = Nanos::from_secs(5);
+
 /// Statistics of the link, for INFO.
 pub(super) struct LinkHistory {
     /// Attempts to connect since the link was up, and in total.
@@ -157,6 +168,7 @@ impl PrimaryLink {
         intent: FollowReason,
     ) -> PrimaryLink {
         let applier = StreamApplier::new(engine, format!("{host}:{port}"), db);
+        let primary = Address::new(&host, port);
         let options = options::replica_options(&engine.config, host, port);
         let begin = match intent {
             FollowReason::Failover => Replica::with_failover,
@@ -165,6 +177,9 @@ impl PrimaryLink {
         };
         PrimaryLink {
             replica: begin(options, position, engine.data.now.mono),
+            primary,
+            members: Vec::new(),
+            has_plain_primary: false,
             link: None,
             incoming_dataset: None,
             incoming_changes: None,
@@ -205,11 +220,30 @@ impl PrimaryLink {
     }
 
     pub fn set_options(&mut self, config: &Config) {
-        let (host, port) = self.primary_address();
-        let host = host.to_owned();
-        let expected_node = self.node.as_ref().map(|(_, identity)| identity.clone());
-        self.replica
-            .set_options(ReplicaOptions { expected_node, ..options::replica_options(config, host, port) });
+        let (host, port) = self.current_address();
+        let mut options = options::replica_options(config, host.to_owned(), port);
+        options.expected_node = self.node.as_ref().map(|(_, identity)| identity.clone());
+        if !self.members.is_empty() {
+            options.timeout = options.timeout.min(MEMBER_SILENCE_MAX);
+            options.handshake_timeout = options.handshake_timeout.min(MEMBER_SILENCE_MAX);
+        }
+        self.replica.set_options(options);
+    }
+
+    /// Sets the members of the group that this server follows from outside.
+    pub fn set_members(&mut self, config: &Config, members: Vec<Address>) {
+        self.members = members;
+        self.set_options(config);
+    }
+
+    /// Turns to the next member of the primary's group, or after the last one back to the primary.
+    fn try_next_member(&mut self) {
+        let (host, port) = self.current_address();
+        let current = Address::new(host, port);
+        let others = || self.members.iter().filter(|member| **member != self.primary);
+        let tried = others().position(|member| *member == current).map_or(0, |place| place + 1);
+        let Address { host, port } = others().nth(tried).unwrap_or(&self.primary).clone();
+        self.replica.set_options(ReplicaOptions { host, port, ..self.replica.options().clone() });
     }
 
     /// Names the node of the cluster that has to answer at the primary's address. A node that has lost its
@@ -234,11 +268,15 @@ impl PrimaryLink {
 
     /// The primary's address, for reports that outlive this link.
     pub fn primary(&self) -> Address {
-        let (host, port) = self.primary_address();
-        Address::new(host, port)
+        self.primary.clone()
     }
 
     pub fn primary_address(&self) -> (&str, u16) {
+        (&self.primary.host, self.primary.port)
+    }
+
+    /// Where the link leads now.
+    pub fn current_address(&self) -> (&str, u16) {
         let options = self.replica.options();
         (&options.host, options.port)
     }
@@ -266,6 +304,7 @@ impl PrimaryLink {
     /// Asks for the sync, because the primary's report allows it.
     pub fn accept(&mut self, answer: Report) {
         self.own_address = answer.receiver;
+        self.has_plain_primary = true;
         self.accepted_lineage = answer.lineage;
         self.refuses_other_dataset = false;
         self.primary_name = answer.name;
@@ -391,6 +430,7 @@ impl PrimaryLink {
     fn forget_connection(&mut self, engine: &mut Engine) {
         self.link = None;
         self.local.clear();
+        self.has_plain_primary = false;
         self.acknowledgement_wanted = false;
         self.securing_wanted = None;
         self.has_own_writes = false;
@@ -409,6 +449,13 @@ impl PrimaryLink {
             return false;
         }
         let was_open = self.link.is_some() && self.link_state() != LinkState::Connecting;
+        let attempts = self.history.attempts;
+        if self.link_state() == LinkState::Connect
+            && attempts > 0
+            && attempts.is_multiple_of(ATTEMPTS_PER_MEMBER)
+        {
+            self.try_next_member();
+        }
         self.replica.timeout(now);
         if was_open && self.link_state() == LinkState::Connect {
             effects.probe(Probe::LinkTimedOut);

@@ -88,6 +88,7 @@ impl Replication {
             self.begin_rewind(engine, key, from.offset, args.skip(4));
         }
         session.peer = Peer::Replica;
+        self.hold_for_commit(engine, effects, session);
         if is_plain(engine) {
             self.note_peers(engine.data.now.mono);
             self.hasten_inquiry(engine, effects);
@@ -167,7 +168,7 @@ impl Replication {
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         if session.is_primary_link() {
-            self.note_primary_question(args);
+            self.note_primary_question(engine, args);
             return Ok(());
         }
         if args.len() == 3 && args.at(1).eq_ignore_ascii_case(LINEAGE_OPTION.as_bytes()) && is_plain(engine) {
@@ -273,6 +274,9 @@ impl Replication {
                 PrimaryEvent::Send { replica, bytes } => {
                     let id = ClientId(replica.0);
                     if let Some(client) = engine.clients.get_mut(id) {
+                        let start = self.primary.uncommitted_start(replica).map(|start| start.0);
+                        let awaited = start.filter(|start| *start > client.session.reply_wait.committed);
+                        effects.gate.hold(&mut client.session, None, awaited);
                         client.output.push_bytes(bytes);
                         effects.push(Effect::WakeClient(id));
                     }

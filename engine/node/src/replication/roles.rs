@@ -220,6 +220,10 @@ impl Replication {
         let position = self.primary.position();
         let mut primary_link = PrimaryLink::begin(engine, primary, position, self.stream_db, intent);
         primary_link.was_primary = keeps_history;
+        if self.decisions.past.source.is_none() {
+            self.decisions.past.members.clear();
+        }
+        primary_link.set_members(&engine.config, self.decisions.past.members.clone());
         self.upstream = Upstream::Link(Box::new(primary_link));
         self.apply_role(engine, effects);
     }

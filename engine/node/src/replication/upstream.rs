@@ -11,6 +11,7 @@ use squall_resp::Args;
 use super::Replication;
 use super::catch_up::CALL_PERIOD;
 use super::dataset_id::{Consent, Guard, dataset_id_of};
+use super::group::record_in;
 use super::incoming_dataset::ReceivedDataset;
 use super::lineage::Lineage;
 use super::primary_link::{LinkEvent, PrimaryLink};
@@ -73,7 +74,7 @@ impl Upstream {
         match self {
             Upstream::None => None,
             Upstream::Awaited { .. } => Some((UNKNOWN_PRIMARY, LinkState::Connect)),
-            Upstream::Link(link) => Some((link.primary_address(), link.link_state())),
+            Upstream::Link(link) => Some((link.current_address(), link.link_state())),
         }
     }
 }
@@ -270,6 +271,9 @@ impl Replication {
         if is_plain(engine) && self.catch_up.is_none() {
             let name = self.upstream.link_mut().and_then(|link| link.primary_name.take());
             self.note_source(name);
+            if self.upstream.link().is_some_and(|link| link.has_plain_primary) {
+                self.note_members(engine, None);
+            }
         }
     }
 
@@ -452,7 +456,10 @@ impl Replication {
 
     /// Notes a `REPLCONF GETACK` in the primary's stream. The answer waits until the commands before it count
     /// as applied, so that the acknowledged offset includes them.
-    pub(super) fn note_primary_question(&mut self, args: Args<'_>) {
+    pub(super) fn note_primary_question(&mut self, engine: &Engine, args: Args<'_>) {
+        if let Some(record) = record_in(args) {
+            self.note_members(engine, record.parse().ok());
+        }
         let asks = args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"getack"));
         if let Some(link) = self.upstream.link_mut().filter(|_| asks) {
             link.acknowledgement_wanted = true;

@@ -5,11 +5,13 @@
 //! The server makes the dataset's bytes, moves bytes to and from sockets, and replies to commands. `replconf`
 //! parses REPLCONF and PSYNC, `full_sync` decides which replica gets what, `rewind` takes back a replica
 //! whose history has parted from this server's, `securing` asks replicas to make the stream durable,
-//! `screening` keeps data from replicas that may not understand it, `sync_channel` imitates other servers,
+//! `screening` keeps data from replicas that may not understand it, `outsiders` keeps uncommitted writes from
+//! replicas outside a group, `sync_channel` imitates other servers,
 //! `write_throttle` slows clients' writes down so that synchronisations finish, `timers` does what is due.
 
 mod attached_replica;
 mod full_sync;
+mod outsiders;
 mod replconf;
 mod rewind;
 mod screening;
@@ -20,6 +22,7 @@ mod write_throttle;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::IoSlice;
+use std::ops::Range;
 
 use bytes::Bytes;
 use squall_base::{Address, LogLevel};
@@ -29,6 +32,7 @@ use squall_resp::Args;
 use self::attached_replica::{AttachedReplica, Phase};
 use self::full_sync::Transfer;
 use self::replconf::{Acknowledgement, ReplconfOption};
+use self::screening::NO_SCREEN;
 use crate::lag::LagTracker;
 use crate::{Backlog, History, Position, ReplId, ReplOffset};
 
@@ -131,6 +135,10 @@ pub struct Primary {
     lag_tracker: LagTracker,
     /// The end and the length of the latest write that is at least as long as the backlog's limit.
     oversized_write: Option<(ReplOffset, u64)>,
+    /// In a group: the end of what is committed.
+    committed: Option<ReplOffset>,
+    /// Where the latest request for acknowledgements lies in the stream.
+    last_request: Range<ReplOffset>,
     replicas: BTreeMap<ReplicaKey, AttachedReplica>,
     /// The transfer that is running, if any.
     transfer: Option<Transfer>,
@@ -157,6 +165,8 @@ impl Primary {
             backlog: None,
             lag_tracker: LagTracker::default(),
             oversized_write: None,
+            committed: None,
+            last_request: Range::default(),
             replicas: BTreeMap::new(),
             transfer: None,
             following: false,
@@ -221,6 +231,7 @@ impl Primary {
     pub fn adopt_history(&mut self, position: Position, now: Mono) {
         assert!(self.following, "this server is a replica");
         self.detach_all("its primary took over another history");
+        self.earlier.clear();
         self.history = History { id: position.id, offset: position.offset, secondary: None };
         self.start_backlog();
         self.without_replicas_since = now;
@@ -231,6 +242,7 @@ impl Primary {
     pub fn dataset_lost(&mut self, fresh_id: ReplId, now: Mono) {
         assert!(self.following, "this server is a replica");
         self.detach_all("its dataset is about to be replaced");
+        self.earlier.clear();
         self.history = History { id: fresh_id, offset: self.history.offset, secondary: None };
         self.backlog = None;
         self.without_replicas_since = now;
@@ -348,7 +360,9 @@ impl Primary {
     /// offsets against those of its primary.
     pub fn request_acknowledgements(&mut self, now: Mono) {
         assert!(!self.following, "a replica adds nothing to the stream");
+        let begin = self.history.offset;
         self.feed(Bytes::from_static(b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"), 1, now);
+        self.last_request = begin..self.history.offset;
     }
 
     /// The replicas that read the stream.
@@ -364,10 +378,13 @@ impl Primary {
     /// The part of the stream that waits for this replica; empty while it does not read the stream.
     pub fn stream_slices<'a>(&'a self, key: ReplicaKey, slices: &mut [IoSlice<'a>]) -> usize {
         let (Some(backlog), Some(replica)) = (&self.backlog, self.replicas.get(&key)) else { return 0 };
-        match (replica.phase, &replica.screen) {
-            (Phase::Online { sent }, None) => backlog.slices(sent, slices),
-            (Phase::Online { sent }, Some(screen)) => screen.slices(backlog, sent, slices),
-            _ => 0,
+        let Phase::Online { sent } = replica.phase else { return 0 };
+        match (&replica.screen, self.limit_for(replica)) {
+            (None, None) => backlog.slices(sent, slices),
+            (screen, limit) => {
+                let end = limit.map_or(self.history.offset, |limit| limit.min(self.history.offset));
+                screen.as_ref().unwrap_or(&NO_SCREEN).slices(backlog, sent..end, slices)
+            }
         }
     }
 
@@ -537,7 +554,12 @@ impl Primary {
     /// The addresses of the replicas that have applied the whole stream.
     pub fn caught_up_replicas(&self) -> impl Iterator<Item = &Address> {
         let end = self.history.offset;
-        self.replicas.values().filter(move |replica| replica.has_applied(end)).map(|replica| &replica.address)
+        // Redis and Valkey answer a request for acknowledgements with the offset before it, and say no more for a second.
+        let foreign_end = if self.last_request.end == end { self.last_request.start } else { end };
+        let has_all = move |replica: &&AttachedReplica| {
+            replica.has_applied(if replica.capabilities.rewind { end } else { foreign_end })
+        };
+        self.replicas.values().filter(has_all).map(|replica| &replica.address)
     }
 
     /// How many replicas have applied everything before `offset`: the reply to WAIT. What was merely sent

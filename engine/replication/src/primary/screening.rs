@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
+use std::ops::Range;
 
 use bytes::Bytes;
 use squall_base::Address;
@@ -36,27 +37,32 @@ pub(super) struct Screen {
     substitutes: VecDeque<(ReplOffset, Bytes)>,
 }
 
+/// The screen of a replica that may get every byte as it is.
+pub(super) static NO_SCREEN: Screen =
+    Screen { cleared_up_to: ReplOffset(u64::MAX), substitutes: VecDeque::new() };
+
 impl Screen {
-    /// Fills `slices` with the next bytes for a replica that has been sent everything before `sent`.
+    /// Fills `slices` with the beginning of this part of the stream, as far as it is cleared.
     pub(super) fn slices<'a>(
         &'a self,
         backlog: &'a Backlog,
-        sent: ReplOffset,
+        part: Range<ReplOffset>,
         slices: &mut [IoSlice<'a>],
     ) -> usize {
         let mut filled = 0;
-        let mut at = sent;
+        let mut at = part.start;
+        let limit = part.end.min(self.cleared_up_to);
         let mut substitutes = self.substitutes.iter().peekable();
-        while filled < slices.len() && at < self.cleared_up_to {
+        while filled < slices.len() && at < limit {
             let piece = match substitutes.next_if(|(start, _)| *start <= at) {
                 Some((start, bytes)) => &bytes[at.bytes_since(*start) as usize..],
                 None => {
-                    let end = substitutes.peek().map_or(self.cleared_up_to, |(start, _)| *start);
+                    let end = substitutes.peek().map_or(limit, |(start, _)| *start);
                     let piece = backlog.pieces(at).next().expect("what is cleared lies in the backlog");
                     &piece[..piece.len().min(end.bytes_since(at) as usize)]
                 }
             };
-            let piece = &piece[..piece.len().min(self.cleared_up_to.bytes_since(at) as usize)];
+            let piece = &piece[..piece.len().min(limit.bytes_since(at) as usize)];
             slices[filled] = IoSlice::new(piece);
             filled += 1;
             at.0 += piece.len() as u64;

@@ -36,6 +36,7 @@ mod examples;
 mod excluded_replicas;
 mod failover;
 mod first_release;
+mod group_moves;
 mod groups;
 mod hostile;
 mod io_threads;

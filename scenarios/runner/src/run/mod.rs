@@ -9,6 +9,7 @@ pub(crate) mod config_file;
 mod decision_review;
 pub mod detail;
 mod file_review;
+mod group_orders;
 pub mod inspection;
 mod machine_room;
 pub mod operator;

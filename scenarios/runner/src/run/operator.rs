@@ -244,6 +244,8 @@ impl<H: TestbedHost> Operator<H> {
                 self.faults.schedule(&FaultPlan { steps }).is_ok()
             }
             Order::SwitchOver { node } => self.switch_over(node).await,
+            Order::CreateGroup { nodes } => self.create_group(nodes).await,
+            Order::RecoverGroup { nodes } => self.recover_group(nodes).await,
             Order::Wait { lasting } => {
                 host.world().sleep(lasting.0).await;
                 true
@@ -337,7 +339,7 @@ impl<H: TestbedHost> Operator<H> {
         self.host.world().machine_name_at(&state.primary)
     }
 
-    async fn replication_info(&self, node: &str) -> Option<String> {
+    pub(super) async fn replication_info(&self, node: &str) -> Option<String> {
         reply_text(client(&self.host, node, TIMEOUT).call(&[b"INFO", b"replication"]).await.ok()?)
     }
 
@@ -350,21 +352,30 @@ impl<H: TestbedHost> Operator<H> {
             self.send_once(&sentinel, &["SENTINEL", "FAILOVER", group.group(), "COORDINATED"]).await;
         } else if self.roles.is_clustered() {
             self.send_once(replica, &["CLUSTER", "FAILOVER"]).await;
+        } else if self.scenario.creates_group()
+            && let Some(next) = self.primary_of(primary).await.filter(|next| next != replica)
+        {
+            // A replica outside a group may follow any member, and only the primary can hand over to it.
+            let (host, port) = self.announced_address(&next);
+            self.send_once(replica, &["REPLICAOF", &host, &port]).await;
         } else {
             self.send_failover(primary, replica).await;
         }
     }
 
     async fn send_failover(&self, primary: &str, replica: &str) {
-        let world = self.host.world();
-        let address = world.address_of(replica);
-        // A group knows its members as `group-members` names them.
-        let host = if self.scenario.has_group() { address.host } else { world.ip_of(replica) };
-        let port = address.port.to_string();
+        let (host, port) = self.announced_address(replica);
         self.send_once(primary, &["FAILOVER", "TO", &host, &port, "TIMEOUT", HAND_OVER_TIMEOUT_MS]).await;
     }
 
-    async fn send_once(&self, node: &str, words: &[&str]) {
+    /// The host and the port by which other servers know a node. In a group, `group-members` names them.
+    pub(super) fn announced_address(&self, node: &str) -> (String, String) {
+        let world = self.host.world();
+        let address = world.address_of(node);
+        (if self.scenario.has_group() { address.host } else { world.ip_of(node) }, address.port.to_string())
+    }
+
+    pub(super) async fn send_once(&self, node: &str, words: &[&str]) {
         // The deadline of the command is over after its first attempt.
         send_until_accepted(&self.host, node, &[words], self.host.now().mono + Nanos(1)).await;
     }

@@ -33,10 +33,10 @@ const SHARD_RESTORE: Procedure = ("a restore of single shards", |book| book.rest
 const SELF_RUN: Procedure = ("letting the cluster run itself", |book| book.let_cluster_run_itself());
 
 pub(super) struct Runbook<'a> {
-    rng: ChaCha8Rng,
-    setup: &'a Setup,
+    pub(super) rng: ChaCha8Rng,
+    pub(super) setup: &'a Setup,
     /// The server that leads after the orders so far, by the operator's decision.
-    primary: &'static str,
+    pub(super) primary: &'static str,
     /// The replica that takes over next.
     standby: &'static str,
     has_changed_roles: bool,
@@ -60,6 +60,11 @@ impl Runbook<'_> {
             titles: Vec::new(),
         };
         let procedures: &[Procedure] = match setup.topology {
+            Topology::ThroughGroup { has_network_faults } => {
+                // An operator who cannot reach the survivors with the newest data would lose writes.
+                book.move_through_group(!has_network_faults);
+                return book;
+            }
             Topology::Plain => &[UPGRADE, HANDOVER, PROMOTION, MISTAKE, RESTORE],
             // A restored snapshot looks most like the crash for which sentinels replace a primary.
             Topology::Sentinel if setup.survives == Ending::Shutdown => {
@@ -288,7 +293,7 @@ impl Runbook<'_> {
     }
 
     /// Restarts single servers or all at once, and checks the roles after each time.
-    fn restart_afterwards(&mut self) {
+    pub(super) fn restart_afterwards(&mut self) {
         // A group survives only the loss of a minority, so its members have to be back first.
         if self.setup.holds_elections() || chance(&mut self.rng, 0.5) {
             self.check_roles();
@@ -342,7 +347,7 @@ impl Runbook<'_> {
     }
 
     /// Adds a step. In some seeds, `victim` crashes while the step is under way, or just after it.
-    fn maybe_interrupt(&mut self, step: Order, victim: &str, hardest: Ending) {
+    pub(super) fn maybe_interrupt(&mut self, step: Order, victim: &str, hardest: Ending) {
         if hardest == Ending::Shutdown || !chance(&mut self.rng, 0.4) {
             self.orders.push(step);
             return;
@@ -365,11 +370,11 @@ impl Runbook<'_> {
         if self.setup.topology == Topology::Group { Ending::PowerLoss } else { self.setup.survives }
     }
 
-    fn draw_ending(&mut self, hardest: Ending) -> Ending {
+    pub(super) fn draw_ending(&mut self, hardest: Ending) -> Ending {
         hardest.min(*pick(&mut self.rng, &[Ending::Shutdown, Ending::Kill, Ending::PowerLoss]))
     }
 
-    fn restart(&mut self, node: &str, ending: Ending) {
+    pub(super) fn restart(&mut self, node: &str, ending: Ending) {
         if ending == Ending::Shutdown {
             self.stop(node);
             self.start(node, false);
@@ -379,7 +384,7 @@ impl Runbook<'_> {
         }
     }
 
-    fn crash_briefly(&mut self, node: &str, ending: Ending, after: Span) {
+    pub(super) fn crash_briefly(&mut self, node: &str, ending: Ending, after: Span) {
         let downtime_ms = 1 + below(&mut self.rng, DOWNTIME_MS_MAX - 1);
         self.crash(node, ending, after, downtime_ms);
     }
@@ -411,11 +416,11 @@ impl Runbook<'_> {
         self.has_changed_roles = true;
     }
 
-    fn stop(&mut self, node: &str) {
+    pub(super) fn stop(&mut self, node: &str) {
         self.orders.push(Order::Stop { node: node.to_owned(), failover: false });
     }
 
-    fn start(&mut self, node: &str, empty: bool) {
+    pub(super) fn start(&mut self, node: &str, empty: bool) {
         self.orders.push(Order::Start { node: node.to_owned(), empty, config: None });
     }
 
@@ -433,12 +438,12 @@ impl Runbook<'_> {
     }
 
     /// A script takes the next step at once, and a person after a while.
-    fn pause(&mut self) {
+    pub(super) fn pause(&mut self) {
         let millis = *pick(&mut self.rng, &[1, 200, 2_000]);
         self.wait(millis);
     }
 
-    fn wait(&mut self, millis: u64) {
+    pub(super) fn wait(&mut self, millis: u64) {
         self.orders.push(Order::Wait { lasting: Span::from_millis(millis) });
     }
 }

@@ -21,6 +21,10 @@ pub(super) enum Topology {
     Sentinel,
     Group,
     Cluster,
+    /// A primary with replicas, all but one of which become a group with it while they run.
+    ThroughGroup {
+        has_network_faults: bool,
+    },
 }
 
 /// The ways in which a process ends, from the mildest to the hardest.
@@ -51,6 +55,15 @@ impl Setup {
             Plain | Sentinel if chance(rng, 0.6) => &["a", "b"],
             _ => &["a", "b", "c"],
         };
+        Setup { topology, survives, nodes }
+    }
+
+    /// Draws servers that become a group.
+    pub(super) fn draw_through_group(rng: &mut ChaCha8Rng) -> Setup {
+        let topology = Topology::ThroughGroup { has_network_faults: chance(rng, 0.5) };
+        let survives = *pick(rng, &[Ending::Shutdown, Ending::Kill, Ending::PowerLoss, Ending::PowerLoss]);
+        let nodes: &[&str] =
+            if chance(rng, 0.25) { &["a", "b", "c", "d", "e", "z"] } else { &["a", "b", "c", "z"] };
         Setup { topology, survives, nodes }
     }
 
@@ -90,6 +103,13 @@ impl Setup {
         set(scenario, name, Setting::Text(value.to_owned()));
         match self.topology {
             Topology::Plain => self.add_replica_set(scenario),
+            Topology::ThroughGroup { .. } => {
+                self.add_replica_set(scenario);
+                // The group then has to begin the log.
+                if self.survives == Ending::Shutdown {
+                    scenario.server.remove("appendonly");
+                }
+            }
             Topology::Sentinel => {
                 self.add_replica_set(scenario);
                 let times = [("down-after-milliseconds", DOWN_AFTER_MS as i64), ("failover-timeout", 10_000)];

@@ -83,7 +83,7 @@ impl ReplicationControl for UnreachableNode {
     out_of_place! {
         replica_of(&mut Engine, &mut Session, Option<(String, u16)>, &mut Reply<'_>) -> CommandResult;
         failover(&mut Engine, &mut Session, FailoverRequest, &mut Reply<'_>) -> CommandResult;
-        change_group(&mut Engine, GroupChange) -> CommandResult;
+        change_group(&mut Engine, &mut Session, GroupChange, &mut Reply<'_>) -> CommandResult;
         role(&Engine, &Session, &mut Reply<'_>) -> ();
         replconf(&mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;
         psync(&mut Engine, &mut Session, Args<'_>, &mut Reply<'_>) -> CommandResult;

@@ -156,8 +156,15 @@ impl ReplicationControl for Recorder {
         Ok(())
     }
 
-    fn change_group(&mut self, _: &mut Engine, change: GroupChange) -> CommandResult {
+    fn change_group(
+        &mut self,
+        _: &mut Engine,
+        _: &mut Session,
+        change: GroupChange,
+        reply: &mut Reply<'_>,
+    ) -> CommandResult {
         self.note(format!("{change:?}"));
+        reply.ok();
         Ok(())
     }
 

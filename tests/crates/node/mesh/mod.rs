@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, Now};
 use squall_node::{
     ClientId, Config, DiskDone, DiskQueue, DiskRequest, Effect, LinkId, Node, NodeOptions, Observed,
-    ProcessInfo,
+    ProcessInfo, check,
 };
 use squall_resp::{Value, decode, encode_command};
 
@@ -54,7 +54,7 @@ pub struct Server {
 pub struct Wire {
     pub replica: usize,
     pub primary: usize,
-    link: LinkId,
+    pub link: LinkId,
     end: End,
     up_input: BytesMut,
     down_input: BytesMut,
@@ -624,8 +624,15 @@ impl Mesh {
 impl Server {
     fn start(settings: Vec<String>, disk: MemoryDisk, seed: u8, now: Now) -> Server {
         let config = Config::from_command_line(&settings, &mut |path| Err(format!("no file {path}")));
+        let mut config = config.expect("the test's settings are right");
+        // A real start does this when it claims its files.
+        let text = |name: &str| disk.files.get(name).map(|bytes| String::from_utf8_lossy(bytes));
+        match (text(check::GROUP_CONF), text(check::GROUP_ENDED)) {
+            (Some(text), _) => check::resume_membership(&mut config, &text),
+            (None, ended) => ended.and_then(|text| check::stay_out_of_group(&mut config, &text)),
+        };
         let options = NodeOptions {
-            config: config.expect("the test's settings are right"),
+            config,
             seed: [seed; 32],
             environment: ProcessInfo { stopwatch: STOPWATCH.get(), ..ProcessInfo::default() },
         };

@@ -121,16 +121,9 @@ impl Subsystems {
         self.slot_migrator.leave();
         // The node first becomes a replica, because only a replica drops its dataset in the change of role.
         self.replication.await_primary(engine, &mut self.effects);
-        if let GroupPart::Running(mut state) = std::mem::take(&mut self.group_state) {
-            state.links.close_all(&mut self.effects);
-            state.position_file.close(&mut self.effects);
+        if self.group_state.is_configured() {
             self.close_unanswered_clients(engine);
-            self.effects.release_committed(u64::MAX);
-            crate::reply_gate::forget_commits(&mut engine.clients);
-            engine.node_status.group = None;
-            engine.data.write_holds.by_group = false;
-            engine.group_view = Default::default();
-            engine.group_records = Default::default();
+            self.forget_group(engine);
             self.set_group_members(engine, Vec::new());
             for op in [
                 DiskOp::Remove { path: group::FILE_NAME.to_owned() },

@@ -74,6 +74,11 @@ impl RecordFile {
         }
     }
 
+    /// Notes that the file may not have what `latest` says.
+    pub fn outdate(&mut self) {
+        self.version += 1;
+    }
+
     /// Begins to wait for the latest version. A disk that has failed before is tried again at once.
     pub fn await_latest(&mut self, now: Mono) {
         if self.is_unsaved() {

@@ -109,6 +109,23 @@ impl Decisions {
         }
     }
 
+    /// Stops keeping the record, because this server has entered a group.
+    pub(super) fn suspend(&mut self) {
+        self.stage = Stage::Off;
+    }
+
+    /// Begins a new record for a server whose group has ended. The file may still have one from before the group.
+    pub(super) fn resume(&mut self) {
+        self.stage = Stage::Running;
+        self.record = Record { server: std::mem::take(&mut self.record.server), ..Record::default() };
+        self.past = Past {
+            name: self.past.name.take(),
+            configured: std::mem::take(&mut self.past.configured),
+            ..Past::default()
+        };
+        self.file.outdate();
+    }
+
     /// Whether a decision is on its way to the disk, so that nothing may depend on it yet.
     #[inline]
     pub fn is_awaited(&self) -> bool {
@@ -116,7 +133,7 @@ impl Decisions {
     }
 
     /// Whether a decision is not on the disk. Changes of `past` are written in passing, and count only if that fails.
-    pub(super) fn is_unsaved(&self) -> bool {
+    pub fn is_unsaved(&self) -> bool {
         self.file.is_awaited() || self.file.is_failing()
     }
 
@@ -151,7 +168,8 @@ impl Decisions {
     pub(super) fn record_past(&mut self) {
         let has_record = self.record.past.name.is_some() || self.overrides_configuration();
         let is_needed = has_record
-            || self.keeps_files && (!self.past.peers.is_empty() || self.past.guards_foreign_replica);
+            || self.keeps_files && (!self.past.peers.is_empty() || self.past.guards_foreign_replica)
+            || self.keeps_files && !self.past.members.is_empty();
         // Reading the record would overwrite the change, and the next call repeats it.
         if is_needed && matches!(self.stage, Stage::Running) && self.record.past != self.past {
             self.record.past.clone_from(&self.past);

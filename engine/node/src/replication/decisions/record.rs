@@ -14,6 +14,7 @@
 //! peer <id>                      the name of a server that may have writes which the files lack
 //! source "10.0.0.2" 6379 <id>    where this replica has last synced from, and the id of that dataset
 //! ordered "10.0.0.2" 6379        an order has named this primary, and no sync has followed yet
+//! member "10.0.0.3" 6379         a member of the group that this replica follows from outside
 //! guards-foreign-replica         this primary has started empty, and refuses replicas of other makes that have a past
 //! led <id>                       a replication id under which this server has led
 //! configured no one              `replicaof` at the last start, and then as the server has written it
@@ -58,6 +59,7 @@ pub(in crate::replication) struct Past {
     pub peers: BTreeSet<String>,
     pub source: Option<(Address, ReplId)>,
     pub ordered: Option<Address>,
+    pub members: Vec<Address>,
     pub guards_foreign_replica: bool,
     pub led: Vec<ReplId>,
     pub configured: Vec<ReplicaOf>,
@@ -94,6 +96,7 @@ impl Record {
                         Some((Address::new(host, port.parse().ok()?), ReplId::parse(id.as_bytes())?));
                 }
                 ["ordered", host, port] => record.past.ordered = Some(Address::new(host, port.parse().ok()?)),
+                ["member", host, port] => record.past.members.push(Address::new(host, port.parse().ok()?)),
                 ["guards-foreign-replica"] => record.past.guards_foreign_replica = true,
                 ["led", id] => record.past.led.push(ReplId::parse(id.as_bytes())?),
                 ["configured", host, port] => record.past.configured.push(parse_role(host, port)?),
@@ -154,6 +157,7 @@ impl fmt::Display for Past {
             .iter()
             .try_for_each(|(from, id)| writeln!(f, "source {} {} {id}", quoted(&from.host), from.port))?;
         self.ordered.iter().try_for_each(|to| writeln!(f, "ordered {} {}", quoted(&to.host), to.port))?;
+        self.members.iter().try_for_each(|at| writeln!(f, "member {} {}", quoted(&at.host), at.port))?;
         if self.guards_foreign_replica {
             writeln!(f, "guards-foreign-replica")?;
         }

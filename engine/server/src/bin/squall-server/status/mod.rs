@@ -437,6 +437,14 @@ impl Page {
             let missing = if awaited.is_empty() { "a majority of the members" } else { awaited };
             self.fault(format!("the group has no primary: it waits for {missing}"));
         }
+        let survivor = info.get("group_best_survivor");
+        if !survivor.is_empty() {
+            self.fault(format!(
+                "if the missing members are gone for good, send GROUP RECOVER to {survivor}. The servers that answer then \
+                 go on as a smaller group. That loses the acknowledged writes that only the missing members had, and \
+                 those must stay off: together they could elect a second primary"
+            ));
+        }
     }
 
     /// What clients get for a write. `persistence` explains MISCONF.
@@ -631,6 +639,11 @@ last backup    2026-12-20 12:00:00, 63 min ago
         let members = vec![member("a:1", "replica", "unknown")];
         let faults = Page::of("a:1", &Replies { members, ..Replies::default() }, 0, &TimeZone::UTC).faults;
         assert!(faults.len() == 1 && faults[0].contains("no primary"), "{faults:?}");
+        let members = vec![member("a:1", "replica", "unknown")];
+        let info = "group_awaited:b:2,c:3\r\ngroup_best_survivor:a:1\r\n".to_owned();
+        let faults =
+            Page::of("a:1", &Replies { info, members, ..Replies::default() }, 0, &TimeZone::UTC).faults;
+        assert!(faults[1].contains("send GROUP RECOVER to a:1") && faults[1].contains("loses"), "{faults:?}");
     }
 
     #[test]

@@ -1,0 +1,101 @@
+//! Reads at the replicas of a group, at the ordinary port.
+
+use squall_resp::Value;
+
+use crate::group_moves::await_reply;
+use crate::groups::{group, millis};
+use crate::mesh::{A, B, C, Mesh, seconds};
+
+/// Stops or resumes the stream to a replica. The messages of the group, which have other connections, go on.
+fn stall_stream(mesh: &mut Mesh, at: usize, is_stalled: bool) {
+    let is_stream = |link| matches!(link, squall_node::LinkId::Primary(_));
+    let streams = mesh.wires.values_mut().filter(|wire| wire.replica == at && is_stream(wire.link));
+    streams.for_each(|wire| wire.stalled = is_stalled);
+}
+
+fn bulk(text: &'static str) -> Option<Value> {
+    Some(Value::Bulk(text.into()))
+}
+
+#[test]
+fn a_read_without_readonly_waits_until_the_replica_has_every_acknowledged_write() {
+    let mut mesh = group(&[]);
+    stall_stream(&mut mesh, C, true);
+    assert_eq!(mesh.text(A, &["SET", "begun", "2"]), "OK");
+    mesh.send(C, &["GET", "begun"]);
+    mesh.run(millis(200));
+    assert_eq!(mesh.reply(C), None);
+    stall_stream(&mut mesh, C, false);
+    mesh.run(millis(1));
+    assert_eq!(mesh.reply(C), bulk("2"));
+
+    // The answer for the first read must not serve a later one.
+    stall_stream(&mut mesh, C, true);
+    assert_eq!(mesh.text(A, &["SET", "begun", "3"]), "OK");
+    let reply = await_reply(&mut mesh, C, &["GET", "begun"]);
+    assert!(reply.starts_with("MASTERDOWN") || reply == "3", "{reply}");
+}
+
+#[test]
+fn a_pipeline_of_reads_shares_one_question() {
+    let mut mesh = group(&[]);
+    let questions = |mesh: &mut Mesh| {
+        let stats = mesh.info(A, "cmdstat_replconf");
+        stats.split(['=', ',']).nth(1).expect("the calls").parse::<u64>().expect("a number")
+    };
+    let before = questions(&mut mesh);
+    mesh.send_raw(B, &b"GET begun\r\n".repeat(100));
+    mesh.run(millis(0));
+    (0..100).for_each(|_| assert_eq!(mesh.reply(B), bulk("1")));
+    assert_eq!(questions(&mut mesh) - before, 1);
+}
+
+#[test]
+fn a_read_with_readonly_is_stale_by_three_timeouts_at_most() {
+    let mut mesh = group(&[]);
+    mesh.run(millis(100));
+    assert_eq!(mesh.text(C, &["READONLY"]), "OK");
+    mesh.isolate(C);
+    assert_eq!(mesh.text(A, &["SET", "begun", "2"]), "OK");
+    mesh.run(seconds(1));
+    assert_eq!(mesh.text(C, &["GET", "begun"]), "1");
+    mesh.run(millis(250));
+    assert!(mesh.text(C, &["GET", "begun"]).starts_with("MASTERDOWN"));
+}
+
+#[test]
+fn a_reply_at_a_replica_waits_for_the_commit_but_not_for_a_heartbeat() {
+    let mut mesh = group(&[]);
+    assert_eq!(mesh.text(B, &["READONLY"]), "OK");
+    for value in ["2", "3", "4"] {
+        assert_eq!(mesh.text(A, &["SET", "begun", value]), "OK");
+        assert_eq!(mesh.text(B, &["GET", "begun"]), value);
+    }
+}
+
+#[test]
+fn a_blocked_read_at_a_replica_gets_only_a_committed_entry() {
+    let mut mesh = group(&[]);
+    mesh.send(B, &["XREAD", "BLOCK", "0", "STREAMS", "events", "$"]);
+    mesh.run(millis(10));
+    mesh.servers[A].hold_disk = true;
+    mesh.servers[C].hold_disk = true;
+    mesh.send(A, &["XADD", "events", "*", "kind", "login"]);
+    mesh.run(millis(100));
+    assert_eq!(mesh.reply(B), None, "only B has stored the entry");
+    mesh.servers[C].hold_disk = false;
+    mesh.run(millis(10));
+    assert!(matches!(mesh.reply(B), Some(Value::Array(_))));
+}
+
+#[test]
+fn a_member_with_a_hanging_disk_says_why_it_serves_no_reads() {
+    let mut mesh = group(&[]);
+    assert_eq!(mesh.text(B, &["READONLY"]), "OK");
+    mesh.servers[B].hold_disk = true;
+    assert_eq!(mesh.text(A, &["SET", "begun", "2"]), "OK");
+    mesh.run(seconds(12));
+    assert!(mesh.text(B, &["GET", "begun"]).contains("GROUP MEMBERS says who is stalled"));
+    let replicas = format!("{:?}", mesh.call(A, &["SENTINEL", "REPLICAS", "mymaster"]));
+    assert_eq!(replicas.matches("s_down").count(), 1, "{replicas}");
+}
