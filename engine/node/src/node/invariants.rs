@@ -9,7 +9,7 @@ use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 use squall_cluster::{NodeId, ShardId};
 use squall_commands::session::Peer;
-use squall_commands::{ClientId, Engine, Role};
+use squall_commands::{Client, ClientId, Engine, Flag, Role};
 
 use super::subsystems::Subsystems;
 use super::{Node, site_invariants};
@@ -128,11 +128,13 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
     }
     // The check sees no requests, so it infers a read: a command has found a key, and the stream has not grown.
     let has_read = hits > before.hits && offset == before.offset && !engine.scripts.is_suspended();
-    // The reply of a client that has been closed never leaves, and so shows nothing.
-    let mut readers = engine.clients.iter().filter(|client| {
-        let has_run =
-            client.session.commands_processed > before.commands.get(&client.session.id).copied().unwrap_or(0);
-        has_run && client.session.peer == Peer::Client && !client.output.is_empty()
+    // The reply of a client that has been closed never leaves, and so shows nothing. With threads, a turn serves several
+    // clients, of which some may have sent only commands such as READONLY.
+    let mut readers = engine.clients.iter().filter(|Client { session, output, .. }| {
+        let has_run = session.commands_processed > before.commands.get(&session.id).copied().unwrap_or(0);
+        let is_read =
+            session.last_command.is_some_and(|id| engine.table.row(id).command.flags.has(Flag::ReadOnly));
+        has_run && is_read && session.peer == Peer::Client && !output.is_empty()
     });
     ensure(
         !has_read
