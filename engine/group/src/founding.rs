@@ -292,7 +292,7 @@ impl Group {
             founders: Vec::new(),
             recovers_in: None,
             joining: Vec::new(),
-            entered_with: None,
+            entered_with: self.entered_with.clone(),
             records: vec![(record, 0, 0)],
         });
         self.storage.mark_dirty();

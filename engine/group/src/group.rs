@@ -93,6 +93,8 @@ pub struct Group {
     pub(crate) kept: Kept,
     /// Whether the server had any keys when it started. This decides who founds a group.
     pub(crate) has_data: bool,
+    /// What [`Stored::entered_with`] becomes when this server joins a group.
+    pub(crate) entered_with: Option<String>,
     pub(crate) role: Role,
     pub(crate) promise: Promise,
     pub(crate) hindrances: Hindrances,
@@ -195,6 +197,7 @@ impl Group {
             durable_offset: 0,
             kept,
             has_data,
+            entered_with: None,
             role: Role::Founding(Founding::new(now)),
             hindrances: Hindrances::default(),
             failed_elections: 0,

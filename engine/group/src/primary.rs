@@ -194,7 +194,6 @@ impl Group {
             self.send(member, message.clone());
         }
         for address in self.joining.clone() {
-            self.invite(&address);
             self.send_to(address, message.clone());
         }
     }

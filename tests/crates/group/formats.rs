@@ -63,6 +63,8 @@ fn messages_are_read_as_they_were_written() {
         Message::Vote { term: Term(4) },
         Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports: Vec::new() },
         Message::Holds { term: Term(4), offset: 77 },
+        Message::AskCommit { term: Term(4), number: 5, offset: 77 },
+        Message::Commit { term: Term(4), number: 5, committed: 80 },
     ];
     for message in messages {
         let address = list().members.pop().map(|member| member.address);

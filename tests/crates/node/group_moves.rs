@@ -98,6 +98,35 @@ fn a_group_is_created_only_if_every_server_fits_and_otherwise_nothing_changes() 
     assert_eq!(mesh.info(A, "aof_enabled"), "0");
 }
 
+/// Nothing in their configuration says that they are members.
+#[test]
+fn members_that_have_lost_their_directories_return_to_the_group() {
+    for lost in [&[A][..], &[B], &[A, B]] {
+        let mut mesh = created_group();
+        for &at in lost {
+            mesh.servers[at].disk = Default::default();
+            mesh.restart(at, if at == A { &[] } else { &["--replicaof", "primary", "7000"] });
+        }
+        mesh.run(seconds(5));
+        for &at in lost {
+            assert_eq!(mesh.info(at, "group_members_online"), "3", "{lost:?}\n{}", logs(&mesh));
+            assert_eq!(await_reply(&mut mesh, at, &["GET", "before"]), "1");
+            mesh.restart(at, &[]);
+            mesh.run(seconds(3));
+            assert_eq!(mesh.info(at, "group_members_online"), "3", "{lost:?}\n{}", logs(&mesh));
+        }
+    }
+}
+
+#[test]
+fn a_server_with_files_of_its_own_is_left_alone_at_the_address_of_a_member() {
+    let mut mesh = created_group();
+    mesh.servers[C].disk.files.remove("group.conf");
+    mesh.restart(C, &[]);
+    mesh.run(seconds(3));
+    assert!(mesh.text(C, &["GROUP", "MEMBERS"]).contains("belongs to no group"));
+}
+
 #[test]
 fn a_running_replica_joins_with_group_add() {
     let mut mesh = created_group();

@@ -21,6 +21,8 @@ const MESSAGES_WAITING_MAX: usize = 32;
 
 /// The first word of the reply with which a former member reports the end of the group.
 pub(super) const ENDED: &str = "ENDED";
+/// The reply of a server that belongs to no group.
+pub(super) const OUTSIDE: &str = "OUTSIDE";
 
 /// What the reply of another server says.
 pub(crate) enum Said {
@@ -28,6 +30,8 @@ pub(crate) enum Said {
     List(Membership),
     /// The group has ended with this list.
     Ended(Membership),
+    /// The server belongs to no group.
+    Outside,
 }
 
 #[derive(Default)]
@@ -123,6 +127,7 @@ impl MemberLinks {
                 Ok(Value::Simple(line)) => match line.split_once(' ') {
                     Some(("OK", list)) => said = list.parse().ok().map(Said::List).or(said),
                     Some((ENDED, list)) => said = list.parse().ok().map(Said::Ended).or(said),
+                    None if line == OUTSIDE => said = Some(Said::Outside),
                     _ => {}
                 },
                 Ok(Value::Error(error)) | Err(PeerError::Tls(error)) => {

@@ -9,7 +9,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_group::{Address, Envelope, GroupEvent, Membership, Message, Questions, Record, Service};
 use squall_resp::Reply;
 
-use super::links::{ENDED, Said};
+use super::links::{ENDED, OUTSIDE, Said};
 use super::{GroupFile, GroupPart, GroupState, record_text};
 use crate::effect::{Effects, LinkId};
 
@@ -151,10 +151,12 @@ impl GroupPart {
     ) -> Result<bool, CommandError> {
         if !self.is_configured() {
             let last = engine.config.ended_group.as_ref().and_then(|last| last.parse::<Membership>().ok());
+            let is_invitation = matches!(envelope.message, Message::Invite(_));
             match last.filter(|last| Some(last.record.group) == envelope.group) {
                 Some(last) => reply.simple(&format!("{ENDED} {last}")),
-                // A replica gets these until it has caught up and accepts its invitation.
-                None if envelope.group.is_some() && engine.config.replicaof.is_some() => reply.ok(),
+                None if envelope.group.is_some() && !is_invitation => reply.simple(OUTSIDE),
+                // A replica is invited until it has caught up and accepts.
+                None if is_invitation && engine.config.replicaof.is_some() => reply.ok(),
                 None => {
                     return Err(CommandError::line(
                         "ERR this server has no group-members, and is no replica",
@@ -193,6 +195,7 @@ impl GroupPart {
                 self.publish(engine);
             }
             Some((_, Said::Ended(last))) => state.reported_end = Some(last),
+            Some((by, Said::Outside)) => state.group.invite(&by),
             None => {}
         }
     }

@@ -115,8 +115,8 @@ impl Subsystems {
             }
             let others = Vec::from_iter(creation.members.iter().filter(|member| *member != own).cloned());
             let members = group::configured_members(&[], own, &others);
-            let snapshot = engine.config.dbfilename.clone();
-            self.enter_group_live(engine, members, None).found_alone(own.clone(), others, snapshot, now);
+            self.configure_as_member(engine, members);
+            self.start_protocol(engine, None).found_alone(own.clone(), others, now);
             creation.stage = Stage::Inviting { due: now + CHECK_TIMEOUT };
         }
         let Stage::Inviting { due } = creation.stage else { return None };
@@ -155,6 +155,12 @@ impl Subsystems {
         if members.is_empty() || matches!(self.procedure, Some((_, Procedure::Create(_)))) {
             reply.simple(&self.identity(engine));
         } else {
+            // A replica to which two of the addresses lead is asked twice. The second answer says so.
+            if let Some((requester, _)) = self.procedure.take_if(|(_, it)| matches!(it, Procedure::Check(_)))
+            {
+                let identity = self.identity(engine);
+                self.effects.answer(engine, requester, |reply| reply.simple(&identity));
+            }
             let words = ["REPLCONF", CHECK_OPTION].map(str::to_owned);
             self.inquiry.begin(engine, &mut self.effects, &members, &words, ANSWER_TIMEOUT);
             self.begin_procedure(engine, session, Procedure::Check(members));
@@ -171,22 +177,50 @@ impl Subsystems {
     /// Makes this plain replica an awaited member of the group whose stream it has. An invitation that comes too early is
     /// ignored, since the primary repeats it.
     pub(super) fn accept_invitation(&mut self, engine: &mut Engine, invitation: Invitation) -> CommandResult {
+        let members = group::configured_members(&invitation.records, &invitation.to, &[]);
+        if invitation.is_for_member() {
+            self.return_to_group(engine, members);
+            return Ok(());
+        }
         let id = invitation.record().group;
         let end = self.replication.position().map(|position| group::log_end(Some(id), position));
         if !self.replication.is_following() || !end.is_some_and(|end| invitation.is_reached_by(end)) {
             return Ok(());
         }
         self.check_entry(engine).map_err(|reason| CommandError::line(format!("{UNFIT} it {reason}")))?;
-        let members = group::configured_members(&invitation.records, &invitation.to, &[]);
-        let snapshot = engine.config.dbfilename.clone();
         let now = engine.data.now.mono;
-        self.enter_group_live(engine, members, Some(id)).accept(invitation, snapshot, now);
+        self.configure_as_member(engine, members);
+        self.start_protocol(engine, Some(id)).accept(invitation, now);
         self.records_changed(engine);
         Ok(())
     }
 
-    /// Checks that this server can enter a group now. The error continues a sentence about it.
+    /// Goes on as if this server had been started with `group-members`, if it can be a member that has lost its directory. Any
+    /// other server may just have the address of a member that the sender does not know to be removed.
+    fn return_to_group(&mut self, engine: &mut Engine, members: Vec<(String, u16)>) {
+        let is_new = !engine.has_data() || self.replication.has_just_started_empty(engine);
+        if !is_new || self.check_fitness(engine).is_err() {
+            return;
+        }
+        self.effects.warning("A group lists this server, which has no group.conf. It goes on as a member that has lost its data");
+        let has_history = self.replication.position().is_some();
+        self.configure_as_member(engine, members);
+        self.replication.await_primary(engine, &mut self.effects);
+        // What it has got as a plain replica came without the group's records, which only a full sync brings.
+        if has_history {
+            self.replication.forget_history(engine);
+        }
+        self.start_protocol(engine, None);
+    }
+
+    /// Checks that this server can enter a group with the data that it has. The error continues a sentence about it.
     fn check_entry(&self, engine: &Engine) -> Result<(), &'static str> {
+        self.check_fitness(engine)?;
+        if engine.node_status.primary_link_down { Err("has no link to its primary") } else { Ok(()) }
+    }
+
+    /// Checks that this server can become a member now.
+    fn check_fitness(&self, engine: &Engine) -> Result<(), &'static str> {
         let config = &engine.config;
         if self.group_state.is_configured() {
             Err("belongs to a group already")
@@ -196,8 +230,8 @@ impl Subsystems {
             Err("has 'preload-file', with which a restart would lose its writes")
         } else if engine.subscriptions.is_watched_by_sentinel() {
             Err("is watched by sentinels, which could promote a replica beside the group. Stop them first")
-        } else if !self.is_up || engine.data.loading || engine.node_status.primary_link_down {
-            Err("is loading its data, or has no link to its primary")
+        } else if !self.is_up || engine.data.loading {
+            Err("is loading its data")
         } else if self.replication.is_changing_role() || self.departure.is_some() || self.shutdown.is_some() {
             Err("is changing its role, or shutting down")
         } else if engine.scripts.is_suspended() {
@@ -245,14 +279,8 @@ impl Subsystems {
         Some(own.ok_or_else(|| "none of the addresses leads to this server".to_owned()))
     }
 
-    /// Turns this plain server into one that looks for a group, and returns its protocol. `id` is that of the group whose
-    /// stream it has already.
-    fn enter_group_live(
-        &mut self,
-        engine: &mut Engine,
-        members: Vec<(String, u16)>,
-        id: Option<GroupId>,
-    ) -> &mut Group {
+    /// Gives this plain server the settings of a member. [`Self::start_protocol`] has to follow.
+    fn configure_as_member(&mut self, engine: &mut Engine, members: Vec<(String, u16)>) {
         self.reconfigure(engine, |config| {
             config.group_members = members;
             config.replicaof = None;
@@ -261,6 +289,10 @@ impl Subsystems {
         });
         self.replication.enter_group(engine, &mut self.effects);
         engine.set_group_service(GroupService::Replica { primary: None });
+    }
+
+    /// Starts the protocol as that of a server that looks for a group. `id` is that of the group whose stream it has already.
+    fn start_protocol(&mut self, engine: &mut Engine, id: Option<GroupId>) -> &mut Group {
         let position =
             self.replication.position().expect("a server with replicas or a primary counts offsets");
         let mut seed = [0; 32];
@@ -268,7 +300,9 @@ impl Subsystems {
         let options = group::options(&engine.config);
         let end = group::log_end(id, position);
         let has_data = !engine.data.keyspace.is_empty();
-        let group = Group::new(options, None, end, has_data, group::kept(engine), seed, engine.data.now.mono);
+        let mut group =
+            Group::new(options, None, end, has_data, group::kept(engine), seed, engine.data.now.mono);
+        group.enter_while_running(engine.config.dbfilename.clone());
         let file = StateFile::unread(DiskOwner::GroupConf, group::FILE_NAME.to_owned());
         self.group_state = GroupPart::Running(Box::new(GroupState::new(group, file)));
         self.review_phases(engine);

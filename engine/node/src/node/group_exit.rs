@@ -169,7 +169,7 @@ impl Subsystems {
         let is_done = |departure: &mut Departure| is_recorded && departure.poll(&mut self.effects, now);
         if let Some(departure) = self.departure.take_if(is_done) {
             engine.configure(|config| config.ended_group = Some(departure.last.to_string()));
-            self.replication.may_return_to_group = false;
+            self.replication.departure_recorded(engine, &mut self.effects);
         }
     }
 }

@@ -253,7 +253,10 @@ impl ProxyClient {
             // The part stays unanswered, so that the client gets neither a reply to it nor any later one.
             _ if self.must_close => State::Unsent,
             Loss::Rejected(error) if !is_optional => {
-                let advice = login_advice(error).unwrap_or(error);
+                let advice = match error.starts_with("ERR unknown command") {
+                    true => "it is not Squall, so connect to it directly",
+                    false => login_advice(error).unwrap_or(error),
+                };
                 State::Answered(format!("-ERR The proxy cannot use {}: {advice}\r\n", link.peer.to).into())
             }
             _ if matches!(target, Target::Server(_)) => State::Missing,

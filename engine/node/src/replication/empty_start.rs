@@ -18,6 +18,10 @@ use super::generation::Generation;
 const WAIT_FOR_REPLICAS: Nanos = Nanos::from_secs(5);
 
 impl Replication {
+    pub fn has_just_started_empty(&self, engine: &Engine) -> bool {
+        self.has_started_empty && engine.data.now.mono.since(self.started) < YOUTH
+    }
+
     /// Whether a replica of another make has to be refused, because it has a past that this primary may have lost. If one
     /// has come in the first minute, only a failover or REPLICAOF ends the refusal, and no restart.
     pub(super) fn must_guard_dataset_of(
@@ -26,9 +30,7 @@ impl Replication {
         replica: ReplicaKey,
         request: &SyncRequest,
     ) -> bool {
-        let is_new = self.has_started_empty
-            && self.may_have_lost_dataset
-            && engine.data.now.mono.since(self.started) < YOUTH;
+        let is_new = self.may_have_lost_dataset && self.has_just_started_empty(engine);
         // A server that has never synced has no offset, and an id of its own making.
         let has_synced = |at: &Position| at.offset.0 > 0 || Generation::of(at.id).is_some();
         let has_other_past = matches!(request, SyncRequest::Psync(Some(at)) if has_synced(at) && !self.primary.history().contains(*at));

@@ -84,15 +84,18 @@ impl Replication {
         target: Address,
         timeout: Nanos,
     ) {
-        self.ask_for_acknowledgements(engine, effects);
-        self.begin_failover(
-            engine,
-            effects,
-            Some(target),
-            Some(engine.data.now.mono + timeout),
-            false,
-            false,
-        );
+        let deadline = engine.data.now.mono + timeout;
+        self.begin_failover(engine, effects, Some(target), Some(deadline), false, false);
+    }
+
+    /// Lets that failover go on, once a restart would no longer bring the group back.
+    pub fn departure_recorded(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        self.may_return_to_group = false;
+        // Redis and Valkey would report their offset only within the next second, for which all writes wait.
+        if matches!(self.failover, Some(Failover::WaitingForSync { .. })) {
+            self.primary.request_acknowledgements(engine.data.now.mono);
+            self.serve(engine, effects);
+        }
     }
 
     fn begin_failover(

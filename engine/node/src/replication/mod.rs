@@ -176,7 +176,7 @@ pub(crate) struct Replication {
     /// This member of a group is the primary.
     has_led: bool,
     /// This server has left its group, but a restart would still make it a member.
-    pub(crate) may_return_to_group: bool,
+    may_return_to_group: bool,
     /// The offset after the last write, or the one at which this primary began.
     last_write: u64,
     /// The records of the group that came with the primary's dataset.

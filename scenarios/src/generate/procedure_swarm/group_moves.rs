@@ -19,7 +19,9 @@ impl Runbook<'_> {
             self.stop(absent);
             self.wait(1_500);
             self.await_link(outsider);
-            self.start(absent, false);
+            // The first node is configured as a primary, and would take writes until the group has reached it.
+            let loses_disk = absent != members[0] && chance(&mut self.rng, 0.5);
+            self.start(absent, loses_disk);
             self.make_members(members);
         }
         if may_lose_majority && chance(&mut self.rng, 0.7) {
