@@ -637,7 +637,7 @@ parameters! {
     memcached_short_cas: bool = true, "memcached-short-cas", YesNo;
 
     // The Prometheus endpoint. It listens on the loopback address unless `metrics-bind` is set.
-    /// Port that serves `GET /metrics` for Prometheus; 0 for none. Squall only.
+    /// Port that serves `GET /metrics` for Prometheus and `GET /ready` for load balancers; 0 for none. Squall only.
     metrics_port: u16 = 0, "metrics-port", PORT;
     /// Addresses on which `metrics-port` listens. Squall only.
     metrics_bind: Vec<String> = vec!["127.0.0.1".into(), "-::1".into()], "metrics-bind", WordList;

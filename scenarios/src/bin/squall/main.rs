@@ -52,32 +52,28 @@ struct Arguments {
 }
 
 const EXAMPLES: &str = "Examples:
-  squall test -- pytest                         # crashes, retries and races in the tests that you have
-  squall new stack.toml --from compose.yaml     # your own stack, and then:
-  squall hunt stack.toml --out findings
-  squall new mine.toml --from redis://host      # your own server and its load, and then:
-  squall size mine.toml
-  squall new mine.toml                          # asks, and writes a file with variants
-  squall run mine.toml --seeds 1..10 --report variants.html
-  squall run mine.toml#wait --report page.html  # one variant
-  squall run page.html                          # replays a page, or a folder of --artefacts
-  squall run mine.toml --exec 'python worker.py' --seeds 1..200   # your program, unmodified
-  squall run primary-partition --server redis-server              # Redis itself
-  squall inspect page.html --at 12.5s -- redis-cli -s a.sock GET count
-  squall list
-  squall run primary-partition --seed 7
+  squall list                                   # the built-in scenarios
   squall run primary-partition --seed 7 --report report.html
   squall run primary-partition --seeds 1..20 --jobs 2 --junit results.xml --artefacts failures
-  squall hunt swarm --for 10m --jobs 2 --out findings
+  squall run primary-partition --server redis-server              # Redis itself, in the simulator
+  squall run report.html                        # replays a page, or a folder of --artefacts
+  squall inspect report.html --at 12.5s -- redis-cli -s a.sock GET count
+  squall new mine.toml                          # asks, and writes a file with variants; then:
+  squall run mine.toml --seeds 1..10 --report variants.html
+  squall run mine.toml#wait --json              # one variant
+  squall run mine.toml --exec 'python worker.py' --seeds 1..200   # your program, unmodified
+  squall show primary-partition > mine.toml     # a file to edit
+  squall help format                            # explains its fields
+  squall new stack.toml --from compose.yaml     # your own stack, and then:
+  squall hunt stack.toml --for 10m --jobs 2 --out findings
   squall shrink swarm --seed 4711 --out smallest.toml
   squall study replication-lag --out lag --jobs 2
   squall merge shards --out result              # joins the folders of a hunt or study with --shard
-  squall real primary-partition --server redis-server
-  squall real primary-partition --compare
+  squall new mine.toml --from redis://host      # your own server and its load, and then:
+  squall size mine.toml
+  squall real primary-partition --compare       # with real servers on this computer
   squall real primary-partition --exec 'npm test'
-  squall help format
-  squall show primary-partition > mine.toml     # then edit it, and:
-  squall run ./mine.toml --json
+  squall test -- pytest                         # an audit: crashes, retries and races in the tests that you have
 
 Exit status: 0 passed, 1 the scenario failed, 2 it is invalid, 3 a server panicked;
 a program 4 is stuck, 5 used what is not modelled, 6 reached for the real network;
@@ -85,13 +81,8 @@ a program 4 is stuck, 5 used what is not modelled, 6 reached for the real networ
 
 #[derive(Subcommand)]
 enum Command {
-    /// Audit your code with the tests that you have: crashes, retries and races around each call to Redis.
-    ///
-    /// Runs each of your tests in the simulator, records what your code sends to Redis, and runs it again with one fault
-    /// at a time. Then it checks the data, not the assertions: a test that fails under a fault is no finding. It needs no
-    /// running Redis and no change to your project. The simulator has no network, and leaves your files as they are.
-    /// With --mode direct, your tests run many times with real files, SQL and network.
-    Test(TestArguments),
+    /// Run scenarios and report the results.
+    Run(RunArguments),
     /// Write a scenario file for your compose file, Procfile or running server, or from a few questions.
     #[command(name = "new")]
     Starter(StarterArguments),
@@ -139,12 +130,17 @@ enum Command {
     Merge(MergeArguments),
     /// Size the backlog and the replica buffer of your own server, and see what a failover and more load do to it.
     Size(SizeArguments),
-    /// Run scenarios and report the results.
-    Run(RunArguments),
     /// Run a scenario with real servers on this computer, also beside a program of your own.
     Real(RealArguments),
     /// Start the servers and faults of a scenario for programs of your own.
     Serve(ServeArguments),
+    /// Audit your code with the tests that you have: crashes, retries and races around each call to Redis.
+    ///
+    /// Runs each of your tests in the simulator, records what your code sends to Redis, and runs it again with one fault
+    /// at a time. Then it checks the data, not the assertions: a test that fails under a fault is no finding. It needs no
+    /// running Redis and no change to your project. The simulator has no network, and leaves your files as they are.
+    /// With --mode direct, your tests run many times with real files, SQL and network.
+    Test(TestArguments),
 }
 
 const EXIT_FAILED: u8 = 1;

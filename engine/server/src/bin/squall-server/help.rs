@@ -53,7 +53,7 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
                        for a pod's preStop hook: waits so long, and drains a cluster's node if its StatefulSet shrinks,
                        for at most SQUALL_DRAIN_TIMEOUT seconds (3600)
   --container ...      for the entry point of a container image: passes over a first word 'redis-server', and
-                       serves other machines without a password unless the configuration says otherwise
+                       listens on all addresses; other machines still need a password, or 'protected-mode no'
 
   -v, --version        the versions, then exit
   -h, --help           this page, then exit
