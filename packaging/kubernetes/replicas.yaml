@@ -32,7 +32,7 @@ spec:
       securityContext: { runAsNonRoot: true, fsGroup: 999, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: squall
-          image: your-registry/squall:0.5.0
+          image: your-registry/squall:0.6.0
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           # Without `replica-serve-stale-data`, a replica that has lost its primary refuses requests, and the probe.
           args:

@@ -34,7 +34,7 @@ spec:
       securityContext: { runAsNonRoot: true, fsGroup: 999, seccompProfile: { type: RuntimeDefault } }
       containers:
         - name: squall
-          image: your-registry/squall:0.5.0
+          image: your-registry/squall:0.6.0
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           args: [--requirepass-file, /etc/squall-auth/password, --maxmemory, 1gb, --metrics-port, "9121", --metrics-bind, 0.0.0.0]
           ports: [{ name: redis, containerPort: 6379 }, { name: metrics, containerPort: 9121 }]

@@ -20,7 +20,7 @@ inputs:
     description: I/N, for one of several jobs that share the seeds
     default: 0/1
   version:
-    description: The release, such as 0.5.0. By default that of the commit at which the action is used
+    description: The release, such as 0.6.0. By default that of the commit at which the action is used
     default: ""
   files:
     description: The address of the folder with the files of the release, for a mirror

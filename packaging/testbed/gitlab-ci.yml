@@ -1,5 +1,5 @@
 # A job to extend: it plays failover scenarios, and keeps a page that replays each failure. It needs the variables SQUALL_RELEASE
-# (0.5.0), SQUALL_FILES (the address of the folder with that release's files) and SQUALL_SCENARIOS. Jobs of `parallel` share the seeds.
+# (0.6.0), SQUALL_FILES (the address of the folder with that release's files) and SQUALL_SCENARIOS. Jobs of `parallel` share the seeds.
 # SQUALL_EXEC adds a program, as `--exec` does. Programs need a privileged runner, and an image that has them.
 .squall:
   image: buildpack-deps:stable-curl
