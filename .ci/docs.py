@@ -67,7 +67,7 @@ OTHER_MACHINE = re.compile(r"\b(?!127\.)\d+\.\d+\.\d+\.\d+\b|\b(?:s3|gs|az)://")
 SERVER_WRAPPER = """
 case " $* " in
     " status ") exec "$server" status "127.0.0.1:$port" ;;
-    " status "* | *" --backup "* | *"-backups "* | *" --restore "*) exec "$server" "$@" ;;
+    " status "* | *" --ready-check "* | *" --backup "* | *"-backups "* | *" --restore "*) exec "$server" "$@" ;;
     *" --sentinel "*) ;;
     *" --port "*) port=$(echo " $* " | sed 's/.* --port \\([0-9]*\\).*/\\1/') ;;
     *) set -- "$@" --port "$port" ;;
@@ -163,8 +163,9 @@ class Terminal:
         port = self.ports["6379"]
         self.wrap("squall", f'exec {shlex.quote(str(squall))} "$@"')
         self.wrap("redis-cli", f'PATH=${{PATH#*:}} exec redis-cli -e --no-raw -p {port} "$@"')
-        settings = f"server={shlex.quote(str(server))} pids={shlex.quote(str(self.pids))} port={port}"
-        self.wrap("squall-server", settings + SERVER_WRAPPER)
+        for name, program in (("squall-server", str(server)), ("redis-server", shutil.which("redis-server") or "false")):
+            settings = f"server={shlex.quote(program)} pids={shlex.quote(str(self.pids))} port={port}"
+            self.wrap(name, settings + SERVER_WRAPPER)
 
     def wrap(self, name: str, script: str) -> None:
         (self.programs / name).write_text(f"#!/bin/sh\n{script}\n", encoding="utf-8")
