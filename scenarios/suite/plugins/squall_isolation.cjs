@@ -5,10 +5,13 @@ const asyncHooks = require('async_hooks');
 const { ChildProcess } = require('child_process');
 const crypto = require('crypto');
 const { once } = require('events');
+const http = require('http');
+const https = require('https');
 const { syncBuiltinESMExports } = require('module');
 const net = require('net');
 const { clearTimeout } = require('timers');
 const { setTimeout: sleep } = require('timers/promises');
+const tls = require('tls');
 
 // The test runners and compilers. They outlive the runs, and so do their modules, processes and threads.
 const TOOL_PACKAGES = [
@@ -132,21 +135,28 @@ class Leftovers {
   }
 }
 
+// The objects in which tests keep clients and put stubs for the network.
+const SHARED = [globalThis, http, https, net, tls, http.Agent.prototype, https.Agent.prototype, net.Socket.prototype];
+
 /** The global state that a run may change, where the test runner has no sandbox. */
 class Globals {
   constructor() {
-    this.properties = Object.getOwnPropertyDescriptors(globalThis);
+    this.properties = SHARED.map((owner) => [owner, Object.getOwnPropertyDescriptors(owner)]);
     this.environment = { ...process.env };
     this.folder = process.cwd();
     this.listeners = new Set(process.eventNames().flatMap((event) => process.rawListeners(event)));
   }
 
   restore() {
-    // A client that is kept in a global variable would be the closed one of an earlier run. Symbols belong to the tools.
-    for (const name of Object.getOwnPropertyNames(globalThis)) {
-      if (Object.hasOwn(this.properties, name)) Reflect.defineProperty(globalThis, name, this.properties[name]);
-      else Reflect.deleteProperty(globalThis, name);
+    // A client that is kept in a global variable would be the closed one of an earlier run. Symbols count too: a library
+    // that found its mark of an earlier run would not install its stubs again, and requests would reach the network.
+    for (const [owner, properties] of this.properties) {
+      for (const name of Reflect.ownKeys(owner)) {
+        if (Object.hasOwn(properties, name)) Reflect.defineProperty(owner, name, properties[name]);
+        else Reflect.deleteProperty(owner, name);
+      }
     }
+    syncBuiltinESMExports();
     for (const name of Object.keys(process.env)) {
       if (!Object.hasOwn(this.environment, name)) delete process.env[name];
     }

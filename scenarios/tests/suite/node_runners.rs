@@ -717,3 +717,19 @@ fn a_stub_is_used_in_each_run_of_its_test_and_in_no_other_file() {
     assert_findings(&result, &[]);
     assert_eq!(result["coverage"]["tests_recorded"], 18, "{result:#}");
 }
+
+/// Libraries such as nock and msw install their stubs once, and leave a mark that says so.
+#[test]
+#[ignore = "slow, and needs ptrace and Node.js"]
+fn a_stub_for_the_network_is_installed_in_each_run() {
+    require(PACKAGES);
+    let head = "const { test } = require('node:test'), assert = require('assert'), http = require('http');";
+    let stubbed = format!(
+        "{head} const mark = Symbol.for('stubs');
+        if (!globalThis[mark]) globalThis[mark] = globalThis.fetch = http.get = () => 'stub';
+        for (const name of ['first', 'second']) test(name, () => assert.equal(fetch('http://shop'), 'stub'));"
+    );
+    let real = format!("{head} test('is real', () => assert.equal(http.get.name, 'get'));");
+    let result = result(project(&[("a.test.js", &stubbed), ("z.test.js", &real)]), RACES, "node --test");
+    assert_eq!(result["coverage"]["tests_recorded"], 3, "{result:#}");
+}
