@@ -761,6 +761,16 @@ def test_sell():
 
 #[test]
 #[ignore = "needs ptrace and Python"]
+fn an_option_that_makes_a_command_add_gets_its_own_faults() {
+    require(PYTEST);
+    let app = "def score(adds):\n    redis.Redis().zadd('board', {'ada': 5}, incr=adds)\n";
+    let tests = "def test_sets():\n    app.score(False)\ndef test_then_adds():\n    app.score(True)\n";
+    let result = result(project(app, tests), &["--only", "doubled-write"], "pytest");
+    assert_eq!(first_wrong(&result, "doubled-write:redis-py")[1..], ["10", "5"]);
+}
+
+#[test]
+#[ignore = "needs ptrace and Python"]
 fn a_lost_ttl_an_unusual_empty_reply_and_the_name_of_an_option_hide_no_bug() {
     require(PYTEST);
     let app = r#"

@@ -21,8 +21,10 @@ pub(super) fn effect_of(request: &Request) -> String {
                 parts.extend(edits(command, change).into_iter().map(|edit| format!("{position:?} {edit}")));
             }
         } else if command.keys.iter().any(|key| request.change_of(key).is_some()) {
-            // The name of any other command says what it does.
-            parts.insert(command.stable_name().to_owned());
+            // The name of any other command says what it does. An option that changes that, such as INCR of ZADD, changes the
+            // type of its reply too.
+            let reply_type = command.reply.as_ref().map(std::mem::discriminant);
+            parts.insert(format!("{} {reply_type:?}", command.stable_name()));
         }
     }
     Vec::from_iter(parts).join(", ")
