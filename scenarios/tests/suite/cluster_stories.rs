@@ -7,6 +7,7 @@ stories! {
     managed_cluster_grows_and_shrinks: "managed-cluster-grows-and-shrinks",
     managed_forgotten_primary_returns_first: "managed-forgotten-primary-returns-first",
     managed_target_loses_a_copy: "managed-target-loses-a-copy",
+    shard_restarts_with_an_empty_log: "shard-restarts-with-an-empty-log",
     replicaof_cycle_by_replica_ping: "replicaof-cycle-by-replica-ping",
     stale_pong_undoes_failover: "stale-pong-undoes-failover",
     stale_inbound_ping_makes_empty_primary: "stale-inbound-ping-makes-empty-primary",

@@ -258,8 +258,11 @@ impl Replication {
         self.dataset_id = dataset_id::of_start(engine, loaded, self.origin);
         self.has_started_empty = loaded.is_none();
         self.offset_at_start = match loaded {
-            Some(loaded) => loaded.aux.replication.as_ref().map(|aux| aux.offset),
-            None => Some(0),
+            Some(Loaded { aux: Aux { replication: Some(aux), .. }, .. }) => Some(aux.offset),
+            Some(loaded) if loaded.keys > 0 => None,
+            // A log that has lost all that followed its empty base is worth no more than a missing one. If its offset were
+            // unknown, this primary would not wait for its replicas, and would empty them.
+            Some(_) | None => Some(0),
         };
         if let Some(loaded) = loaded.filter(|_| is_plain(engine)) {
             let of_file = Generation::of_file(&loaded.aux);
