@@ -34,6 +34,9 @@ const NOT_SAVED: &str = "MISCONF The change is in effect, but a restart may undo
     save shared-settings-file. The server keeps trying";
 /// While so many changes wait for a silent server, further ones are left to the comparisons.
 const SENDINGS_MAX: usize = 64;
+/// How often, and at which intervals, a replica tries to return the settings to its restarted primary.
+const OFFERS_MAX: usize = 50;
+const OFFER_PERIOD: Nanos = Nanos::from_millis(200);
 
 const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags).since("8.2.0")
@@ -276,7 +279,15 @@ impl Engine {
     pub fn offer_shared_settings(&mut self, primary: NodeAddress) {
         if !self.shared.settings.entries.is_empty() {
             let settings = self.shared.settings.encode();
-            self.tasks.spawn(move |task| drop(ask(task, &primary, b"MERGE", &settings)));
+            self.tasks.spawn(move |task| {
+                // The first attempt may take a link to the former process, and the primary never asks for the settings.
+                for _ in 0..OFFERS_MAX {
+                    if ask(task, &primary, b"MERGE", &settings).as_ref().is_some_and(is_final) {
+                        break;
+                    }
+                    task.wait(task.with_engine(|engine| engine.data.now.mono) + OFFER_PERIOD);
+                }
+            });
         }
     }
 
