@@ -384,6 +384,12 @@ impl Engine {
         self.data.role == Role::Primary && !self.data.loading && self.node_status.leads_shard()
     }
 
+    /// Whether this server is the primary for the clients of its own and of other servers' proxies.
+    #[inline]
+    pub fn serves_proxies(&self) -> bool {
+        self.serves_as_primary() && self.data.now.mono >= self.node_status.proxies_wait_until
+    }
+
     /// Whether requests for some slots are postponed.
     pub fn has_paused_slots(&self) -> bool {
         self.routing.as_ref().is_some_and(|routing| !routing.paused_slots.is_empty())

@@ -234,6 +234,13 @@ impl Group {
                 term.0
             ));
         }
+        // `GROUP RECOVER` gives this member a new number, whose record can reach the disk before `group.conf`. With its old
+        // number, the only member of that list could never be elected.
+        if let Some([only]) = stored.list_at(self.end).map(|list| &list.members[..])
+            && only.address == stored.address
+        {
+            stored.id = only.id;
+        }
         // A member that has lost an acknowledged write must not vote:
         // 1. A commits a write with B's acknowledgement. C lacks the write.
         // 2. B restarts without the write, and A fails.

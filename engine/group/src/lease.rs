@@ -117,7 +117,7 @@ impl Group {
             self.learn_commit(commit);
             self.commit_progress.observe(self.committed, self.end.offset, self.heartbeat_period(), self.now);
         }
-        self.review_reads(commit);
+        self.review_reads();
         // A primary whose lease rested on this member would keep its role, although it could commit nothing.
         if self.hindrances.is_overdue {
             return;

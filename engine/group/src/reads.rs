@@ -12,14 +12,18 @@
 //!
 //! A replica has one question open at a time, and all reads that arrive meanwhile share the next one.
 //!
-//! A client that accepts stale data needs no question while the replica is **recent**: it has had all that its primary
-//! reported as committed within the last three `group-timeout`s.
+//! A client that accepts stale data needs no question while the replica is **recent**: it has caught up with the answer to a
+//! question that it asked within the last three `group-timeout`s. So it also asks when no read waits. A heartbeat would
+//! not do, since nothing tells for how long it was under way:
+//!
+//! 1. C is frozen for a minute, and heartbeats pile up in its socket.
+//! 2. C wakes, finds that it has all that the first one reports as committed, and serves a read.
 
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, Replica, Role};
 use crate::progress::STALL_TIME_MIN;
-use crate::{MemberId, Message, Term};
+use crate::{Address, MemberId, Message, Term};
 
 /// For how many `group-timeout`s a replica stays recent. That outlasts an ordinary failover.
 const RECENT_TIMEOUTS: u64 = 3;
@@ -40,8 +44,10 @@ pub(crate) struct Reads {
     questions: Questions,
     open: Option<OpenQuestion>,
     recent_until: Mono,
-    /// A committed offset that this replica has yet to reach, and when it was reported.
-    behind: Option<(u64, Mono)>,
+    /// When the latest question was asked.
+    asked_at: Mono,
+    /// A term whose primary runs the release before this one, and understands no questions.
+    term_without_answers: Option<Term>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -58,13 +64,12 @@ impl Reads {
     pub fn new(process: u64) -> Reads {
         let first = process / 2;
         let questions = Questions { asked: first, answered: first, settled: first };
-        Reads { questions, open: None, recent_until: Mono(0), behind: None }
+        Reads { questions, open: None, recent_until: Mono(0), asked_at: Mono(0), term_without_answers: None }
     }
 
     /// Gives up the open question, and the next one, for which reads may be waiting already.
     pub fn abandon(&mut self) {
         self.open = None;
-        self.behind = None;
         self.questions.asked += 1;
         self.questions.settled = self.questions.asked;
     }
@@ -89,6 +94,7 @@ impl Group {
         self.now = now;
         if self.reads.open.is_none() && matches!(self.role, Role::Replica(Replica { primary: Some(_), .. })) {
             self.reads.questions.asked += 1;
+            self.reads.asked_at = now;
             // Before this member has synchronised, its offset may count bytes that will never be committed.
             let offset = if self.is_streaming() { self.end.offset } else { 0 };
             self.reads.open = Some(OpenQuestion { offset, deadline: self.answer_deadline(), answer: None });
@@ -113,21 +119,33 @@ impl Group {
         matches!(self.role, Role::Replica(Replica { is_streaming: true, .. }))
     }
 
-    /// Handles the committed offset in a heartbeat. An open question may have been lost, so it is repeated.
-    pub(crate) fn review_reads(&mut self, committed: u64) {
-        if self.end.offset >= committed || self.reads.behind.is_none() {
-            self.reads.behind = Some((committed, self.now));
-        }
-        self.advance_reads();
+    /// Handles a heartbeat. An open question may have been lost, so it is repeated.
+    pub(crate) fn review_reads(&mut self) {
         if self.reads.open.is_some_and(|open| open.deadline <= self.now) {
             self.reads.abandon();
         }
-        self.send_question();
+        if self.reads.term_without_answers == Some(self.term()) {
+            self.reads.stay_recent(self.now, self.options.timeout);
+        } else if self.reads.open.is_some() {
+            self.send_question();
+        } else if self.now.since(self.reads.asked_at) >= Nanos(self.options.timeout.0 / 4) {
+            self.ask_for_commit(self.now);
+        }
+    }
+
+    /// Notes that a member has not understood a message. If that is the primary, heartbeats have to do for clients that
+    /// accept stale data, as they did in its release. Other reads fail.
+    pub fn not_understood_by(&mut self, member: &Address, now: Mono) {
+        if self.reads.open.is_some() && self.primary().is_some_and(|primary| primary.address == *member) {
+            self.reads.term_without_answers = Some(self.term());
+            self.reads.stay_recent(now, self.options.timeout);
+            self.reads.abandon();
+        }
     }
 
     /// Notes that the primary is busy. It acknowledges no write meanwhile, and answers no question.
     pub(crate) fn excuse_reads(&mut self) {
-        if self.is_recent(self.now) && self.reads.behind.is_none() {
+        if self.is_recent(self.now) && self.reads.open.is_none_or(|open| open.answer.is_none()) {
             self.reads.stay_recent(self.now, self.options.timeout);
         }
         let deadline = self.answer_deadline();
@@ -162,13 +180,11 @@ impl Group {
             return;
         }
         let end = self.end.offset;
-        if let Some((_, reported_at)) = self.reads.behind.take_if(|(committed, _)| *committed <= end) {
-            self.reads.stay_recent(reported_at, self.options.timeout);
-        }
         let Some(committed) = self.reads.open.and_then(|open| open.answer) else { return };
         self.learn_commit(committed);
         if committed <= end {
             self.reads.open = None;
+            self.reads.stay_recent(self.reads.asked_at, self.options.timeout);
             let questions = &mut self.reads.questions;
             questions.answered = questions.asked;
             questions.settled = questions.asked;

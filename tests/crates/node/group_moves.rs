@@ -119,6 +119,28 @@ fn members_that_have_lost_their_directories_return_to_the_group() {
 }
 
 #[test]
+fn no_proxy_gives_a_write_to_a_founder_that_has_lost_its_directory() {
+    for at in [A, B] {
+        let mut mesh = replica_set(&["--appendonly", "yes", "--proxy-port", "6380"]);
+        assert_eq!(await_reply(&mut mesh, A, &CREATE), "OK");
+        mesh.servers[A].disk = Default::default();
+        mesh.restart(A, &[]);
+        mesh.proxy_client(at);
+        assert_eq!(await_reply(&mut mesh, at, &["INCR", "before"]), "Integer(2)", "{}", logs(&mesh));
+    }
+}
+
+#[test]
+fn the_proxy_of_a_replica_outside_finds_the_primary_through_its_member() {
+    let mut mesh = replica_set(&["--appendonly", "yes", "--proxy-port", "6380"]);
+    assert_eq!(await_reply(&mut mesh, A, &CREATE), "OK");
+    assert_eq!(mesh.text(A, &["FAILOVER", "TO", "h", "7001"]), "OK");
+    mesh.run(seconds(3));
+    mesh.proxy_client(Z);
+    assert_eq!(await_reply(&mut mesh, Z, &["INCR", "before"]), "Integer(2)", "{}", logs(&mesh));
+}
+
+#[test]
 fn a_server_with_files_of_its_own_is_left_alone_at_the_address_of_a_member() {
     let mut mesh = created_group();
     mesh.servers[C].disk.files.remove("group.conf");
@@ -264,4 +286,19 @@ fn the_survivor_with_the_newest_data_recovers_the_group_and_takes_the_others_in(
     mesh.run(seconds(2));
     assert_eq!(mesh.info(4, "group_members_online"), "2", "{}", logs(&mesh));
     assert_eq!(mesh.text(3, &["GET", "newest"]), "1");
+}
+
+#[test]
+fn a_recovery_that_has_reached_only_the_log_goes_on_after_a_crash() {
+    let mut mesh = group(&[]);
+    mesh.run(millis(100));
+    mesh.divide(Some(C));
+    mesh.run(seconds(3));
+    let before = mesh.servers[C].disk.clone();
+    assert_eq!(await_reply(&mut mesh, C, &["GROUP", "RECOVER"]), "OK");
+    mesh.servers[C].disk.files.insert("group.conf".into(), before.files["group.conf"].clone());
+    mesh.servers[C].disk.inodes.insert("group.conf".into(), before.inodes["group.conf"]);
+    mesh.restart(C, &[]);
+    mesh.run(seconds(3));
+    assert_eq!(await_reply(&mut mesh, C, &["SET", "recovered", "1"]), "OK", "{}", logs(&mesh));
 }

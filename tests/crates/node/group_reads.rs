@@ -64,6 +64,52 @@ fn a_read_with_readonly_is_stale_by_three_timeouts_at_most() {
 }
 
 #[test]
+fn heartbeats_that_were_long_under_way_do_not_make_a_replica_recent() {
+    let mut mesh = group(&[]);
+    mesh.run(millis(100));
+    assert_eq!(mesh.text(C, &["READONLY"]), "OK");
+    let wires = mesh.wires_of(C);
+    let from_primary = *wires.iter().find(|it| mesh.wires[it].replica == A).expect("A sends heartbeats");
+    wires.iter().for_each(|it| mesh.wires.get_mut(it).expect("a wire").stalled = true);
+    mesh.run(millis(60));
+    assert_eq!(mesh.text(A, &["SET", "begun", "2"]), "OK");
+    mesh.now.mono = mesh.now.mono + seconds(2);
+    mesh.wires.get_mut(&from_primary).expect("a wire").stalled = false;
+    assert!(mesh.deliver_up(from_primary, usize::MAX) > 0);
+    mesh.send(C, &["GET", "begun"]);
+    assert_ne!(mesh.reply(C), bulk("1"));
+}
+
+#[test]
+fn a_reply_that_waits_for_a_commit_ends_when_the_group_has_no_primary() {
+    let mut mesh = group(&[]);
+    mesh.run(millis(100));
+    assert_eq!(mesh.text(B, &["READONLY"]), "OK");
+    mesh.servers[A].hold_disk = true;
+    mesh.servers[C].hold_disk = true;
+    mesh.send(A, &["SET", "begun", "2"]);
+    mesh.run(millis(1));
+    mesh.send(B, &["GET", "begun"]);
+    let reader = mesh.client(B);
+    mesh.isolate(B);
+    mesh.run(seconds(2));
+    assert!(mesh.servers[B].closed.contains(&reader));
+}
+
+#[test]
+fn libraries_find_the_fields_of_a_replica() {
+    let mut mesh = group(&[]);
+    mesh.run(millis(100));
+    let Value::Array(replicas) = mesh.call(A, &["SENTINEL", "REPLICAS", "mymaster"]) else {
+        panic!("a list")
+    };
+    let Value::Array(fields) = &replicas[0] else { panic!("fields") };
+    for (name, value) in [("name", "h:7001"), ("master-link-status", "ok"), ("master-port", "7000")] {
+        assert!(fields.chunks(2).any(|it| it == [name, value].map(|it| Value::Bulk(it.into()))), "{name}");
+    }
+}
+
+#[test]
 fn a_reply_at_a_replica_waits_for_the_commit_but_not_for_a_heartbeat() {
     let mut mesh = group(&[]);
     assert_eq!(mesh.text(B, &["READONLY"]), "OK");

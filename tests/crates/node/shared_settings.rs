@@ -318,6 +318,7 @@ fn a_change_is_not_acknowledged_before_a_slow_disk_has_it() {
 #[test]
 fn a_full_disk_fails_a_change_but_a_read_only_directory_does_not() {
     let mesh = &mut Mesh::of(1, &["--proxy-port", "6380"]);
+    mesh.run(seconds(1));
     mesh.servers[A].disk.is_full = true;
     assert!(matches!(share_words(mesh, A, &["SCRIPT", "LOAD", "return 1"]), Value::Bulk(_)));
     mesh.proxy_client(A);

@@ -106,17 +106,35 @@ fn primaries(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn replicas(context: &mut Context<'_>) -> CommandResult {
-    describe_where(context, |member| !member.is_primary)
+    let engine = &*context.engine;
+    let members = members(engine, context.session, context.args)?;
+    let primary = members.iter().find(|member| member.is_primary);
+    let (host, port) = primary.map_or(("?", 0), |primary| (&primary.host, primary.port));
+    let replicas = Vec::from_iter(members.iter().filter(|member| !member.is_primary));
+    context.reply.array(replicas.len());
+    for replica in replicas {
+        let is_linked = replica.state == MemberState::Online;
+        let fields: [(&str, &str); 10] = [
+            ("name", &format!("{}:{}", replica.host, replica.port)),
+            ("ip", &replica.host),
+            ("port", &replica.port.to_string()),
+            ("runid", &format!("{:040x}", replica.id)),
+            ("flags", flags(replica)),
+            ("role-reported", "slave"),
+            ("master-link-status", if is_linked { "ok" } else { "err" }),
+            ("master-host", host),
+            ("master-port", &port.to_string()),
+            ("slave-priority", "100"),
+        ];
+        write_fields(&mut context.reply, &fields);
+    }
+    Ok(())
 }
 
 fn sentinels(context: &mut Context<'_>) -> CommandResult {
-    describe_where(context, |member| !member.is_me)
-}
-
-fn describe_where(context: &mut Context<'_>, is_wanted: impl Fn(&GroupMember) -> bool) -> CommandResult {
     let engine = &*context.engine;
     let members = members(engine, context.session, context.args)?;
-    let wanted: Vec<&GroupMember> = members.iter().filter(|member| is_wanted(member)).collect();
+    let wanted: Vec<&GroupMember> = members.iter().filter(|member| !member.is_me).collect();
     context.reply.array(wanted.len());
     for member in wanted {
         describe(&mut context.reply, engine, member, members.len());
@@ -128,24 +146,31 @@ fn describe_where(context: &mut Context<'_>, is_wanted: impl Fn(&GroupMember) ->
 fn describe(reply: &mut Reply<'_>, engine: &Engine, member: &GroupMember, members: usize) {
     let others = (members - 1).to_string();
     let majority = (members / 2 + 1).to_string();
-    let flags = match (member.is_primary, member.state) {
-        (true, _) => "master",
-        (false, MemberState::Silent) => "s_down,slave,disconnected",
-        // Such a replica would refuse reads.
-        (false, MemberState::Syncing | MemberState::Stalled) => "s_down,slave",
-        (false, _) => "slave",
-    };
     let fields: [(&str, &str); 9] = [
         ("name", &engine.config.group_name),
         ("ip", &member.host),
         ("port", &member.port.to_string()),
         ("runid", &format!("{:040x}", member.id)),
-        ("flags", flags),
+        ("flags", flags(member)),
         ("config-epoch", &engine.group_view.term.to_string()),
         ("num-slaves", &others),
         ("num-other-sentinels", &others),
         ("quorum", &majority),
     ];
+    write_fields(reply, &fields);
+}
+
+fn flags(member: &GroupMember) -> &'static str {
+    match (member.is_primary, member.state) {
+        (true, _) => "master",
+        (false, MemberState::Silent) => "s_down,slave,disconnected",
+        // Such a replica would refuse reads.
+        (false, MemberState::Syncing | MemberState::Stalled) => "s_down,slave",
+        (false, _) => "slave",
+    }
+}
+
+fn write_fields(reply: &mut Reply<'_>, fields: &[(&str, &str)]) {
     reply.map(fields.len());
     for (name, value) in fields {
         reply.bulk_str(name);

@@ -124,8 +124,10 @@ impl Engine {
                 ReplicaRead::Unavailable => refuse(&mut self.data, session, output, NOT_HERE),
             }
         } else if !self.may_run_forwarded(next) {
-            let primary =
-                self.config.replicaof.as_ref().map(|(host, port)| format!("{PRIMARY} {host} {port}"));
+            let primary = self
+                .node_status
+                .known_primary(&self.config)
+                .map(|(host, port)| format!("{PRIMARY} {host} {port}"));
             refuse(&mut self.data, session, output, primary.as_deref().unwrap_or(NOT_HERE));
         } else if is_internal {
             let slots = args.get(1).and_then(parse_i64);
@@ -193,7 +195,7 @@ impl Engine {
             || routing.is_some_and(|routing| routing.has_own_slots || !routing.importing.is_empty());
         let owns = |digest| routing.is_some_and(|routing| routing.digest_of(SlotOwner::ThisNode) == digest);
         next.runs_anywhere
-            || self.serves_as_primary()
+            || self.serves_proxies()
                 && has_data
                 && next.slot.zip(routing).is_none_or(|(slot, routing)| routing.has_all_of(slot, &self.config))
                 && next.owns.is_none_or(owns)

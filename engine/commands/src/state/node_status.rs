@@ -19,6 +19,8 @@ pub struct NodeStatus {
     pub is_refusing: bool,
     /// Set on a primary that waits for its replicas' writes before it leads. It has the role of a replica meanwhile.
     pub is_catching_up: bool,
+    /// Until when a primary that has started without files takes no requests through a proxy.
+    pub proxies_wait_until: Mono,
     /// Set on a primary that its sentinels may have replaced. Writes are rejected.
     pub is_cut_off: bool,
     /// The changes of the dataset that snapshots have taken off its count of unsaved ones.

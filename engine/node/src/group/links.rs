@@ -21,6 +21,8 @@ const MESSAGES_WAITING_MAX: usize = 32;
 
 /// The first word of the reply with which a former member reports the end of the group.
 pub(super) const ENDED: &str = "ENDED";
+/// The error for a message that this release lacks.
+pub(crate) const NOT_UNDERSTOOD: &str = "ERR this message of a group is not understood";
 /// The reply of a server that belongs to no group.
 pub(super) const OUTSIDE: &str = "OUTSIDE";
 
@@ -32,6 +34,8 @@ pub(crate) enum Said {
     Ended(Membership),
     /// The server belongs to no group.
     Outside,
+    /// The server runs a release that lacks the message.
+    NotUnderstood,
 }
 
 #[derive(Default)]
@@ -131,6 +135,9 @@ impl MemberLinks {
                     _ => {}
                 },
                 Ok(Value::Error(error)) | Err(PeerError::Tls(error)) => {
+                    if error == NOT_UNDERSTOOD {
+                        said = Some(Said::NotUnderstood);
+                    }
                     member.log_once(effects, address, error)
                 }
                 Ok(_) => {}

@@ -43,7 +43,7 @@ use squall_group::{
 };
 use squall_replication::{Position, ReplId, ReplOffset};
 
-pub(crate) use self::links::{MemberLinks, encode_message};
+pub(crate) use self::links::{MemberLinks, NOT_UNDERSTOOD, encode_message};
 pub(crate) use self::part::{changes_role, check_sender};
 use self::position_file::PositionFile;
 use crate::atomic_file::FileRead;

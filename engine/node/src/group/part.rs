@@ -196,6 +196,7 @@ impl GroupPart {
             }
             Some((_, Said::Ended(last))) => state.reported_end = Some(last),
             Some((by, Said::Outside)) => state.group.invite(&by),
+            Some((by, Said::NotUnderstood)) => state.group.not_understood_by(&by, engine.data.now.mono),
             None => {}
         }
     }

@@ -207,7 +207,11 @@ impl Subsystems {
     /// Closes the clients whose replies wait for a commit or a disk that has stalled. Their writes have been executed
     /// and may still be committed, so an error could be false.
     fn close_stalled_clients(&mut self, engine: &mut Engine) {
-        if self.group_state.running().is_some_and(|state| state.group.has_stalled_commit()) {
+        // Without a primary, a replica cannot tell whether the writes that its replies show will ever be committed.
+        let is_abandoned =
+            |group: &Group| group.primary().is_none() && !group.is_recent(engine.data.now.mono);
+        let group = self.group_state.running().map(|state| &state.group);
+        if group.is_some_and(|group| group.has_stalled_commit() || is_abandoned(group)) {
             self.close_unanswered_clients(engine);
         }
         if self.group_state.has_stalled_log() {
@@ -424,8 +428,8 @@ impl Subsystems {
     ) -> CommandResult {
         group::check_sender(engine, session)?;
         session.peer = Peer::Member;
-        let envelope = Envelope::parse(args.iter().skip(2))
-            .ok_or(CommandError::line("ERR this message of a group is not understood"))?;
+        let envelope =
+            Envelope::parse(args.iter().skip(2)).ok_or(CommandError::line(group::NOT_UNDERSTOOD))?;
         if let Message::Invite(invitation) = &envelope.message
             && !self.group_state.is_configured()
         {

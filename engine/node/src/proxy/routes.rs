@@ -63,10 +63,10 @@ impl Routes {
     pub fn refresh(&mut self, engine: &Engine) {
         let is_current = match &self.source {
             _ if engine.config.cluster_enabled => self.source == Source::Cluster(engine.routing_version),
-            Source::Primary => engine.serves_as_primary(),
+            Source::Primary => engine.serves_proxies(),
             Source::ReplicaOf(primary) => engine.node_status.known_primary(&engine.config) == Some(primary),
             Source::Nothing | Source::Cluster(_) => {
-                !engine.serves_as_primary() && engine.node_status.known_primary(&engine.config).is_none()
+                !engine.serves_proxies() && engine.node_status.known_primary(&engine.config).is_none()
             }
         };
         if !is_current {
@@ -78,7 +78,7 @@ impl Routes {
         self.upstream = None;
         self.source = match engine.node_status.known_primary(&engine.config) {
             _ if engine.config.cluster_enabled => Source::Cluster(engine.routing_version),
-            _ if engine.serves_as_primary() => Source::Primary,
+            _ if engine.serves_proxies() => Source::Primary,
             Some(primary) => Source::ReplicaOf(primary.clone()),
             None => Source::Nothing,
         };

@@ -1,7 +1,7 @@
 //! The role that a server takes when its files are loaded.
 
 use squall_base::Address;
-use squall_clock::UnixMs;
+use squall_clock::{Nanos, UnixMs};
 use squall_commands::Engine;
 
 use super::Replication;
@@ -69,6 +69,13 @@ impl Replication {
             self.await_peers(engine, effects);
         } else {
             self.may_have_lost_dataset = is_plain(engine);
+            // This may be the founder of a group that has lost its directory. The other members get time to say so, before
+            // it shows an empty dataset to their clients, and acknowledges writes that the group never gets.
+            let has_proxy = engine.config.proxy_port != 0 || engine.config.tls_proxy_port != 0;
+            if self.may_have_lost_dataset && self.has_started_empty && has_proxy {
+                let wait = Nanos::from_millis(2 * engine.config.group_timeout_ms);
+                engine.node_status.proxies_wait_until = engine.data.now.mono + wait;
+            }
             if !self.await_peers(engine, effects) {
                 self.lead_with_files(engine, effects);
             }

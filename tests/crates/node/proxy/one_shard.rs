@@ -282,6 +282,7 @@ fn a_paused_write_follows_a_handover() {
 #[test]
 fn a_client_with_too_many_unread_replies_is_read_up_to_the_query_buffer_limit() {
     let mesh = &mut Mesh::of(1, &[&PORT[..], &["--client-query-buffer-limit", "1mb"]].concat());
+    mesh.run(seconds(1));
     order(mesh, A, "SETRANGE long 10000000 x");
     let client = &mut Plain::at(mesh, A);
     while mesh.servers[A].node.wants_input(client.id) {
