@@ -65,7 +65,7 @@ impl Story<'_> {
     }
 
     /// `None` for an order that only waits.
-    fn order(&self, CompletedOrder { began, order, .. }: &CompletedOrder) -> Option<Event> {
+    fn order(&self, CompletedOrder { began, at, order, .. }: &CompletedOrder) -> Option<Event> {
         if matches!(order, Order::Await { .. } | Order::Wait { .. } | Order::Settle) {
             return None;
         }
@@ -73,7 +73,11 @@ impl Story<'_> {
         if let Some((cut, _)) = text.char_indices().nth(ORDER_CHARS_MAX) {
             text.replace_range(cut.., "…");
         }
-        Some((*began, format!("At {} the operator gave an order: {text}.", self.at(*began))))
+        let mut sentence = format!("At {} the operator gave an order: {text}.", self.at(*began));
+        if at.since(*began) >= Nanos::from_secs(1) {
+            sentence += &format!(" That took until {}.", self.at(*at));
+        }
+        Some((*began, sentence))
     }
 
     fn at(&self, time: Mono) -> String {
