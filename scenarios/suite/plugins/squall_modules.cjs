@@ -90,10 +90,19 @@ class Modules {
     };
     // An import puts the files that a CommonJS module exports again into the cache before they are evaluated. If Node.js
     // remembers the request from an earlier run, it takes that for a circular dependency. Without a parent it does not.
-    const loadByName = Module._load;
+    const { _load: loadByName, _resolveFilename: resolve } = Module;
+    // Node.js also remembers what the runner has loaded before the plugin began.
+    const loadedBefore = new Set(Object.keys(Module._cache));
+    const fileOf = (request, parent) => {
+      try {
+        return loadedBefore.has(parent?.filename) ? resolve.call(Module, request, parent) : undefined;
+      } catch {
+        return undefined;
+      }
+    };
     Module._load = function (request, parent, ...rest) {
       const key = `${parent?.path}\0${request}`;
-      const cached = Module._cache[requested.get(key)];
+      const cached = Module._cache[requested.get(key) ?? fileOf(request, parent)];
       const isPlaceholder = cached && !cached.loaded && !started.has(cached);
       pendingRequest = key;
       try {

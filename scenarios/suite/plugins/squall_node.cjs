@@ -5,7 +5,11 @@
 const { ChildProcess } = require('child_process');
 const fs = require('fs');
 const Module = require('module');
+const net = require('net');
 const threads = require('worker_threads');
+
+// The plugin's own connections must not pass through a stub that a later `--require` installs.
+exports.connect = net.Socket.prototype.connect;
 
 /** Calls `take` with the exports and the path of the first module that is required by such a name, and has such a path. */
 function whenLoaded(name, path, take) {

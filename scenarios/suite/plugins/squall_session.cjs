@@ -35,7 +35,7 @@ const exit = process.exit.bind(process);
 class Control {
   async connect({ host, port }) {
     this.socket = new net.Socket().pause();
-    await once(this.socket.connect(port, host), 'connect');
+    await once(require('./squall_node.cjs').connect.call(this.socket, port, host), 'connect');
     this.socket._handle.setBlocking(true);
   }
 

@@ -5,6 +5,7 @@ Starting a runner takes ten times as long as a fork, so each run is a fork of th
 
 from __future__ import annotations
 
+import _socket
 import contextlib
 import dataclasses
 import gc
@@ -12,7 +13,6 @@ import json
 import os
 import random
 import signal
-import socket
 import sys
 import threading
 import time
@@ -50,10 +50,11 @@ class Control:
 
     def __init__(self, port: int | None = None) -> None:
         # Without `create_connection`, a plugin that forbids the network to tests finds nothing to forbid.
-        self.socket = socket.socket()
+        # The tests may have replaced the class of the module `socket` by a stub.
+        self.socket = _socket.socket()
         self.socket.settimeout(None)
         self.socket.connect((SETTINGS["host"], port or SETTINGS["port"]))
-        self.answers = self.socket.makefile("rb")
+        self.answers = os.fdopen(self.socket.fileno(), "rb", closefd=False)
         self.lock = threading.RLock()
         self.process = os.getpid()
 
