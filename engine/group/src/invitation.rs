@@ -11,7 +11,7 @@
 
 use squall_clock::Mono;
 
-use crate::group::{Group, GroupEvent, Replica, Role};
+use crate::group::{Group, Replica, Role};
 use crate::{Address, LogEnd, MemberId, MemberList, Message, Record};
 
 /// What a running replica needs to know in order to join.
@@ -60,15 +60,16 @@ impl Group {
         self.start_store();
     }
 
-    /// Joins the group as an awaited server, which has no vote until it gets a number.
-    pub fn accept(&mut self, invitation: Invitation, now: Mono) {
+    /// Joins the group as an awaited server, which has no vote until it gets a number. It goes on following `primary`, the
+    /// sender: a moment without a primary would disconnect the subscribers and blocked clients of its proxy.
+    pub fn accept(&mut self, invitation: Invitation, primary: MemberId, now: Mono) {
         self.now = now;
         let record = invitation.record().clone();
         self.notice(format!("The group {} takes this server in", record.group));
         self.join(invitation.to, record, MemberId(0), true);
         self.update_stored(|stored| stored.records = invitation.records);
-        self.role = Role::Replica(Replica::of(None));
-        self.events.push_back(GroupEvent::Detach);
+        self.role = Role::Replica(Replica::of(Some(primary)));
+        self.follow_or_ask(primary);
         self.start_store();
     }
 

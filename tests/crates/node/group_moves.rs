@@ -119,6 +119,19 @@ fn members_that_have_lost_their_directories_return_to_the_group() {
 }
 
 #[test]
+fn a_client_that_is_blocked_at_the_proxy_of_a_replica_stays_while_the_group_is_created() {
+    let mut mesh = replica_set(&["--proxy-port", "6380", "--hz", "100"]);
+    mesh.proxy_client(B);
+    mesh.send(B, &["BLPOP", "jobs", "0"]);
+    // The replicas follow the primary under this name.
+    assert_eq!(await_reply(&mut mesh, A, &["GROUP", "CREATE", "primary:7000", "h:7001", "h:7002"]), "OK");
+    mesh.run(seconds(2));
+    assert_eq!(await_reply(&mut mesh, A, &["RPUSH", "jobs", "1"]), "Integer(1)");
+    mesh.run(millis(200));
+    assert!(matches!(mesh.reply(B), Some(Value::Array(_))), "{}", logs(&mesh));
+}
+
+#[test]
 fn no_proxy_gives_a_write_to_a_founder_that_has_lost_its_directory() {
     for at in [A, B] {
         let mut mesh = replica_set(&["--appendonly", "yes", "--proxy-port", "6380"]);

@@ -120,24 +120,22 @@ impl MemberLinks {
         effects: &mut Effects,
         id: LinkId,
         input: &mut BytesMut,
-    ) -> Option<(Address, Said)> {
+    ) -> Option<(Address, Vec<Said>)> {
         let Some((address, member)) = self.find(id) else {
             input.clear();
             return None;
         };
-        let mut said = None;
+        let mut said = Vec::new();
         while let Some(reply) = member.peer.as_mut().and_then(|peer| peer.next_reply(input).transpose()) {
             match reply.map(|reply| reply.value) {
                 Ok(Value::Simple(line)) => match line.split_once(' ') {
-                    Some(("OK", list)) => said = list.parse().ok().map(Said::List).or(said),
-                    Some((ENDED, list)) => said = list.parse().ok().map(Said::Ended).or(said),
-                    None if line == OUTSIDE => said = Some(Said::Outside),
+                    Some(("OK", list)) => said.extend(list.parse().map(Said::List)),
+                    Some((ENDED, list)) => said.extend(list.parse().map(Said::Ended)),
+                    None if line == OUTSIDE => said.push(Said::Outside),
                     _ => {}
                 },
+                Ok(Value::Error(error)) if error == NOT_UNDERSTOOD => said.push(Said::NotUnderstood),
                 Ok(Value::Error(error)) | Err(PeerError::Tls(error)) => {
-                    if error == NOT_UNDERSTOOD {
-                        said = Some(Said::NotUnderstood);
-                    }
                     member.log_once(effects, address, error)
                 }
                 Ok(_) => {}
@@ -147,7 +145,7 @@ impl MemberLinks {
                 }
             }
         }
-        said.map(|said| (address.clone(), said))
+        (!said.is_empty()).then(|| (address.clone(), said))
     }
 
     fn find(&mut self, id: LinkId) -> Option<(&Address, &mut MemberLink)> {

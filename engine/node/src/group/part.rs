@@ -189,16 +189,17 @@ impl GroupPart {
         input: &mut BytesMut,
     ) {
         let Some(state) = self.running_mut() else { return input.clear() };
-        match state.links.data(effects, id, input) {
-            Some((by, Said::List(membership))) => {
-                state.group.told(&by, membership, engine.data.now.mono);
-                self.publish(engine);
+        let Some((by, replies)) = state.links.data(effects, id, input) else { return };
+        let now = engine.data.now.mono;
+        for said in replies {
+            match said {
+                Said::List(membership) => state.group.told(&by, membership, now),
+                Said::Ended(last) => state.reported_end = Some(last),
+                Said::Outside => state.group.invite(&by),
+                Said::NotUnderstood => state.group.not_understood_by(&by, now),
             }
-            Some((_, Said::Ended(last))) => state.reported_end = Some(last),
-            Some((by, Said::Outside)) => state.group.invite(&by),
-            Some((by, Said::NotUnderstood)) => state.group.not_understood_by(&by, engine.data.now.mono),
-            None => {}
         }
+        self.publish(engine);
     }
 
     /// CLUSTER FAILOVER at a member of a group: a planned failover to this member. FORCE and TAKEOVER do the

@@ -433,7 +433,7 @@ impl Subsystems {
         if let Message::Invite(invitation) = &envelope.message
             && !self.group_state.is_configured()
         {
-            self.accept_invitation(engine, invitation.clone())?;
+            self.accept_invitation(engine, invitation.clone(), envelope.from)?;
         }
         let is_primary_busy = self.group_state.receive(engine, envelope, reply)?;
         if is_primary_busy {

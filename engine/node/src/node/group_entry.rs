@@ -13,7 +13,7 @@ use squall_commands::config::Config;
 use squall_commands::node_control::ConfigControl;
 use squall_commands::node_status::GroupService;
 use squall_commands::{CommandError, CommandResult, Engine, Session};
-use squall_group::{Address, Group, GroupId, Invitation, JOINING_MAX, MEMBERS_MIN, MemberState};
+use squall_group::{Address, Group, GroupId, Invitation, JOINING_MAX, MEMBERS_MIN, MemberId, MemberState};
 use squall_resp::{Args, Reply};
 
 use super::group::{Outcome, Procedure};
@@ -176,7 +176,12 @@ impl Subsystems {
 
     /// Makes this plain replica an awaited member of the group whose stream it has. An invitation that comes too early is
     /// ignored, since the primary repeats it.
-    pub(super) fn accept_invitation(&mut self, engine: &mut Engine, invitation: Invitation) -> CommandResult {
+    pub(super) fn accept_invitation(
+        &mut self,
+        engine: &mut Engine,
+        invitation: Invitation,
+        from: MemberId,
+    ) -> CommandResult {
         let members = group::configured_members(&invitation.records, &invitation.to, &[]);
         if invitation.is_for_member() {
             self.return_to_group(engine, members);
@@ -184,13 +189,17 @@ impl Subsystems {
         }
         let id = invitation.record().group;
         let end = self.replication.position().map(|position| group::log_end(Some(id), position));
-        if !self.replication.is_following() || !end.is_some_and(|end| invitation.is_reached_by(end)) {
+        let is_from_member = invitation.record().list.get(from).is_some();
+        if !is_from_member
+            || !self.replication.is_following()
+            || !end.is_some_and(|end| invitation.is_reached_by(end))
+        {
             return Ok(());
         }
         self.check_entry(engine).map_err(|reason| CommandError::line(format!("{UNFIT} it {reason}")))?;
         let now = engine.data.now.mono;
         self.configure_as_member(engine, members);
-        self.start_protocol(engine, Some(id)).accept(invitation, now);
+        self.start_protocol(engine, Some(id)).accept(invitation, from, now);
         self.records_changed(engine);
         Ok(())
     }
