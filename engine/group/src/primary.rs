@@ -357,14 +357,17 @@ impl Group {
         if wanted.is_empty() {
             return Err("no other member has this address");
         }
-        // Requests wait during a handover, and a silent or stalled successor would never end it.
-        let is_online =
-            |member: &&Member| !self.is_silent(&member.address) && !self.is_stalled_replica(member.id);
+        // Requests wait during a handover, and a silent or stalled successor would never end it. Nor would one without a
+        // vote, which cannot get it back meanwhile.
+        let has_vote = |member: &Member| self.contacts.get(&member.address).is_none_or(|it| !it.is_short);
+        let is_online = |member: &&Member| {
+            !self.is_silent(&member.address) && !self.is_stalled_replica(member.id) && has_vote(member)
+        };
         let candidates = wanted.into_iter().filter(is_online);
         let held = candidates.filter_map(|member| Some((member, *primary.match_offsets.get(&member.id)?)));
         // Among members with equal offsets, the one that was heard from last is the most likely to be alive.
         let furthest = held.max_by_key(|(member, offset)| (*offset, self.spoke_at(&member.address)));
-        let (member, _) = furthest.ok_or("no such member follows the stream, and answers")?;
+        let (member, _) = furthest.ok_or("no such member follows the stream, answers and has a vote")?;
         let id = member.id;
         self.abandon_ending();
         let Role::Primary(primary) = &mut self.role else { unreachable!("looked at above") };

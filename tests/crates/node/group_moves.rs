@@ -315,3 +315,16 @@ fn a_recovery_that_has_reached_only_the_log_goes_on_after_a_crash() {
     mesh.run(seconds(3));
     assert_eq!(await_reply(&mut mesh, C, &["SET", "recovered", "1"]), "OK", "{}", logs(&mesh));
 }
+
+/// Writes wait during a handover, and the member could not get its vote back meanwhile.
+#[test]
+fn the_role_is_not_handed_to_a_member_without_a_vote() {
+    let mut mesh = group(&[]);
+    mesh.servers[A].hold_disk = true;
+    mesh.servers[C].hold_disk = true;
+    mesh.servers[B].disk = Default::default();
+    mesh.restart(B, &[]);
+    mesh.run(millis(300));
+    assert!(mesh.has_logged(B, "has no vote yet"), "{}", logs(&mesh));
+    assert!(mesh.text(A, &["FAILOVER", "TO", "h", "7001"]).contains("has a vote"));
+}
