@@ -114,7 +114,7 @@ impl MemberLinks {
         member.peer = None;
     }
 
-    /// Reads the replies of another member. Returns its address and what the last of them says.
+    /// Reads the replies of another member. Returns its address and what they say.
     pub fn data(
         &mut self,
         effects: &mut Effects,
