@@ -62,6 +62,8 @@ const FIRST_COMMAND_POLL_INTERVAL: Nanos = Nanos::from_millis(2);
 const SETTLED_FOR: Nanos = Nanos::from_secs(3);
 /// Clients go on for this time after the recovery, so that a subscriber at `proxy-port` that has fallen silent misses messages.
 const LISTENING: Nanos = Nanos::from_millis(1_500);
+/// A plain primary that has started without files serves its `proxy-port` within this time.
+const PROXY_START: Nanos = Nanos::from_secs(1);
 /// The default of `jitter` in `[faults]`.
 const JITTER: Nanos = Nanos::from_secs(1);
 /// Clients must finish their last operation within this time.
@@ -296,6 +298,7 @@ impl<W: Testbed> Runner<W> {
 
     /// Runs all phases and records what each one returns. An error ends the run.
     async fn run_phases(&self, record: &mut RunRecord) -> Result<(), String> {
+        let started = self.world.now();
         self.form_cluster().await?;
         let timeout = SYNC_TIMEOUT + self.scenario.first_sync_time().0;
         let agreement = self.await_agreement(self.scenario_at_start(), timeout, None);
@@ -303,6 +306,10 @@ impl<W: Testbed> Runner<W> {
         if !self.scenario.forms_by_itself() && agreement.await.is_none() {
             let reason = self.disagreement.borrow_mut().take().unwrap_or_default();
             return Err(format!("the nodes were not in sync after {} s: {reason}", timeout.as_secs()));
+        }
+        let has_proxy_clients = self.scenario.clients.iter().any(|group| group.get_ref().work.proxy);
+        if has_proxy_clients && self.scenario.cluster.is_none() && !self.scenario.has_group() {
+            self.world.sleep_until(started + PROXY_START).await;
         }
         self.start_guests().await.inspect_err(|_| record.stopped = self.world.now())?;
         record.begin = self.world.now();
