@@ -163,10 +163,8 @@ class Terminal:
         port = self.ports["6379"]
         self.wrap("squall", f'exec {shlex.quote(str(squall))} "$@"')
         self.wrap("redis-cli", f'PATH=${{PATH#*:}} exec redis-cli -e --no-raw -p {port} "$@"')
-        for name, program in (
-            ("squall-server", str(server)),
-            ("redis-server", shutil.which("redis-server") or "false"),
-        ):
+        # `redis-server` itself has to stay the real program, which `squall` also runs in the simulator.
+        for name, program in (("squall-server", str(server)), ("wrapped-redis-server", "redis-server")):
             settings = f"server={shlex.quote(program)} pids={shlex.quote(str(self.pids))} port={port}"
             self.wrap(name, settings + SERVER_WRAPPER)
 
