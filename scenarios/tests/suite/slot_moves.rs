@@ -46,3 +46,20 @@ fn a_former_primary_closes_the_import_that_its_successor_has_finished() {
         recovery.within = '10s'";
     assert_passes(text);
 }
+
+/// The machine of the source comes back as an empty node that owns no slot, while the keys are at its replica.
+#[test]
+fn the_operator_gives_no_slot_away_while_its_source_is_an_empty_node() {
+    let text = "
+        cluster = { primaries = 3, replicas = 2, groups = true, formed = 'from-files' }
+        server = { cluster-node-timeout = 2000 }
+        clients = [{ name = 'w', work = { kind = 'appends', rate = 20.0, slots = [0, 0], keys = 1 } }]
+        fault = [
+          { at = '1s', for = '200ms', fault = 'power-loss', node = 'a1', empty_disk = true },
+          { at = '1s', for = '3s', fault = 'pause', node = 'b1' },
+        ]
+        operator = [{ at = '2s', do = 'reshard', from = 'primary of shard 1', to = 'primary of shard 3', slots = [0, 0] }]
+        faults.duration = '8s'
+        expect = [{ measure = 'lost-writes', at_most = 0 }]";
+    assert_passes(text);
+}

@@ -29,6 +29,14 @@ pub(crate) struct SlotMover<'a, H: TestbedHost> {
     pub(crate) deadline: Mono,
 }
 
+/// What the operator remembers of its attempts to move one slot.
+#[derive(Default)]
+struct Progress {
+    has_failed: bool,
+    /// The owner has reported that no key of the slot is left.
+    has_moved_keys: bool,
+}
+
 impl<H: TestbedHost> SlotMover<'_, H> {
     /// Moves all slots of the range; false if the deadline passed first.
     pub(crate) async fn reshard(&self, from: &str, to: &str, slots: [u16; 2]) -> bool {
@@ -38,9 +46,9 @@ impl<H: TestbedHost> SlotMover<'_, H> {
             format_args!("moves slots {} to {} from {from} to {to}", slots[0], slots[1]),
         );
         for slot in slots[0]..=slots[1] {
-            let mut attempts = 0;
-            while !self.move_slot(from, to, slot, attempts > 0).await {
-                attempts += 1;
+            let mut progress = Progress::default();
+            while !self.move_slot(from, to, slot, &mut progress).await {
+                progress.has_failed = true;
                 if self.host.now().mono >= self.deadline {
                     return false;
                 }
@@ -72,7 +80,7 @@ impl<H: TestbedHost> SlotMover<'_, H> {
 
     /// One attempt to move a slot; returns whether the slot has moved. A repeated attempt overwrites the keys that the
     /// previous one left at the target: the source still owns the slot, so its data is correct.
-    async fn move_slot(&self, from: &str, to: &str, slot: u16, is_repeated: bool) -> bool {
+    async fn move_slot(&self, from: &str, to: &str, slot: u16, progress: &mut Progress) -> bool {
         let (Some(source), Some(target)) = (self.roles.resolve(from), self.roles.resolve(to)) else {
             return false;
         };
@@ -90,9 +98,17 @@ impl<H: TestbedHost> SlotMover<'_, H> {
         if source_view.owner(slot) == Some(&source_view.myself) {
             let prepared = ends.tell_target("IMPORTING", &source_view.myself).await
                 && ends.tell_source("MIGRATING", &target_view.myself).await;
-            if !prepared || !ends.move_keys(&target, is_repeated).await {
+            progress.has_moved_keys = prepared && ends.move_keys(&target, progress.has_failed).await;
+            if !progress.has_moved_keys {
                 return false;
             }
+        }
+        // A source that does not own the slot may have lost its disk, or be about to be replaced. Its shard still has the
+        // keys then, and SETSLOT NODE would give the slot away without them.
+        let is_given =
+            [source_view, target_view].iter().any(|view| view.owner(slot) == Some(&target_view.myself));
+        if !progress.has_moved_keys && !is_given {
+            return false;
         }
         // The target first. Otherwise no node would own the slot for a while.
         ends.tell_target("NODE", &target_view.myself).await
