@@ -50,6 +50,7 @@ struct Snapshot {
     now: Mono,
     version: u64,
     received: u64,
+    sent: u64,
     members: usize,
     meets: u64,
     votes_sent: u64,
@@ -86,16 +87,14 @@ impl Cluster {
     /// Checks this node after a turn. The error states the invariant that is violated.
     pub fn check_invariants(&self, observed: &mut Observed) -> Checked {
         let received = self.messages_received.values().sum();
-        let stamp = (self.now.mono, self.durability.version, received, self.members.len());
-        // Most turns of a server do not reach the protocol.
-        if observed
-            .last
-            .as_ref()
-            .is_some_and(|last| (last.now, last.version, last.received, last.members) == stamp)
-        {
+        let sent = self.messages_sent.values().sum();
+        let stamp = (self.now.mono, self.durability.version, received, sent, self.members.len());
+        // Most turns of a server do not reach the protocol. The time alone does not show that, since a write of
+        // nodes.conf can end at the very time of the turn before, and release a vote.
+        if observed.last.is_some_and(|it| (it.now, it.version, it.received, it.sent, it.members) == stamp) {
             return Ok(());
         }
-        let after = Snapshot::of(self, received);
+        let after = Snapshot::of(self, received, sent);
         let before = observed.last.filter(|last| last.id == after.id).unwrap_or_else(|| {
             *observed = Observed { justified_at: self.ticks, unique_at: self.ticks, ..Observed::default() };
             after
@@ -116,13 +115,14 @@ impl Cluster {
 }
 
 impl Snapshot {
-    fn of(cluster: &Cluster, received: u64) -> Snapshot {
+    fn of(cluster: &Cluster, received: u64, all_sent: u64) -> Snapshot {
         let sent = |kind| cluster.messages_sent.get(&kind).copied().unwrap_or(0);
         Snapshot {
             id: cluster.my_id(),
             now: cluster.now.mono,
             version: cluster.durability.version,
             received,
+            sent: all_sent,
             members: cluster.members.len(),
             meets: cluster.messages_received.get(&MessageKind::Meet).copied().unwrap_or(0),
             votes_sent: sent(MessageKind::Vote),
