@@ -45,6 +45,12 @@ impl Config {
         self.cluster_enabled && !self.has_fixed_slots()
     }
 
+    /// Whether this node serves clients as a proxy. Each shard of a server does, at the server's ordinary port.
+    #[inline]
+    pub fn has_proxy_port(&self) -> bool {
+        self.shard.is_some() || self.proxy_port != 0 || self.tls_proxy_port != 0
+    }
+
     /// See [`Shard::has_fixed_slots`].
     #[inline]
     pub fn has_fixed_slots(&self) -> bool {

@@ -259,6 +259,54 @@ fn a_promotion_ends_the_wait_for_the_settings_of_a_lost_primary() {
     assert!(ask(mesh, B, "SHARED FETCH 0").contains("earlier"));
 }
 
+/// Waits until the servers are ready. None may be before it has the user `app`.
+fn assert_ready_only_with_user(mesh: &mut Mesh, servers: &[usize]) {
+    let mut waiting = servers.to_vec();
+    let are_ready = (0..10_000).any(|_| {
+        mesh.run(Nanos::from_millis(1));
+        waiting.retain(|at| {
+            let is_ready = ask(mesh, *at, "READY") == "OK";
+            assert!(!is_ready || ask(mesh, *at, "ACL USERS").contains("app"), "{at} denies the user");
+            !is_ready
+        });
+        waiting.is_empty()
+    });
+    assert!(are_ready, "{waiting:?} are not ready");
+}
+
+/// B has asked C, which was as empty as itself, while the group had no primary.
+#[test]
+fn a_member_without_its_disk_is_ready_only_with_the_settings_of_the_primary() {
+    let mesh = &mut Mesh::of(3, &["--group-members", "h:7000 h:7001 h:7002", "--proxy-port", "6380"]);
+    mesh.run(seconds(3));
+    set_all(mesh, A);
+    mesh.isolate(A);
+    for at in [B, C] {
+        mesh.servers[at].disk = Default::default();
+        mesh.restart(at, &[]);
+    }
+    mesh.run(seconds(5));
+    assert!(ask(mesh, B, "READY").starts_with("NOTREADY"));
+    mesh.servers[A].isolated = false;
+    assert_ready_only_with_user(mesh, &[B, C]);
+}
+
+/// Only one member still has the file of settings, and any member may be elected.
+#[test]
+fn the_primary_of_a_restarted_group_asks_all_members_for_the_settings() {
+    for keeper in [A, B, C] {
+        let mesh = &mut Mesh::of(3, &["--group-members", "h:7000 h:7001 h:7002", "--proxy-port", "6380"]);
+        mesh.run(seconds(3));
+        set_all(mesh, A);
+        [A, B, C].into_iter().for_each(|at| mesh.isolate(at));
+        for at in [A, B, C].into_iter().filter(|at| *at != keeper) {
+            mesh.servers[at].disk.files.remove(FILE);
+        }
+        [A, B, C].into_iter().for_each(|at| mesh.restart(at, &[]));
+        assert_ready_only_with_user(mesh, &[A, B, C]);
+    }
+}
+
 #[test]
 fn the_ordinary_port_changes_one_server_unless_a_user_is_shared() {
     let mesh = &mut cluster();

@@ -19,8 +19,8 @@ use crate::config::Parameter;
 use crate::context::ServerHandler;
 use crate::node_control::ConfigControl;
 use crate::state::routing::NodeAddress;
+use crate::state::shared::Direction;
 use crate::state::shared::settings::{Content, Kind, Name, Settings};
-use crate::state::shared::{Direction, has_proxy_port};
 use crate::table::{Argument, Flag, Group};
 use crate::tasks::{self, Task};
 use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, Role};
@@ -100,10 +100,8 @@ fn digest(context: &mut Context<'_>) -> CommandResult {
 
 fn fetch(context: &mut Context<'_>) -> CommandResult {
     check_sender(context)?;
-    if context.engine.awaits_settings_of_primary(context.node) {
-        return Err(CommandError::line(
-            "LOADING This replica has not fetched the settings of its primary yet",
-        ));
+    if context.engine.awaits_settings_before_answering(context.node) {
+        return Err(CommandError::line("LOADING This server has not fetched the current settings yet"));
     }
     if context.engine.may_have_lost_settings(context.node) {
         return Err(CommandError::line(
@@ -254,13 +252,11 @@ impl Engine {
     /// settings, or to apply them.
     pub fn lacks_shared_settings(&self, node: &dyn ConfigControl) -> bool {
         let is_unapplied = self.shared.unapplied.keys().any(|name| name.0 == Kind::User);
-        is_unapplied
-            || self.shared.is_catching_up(&self.config)
-                && !self.sources_among(node.other_servers(self)).is_empty()
+        is_unapplied || self.shared.is_catching_up(&self.config) && !self.peers_with_settings(node).is_empty()
     }
 
-    /// Whether this is a plain replica that has yet to ask its primary for the settings. Its own may be missing or
-    /// outdated, so it must not vouch for them. Otherwise:
+    /// Whether this is a plain replica or the primary of a group, and has yet to ask for the settings. Its own may be
+    /// missing or outdated, so it must not vouch for them. Otherwise:
     ///
     /// 1. A primary and its replica both miss a new user, or lose their disks, and the sentinels demote the primary.
     /// 2. The replica asks it for the settings before it has fetched those of the new primary.
@@ -268,11 +264,13 @@ impl Engine {
     ///
     /// This adds no deadlock. A plain replica waits only for the server that it follows, as it does for its data, and
     /// the primary at the end of that chain waits for no replica's answer. A ring of replicas needs a promotion in any
-    /// case, which ends the wait. The members of a cluster or a group do ask each other, so they have to answer.
-    fn awaits_settings_of_primary(&self, node: &dyn ConfigControl) -> bool {
-        self.data.role == Role::Replica
-            && self.shared.is_catching_up(&self.config)
-            && node.other_servers(self).iter().any(|(_, way)| *way == Direction::FromIt)
+    /// case, which ends the wait. A group's primary waits only for the other members, which always answer. The primaries
+    /// of a cluster ask each other, so they have to answer too.
+    fn awaits_settings_before_answering(&self, node: &dyn ConfigControl) -> bool {
+        let awaited = if self.data.role == Role::Replica { Direction::FromIt } else { Direction::Both };
+        self.shared.is_catching_up(&self.config)
+            && self.routing.is_none()
+            && node.other_servers(self).iter().any(|(_, way)| *way == awaited)
     }
 
     /// Sends all settings to this replica's primary, which has restarted and may have lost them.
@@ -303,20 +301,58 @@ impl Engine {
     /// 2. The primary has a setting now, reports that it is ready, and denies the users that it has lost.
     fn is_proxy_without_settings(&self) -> bool {
         let has_user = || self.shared.settings.entries.keys().any(|(kind, _)| *kind == Kind::User);
-        has_proxy_port(&self.config) && !self.shared.has_loaded_any && !has_user()
+        self.config.has_proxy_port() && !self.shared.has_loaded_any && !has_user()
     }
 
-    /// The servers that have the current settings: the primaries, since others may be as new as this one.
-    fn sources_among(&self, mut servers: Vec<(NodeAddress, Direction)>) -> Vec<(NodeAddress, Direction)> {
+    /// The servers whose settings this one takes.
+    fn peers_with_settings(&self, node: &dyn ConfigControl) -> Vec<(NodeAddress, Direction)> {
+        node.other_servers(self).into_iter().filter(|(_, way)| *way != Direction::ToIt).collect()
+    }
+
+    /// The peers that have the current settings: the primaries, since others may be as new as this server.
+    fn primaries_among(&self, peers: &[(NodeAddress, Direction)]) -> Vec<(NodeAddress, Direction)> {
         let others = self.routing.iter().flat_map(|routing| &routing.other_primaries);
         let owners = others.filter(|(_, has_slots)| *has_slots).map(|(address, _)| address);
         let primaries: BTreeSet<&NodeAddress> =
             owners.chain(self.node_status.known_primary(&self.config)).collect();
-        let has_primary = servers.iter().any(|(address, _)| primaries.contains(address));
-        servers.retain(
-            |(address, way)| if has_primary { primaries.contains(address) } else { *way != Direction::ToIt },
-        );
-        servers
+        peers.iter().filter(|(address, _)| primaries.contains(address)).cloned().collect()
+    }
+
+    /// Catches up with all peers, because this server is the only primary. One answer would not do, since that peer may
+    /// have lost its disk. After the first answer, silent peers are awaited for no longer than `WAIT_MAX`.
+    fn compare_with_all(&mut self, peers: Vec<(NodeAddress, Direction)>) {
+        if peers.is_empty() || std::mem::replace(&mut self.shared.exchanges.is_comparing_with_all, true) {
+            return;
+        }
+        let unanswered = Rc::new(Cell::new(peers.len()));
+        let first_answer = Rc::new(Cell::new(None));
+        for (with, direction) in peers {
+            let (unanswered, first_answer) = (Rc::clone(&unanswered), Rc::clone(&first_answer));
+            self.tasks.spawn(move |task| {
+                let is_answered = compare(task, &with, direction);
+                let now = task.with_engine(|engine| {
+                    engine.tasks.notify_all();
+                    engine.data.now.mono
+                });
+                first_answer.update(|first| first.or(is_answered.then_some(now)));
+                unanswered.update(|count| count - 1);
+            });
+        }
+        self.tasks.spawn(move |task| {
+            loop {
+                let now = task.with_engine(|engine| engine.data.now.mono);
+                let deadline = first_answer.get().unwrap_or(now) + WAIT_MAX;
+                if unanswered.get() == 0 || now >= deadline {
+                    break;
+                }
+                task.wait(deadline);
+            }
+            let is_answered = first_answer.get().is_some();
+            task.with_engine(move |engine| {
+                engine.shared.exchanges.has_caught_up |= is_answered;
+                engine.shared.exchanges.is_comparing_with_all = false;
+            });
+        });
     }
 
     /// Compares with another server, if that is due.
@@ -326,8 +362,13 @@ impl Engine {
         self.shared.exchanges.has_caught_up &= is_up;
         let mut sources = Vec::new();
         if is_up && self.shared.is_catching_up(&self.config) {
-            sources = self.sources_among(node.other_servers(self));
-            self.shared.exchanges.has_caught_up = sources.is_empty() && self.routing.is_some();
+            let peers = self.peers_with_settings(node);
+            self.shared.exchanges.has_caught_up = peers.is_empty() && self.routing.is_some();
+            sources = self.primaries_among(&peers);
+            // A replica that knows no primary waits for one. The members that it can reach may all have lost their disks.
+            if sources.is_empty() && self.data.role == Role::Primary {
+                self.compare_with_all(peers);
+            }
         }
         if sources.is_empty() && self.data.now.mono < self.shared.exchanges.next {
             return;
@@ -357,8 +398,11 @@ impl Engine {
         let (with, direction) = servers[(first + exchanges.turn) % servers.len()].clone();
         if exchanges.busy.insert(with.clone()) {
             self.tasks.spawn(move |task| {
-                compare(task, &with, direction, is_source);
-                task.with_engine(move |engine| engine.shared.exchanges.busy.remove(&with));
+                let is_answered = compare(task, &with, direction);
+                task.with_engine(move |engine| {
+                    engine.shared.exchanges.has_caught_up |= is_source && is_answered;
+                    engine.shared.exchanges.busy.remove(&with);
+                });
             });
         }
     }
@@ -375,15 +419,16 @@ fn is_final(answer: &Value) -> bool {
     !matches!(answer, Value::Error(error) if passing.iter().any(|start| error.starts_with(start)))
 }
 
-fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction, is_source: bool) {
+/// Exchanges what this server and the other one lack. Returns whether the other one has given a final answer.
+fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction) -> bool {
     let with = server.clone();
     let known = task.with_engine(move |engine| match engine.shared.exchanges.settled.get(&with) {
         Some((way, mine, theirs)) if (*way, *mine) == (direction, engine.shared.digest) => *theirs,
         _ => engine.shared.digest,
     });
     let (with, answer) = (server.clone(), ask(task, server, b"FETCH", text_of(known).as_bytes()));
+    let is_answered = answer.as_ref().is_some_and(is_final);
     let lacking = task.with_engine(move |engine| {
-        engine.shared.exchanges.has_caught_up |= is_source && answer.as_ref().is_some_and(is_final);
         let refusing = &mut engine.shared.exchanges.refusing;
         let mut theirs = match answer? {
             Value::Error(error)
@@ -418,4 +463,5 @@ fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction, is_sourc
     if let Some(settings) = lacking {
         ask(task, server, b"MERGE", &settings);
     }
+    is_answered
 }

@@ -71,8 +71,7 @@ impl Replication {
             self.may_have_lost_dataset = is_plain(engine);
             // This may be the founder of a group that has lost its directory. The other members get time to say so, before
             // it shows an empty dataset to their clients, and acknowledges writes that the group never gets.
-            let has_proxy = engine.config.proxy_port != 0 || engine.config.tls_proxy_port != 0;
-            if self.may_have_lost_dataset && self.has_started_empty && has_proxy {
+            if self.may_have_lost_dataset && self.has_started_empty && engine.config.has_proxy_port() {
                 let wait = Nanos::from_millis(2 * engine.config.group_timeout_ms);
                 engine.node_status.proxies_wait_until = engine.data.now.mono + wait;
             }

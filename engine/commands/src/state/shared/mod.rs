@@ -48,6 +48,8 @@ pub(crate) struct Exchanges {
     pub(crate) turn: usize,
     /// This process has compared its settings with a server that has the current ones.
     pub(crate) has_caught_up: bool,
+    /// This primary is catching up with all its peers at once.
+    pub(crate) is_comparing_with_all: bool,
     /// Servers with which a comparison is under way.
     pub(crate) busy: BTreeSet<NodeAddress>,
     /// Changes that are under way to each server.
@@ -132,11 +134,11 @@ impl SharedSettings {
 
     #[inline]
     pub fn is_active(&self, config: &Config) -> bool {
-        self.is_in_use || has_proxy_port(config)
+        self.is_in_use || config.has_proxy_port()
     }
 
     pub(crate) fn is_catching_up(&self, config: &Config) -> bool {
-        !self.exchanges.has_caught_up && has_proxy_port(config)
+        !self.exchanges.has_caught_up && config.has_proxy_port()
     }
 }
 
@@ -148,9 +150,4 @@ impl Content {
             Content::Forgotten => Ok(()),
         }
     }
-}
-
-#[inline]
-pub(crate) fn has_proxy_port(config: &Config) -> bool {
-    config.shard.is_some() || config.proxy_port != 0 || config.tls_proxy_port != 0
 }
