@@ -103,6 +103,8 @@ pub struct Engine {
     /// The keys of migrating slots that a MIGRATE has sent without getting a reply, by database and name, with the
     /// expiry time that was sent. The target may have copies of them.
     pub(crate) unconfirmed_copies: BTreeMap<(usize, Vec<u8>), UnixMs>,
+    /// The migrating slots for which `unconfirmed_copies` is complete.
+    pub(crate) slots_opened_here: BTreeSet<Slot>,
     /// Where the search for outdated ones among `unconfirmed_copies` goes on. `None` stands for the first.
     pub(crate) next_unconfirmed_copy: Option<(usize, Vec<u8>)>,
     /// Set by a flush of all databases if save points are configured, so that a restart does not bring the
@@ -191,6 +193,7 @@ impl Engine {
             routing: None,
             migrating_keys: BTreeSet::new(),
             unconfirmed_copies: BTreeMap::new(),
+            slots_opened_here: BTreeSet::new(),
             next_unconfirmed_copy: None,
             snapshot_requested: false,
             has_taken_moved_key: false,

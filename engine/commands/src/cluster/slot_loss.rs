@@ -8,6 +8,7 @@ impl Engine {
     /// Called after the slot table changed. `before` is the previous table.
     pub fn handle_slot_changes(&mut self, before: Option<&Routing>) {
         self.routing_version += 1;
+        self.note_opened_slots(before);
         let (Some(before), Some(routing)) = (before, self.routing.as_deref()) else { return };
         let (lost, lost_by_shard) =
             (routing.slots_lost_since(before), routing.shard_slots_lost_since(before));

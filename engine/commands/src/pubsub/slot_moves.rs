@@ -1,8 +1,9 @@
 //! Keys that arrive or leave with their slot raise no keyspace events: for clients, they have not changed.
 
 use squall_clock::UnixMs;
+use squall_store::Slot;
 
-use crate::state::routing::SlotOwner;
+use crate::state::routing::{Routing, SlotOwner};
 use crate::{Engine, Role};
 
 impl Engine {
@@ -10,7 +11,11 @@ impl Engine {
     pub(crate) fn comes_of_slot_move(&self, event: &str, db: usize, key: &[u8]) -> bool {
         let Some(routing) = self.routing.as_deref() else { return false };
         let (slot, is_primary) = (self.data.slot_of_key(db, key), self.data.role == Role::Primary);
-        if self.data.hidden_slots.contains(&slot) {
+        // The target's copy of a paused slot is complete. If the source evicts a key now, the target still has it, and
+        // reports its end later.
+        if self.data.hidden_slots.contains(&slot)
+            || event == "evicted" && routing.paused_slots.contains(&slot)
+        {
             return true;
         }
         if routing.importing.contains(&slot) {
@@ -21,7 +26,11 @@ impl Engine {
         match routing.owner(slot) {
             // The slot is lost, and its keys are being deleted. A replica may not know yet of a slot that its shard has won.
             SlotOwner::OtherNode(owner) if routing.my_primary != Some(owner) => is_primary || event == "del",
-            _ => event == "expired" && routing.is_open(slot) && self.may_expire_at_target(db, key),
+            _ => {
+                matches!(event, "expired" | "evicted")
+                    && routing.migrating_to(slot).is_some()
+                    && self.may_expire_at_target(db, key)
+            }
         }
     }
 
@@ -29,7 +38,21 @@ impl Engine {
     /// that out, and stays silent, because a message may be lost in a failure but must not be repeated.
     fn may_expire_at_target(&self, db: usize, key: &[u8]) -> bool {
         let name = (db, key.to_vec());
-        self.migrating_keys.contains(&name) || self.unconfirmed_copies.contains_key(&name)
+        !self.slots_opened_here.contains(&self.data.slot_of_key(db, key))
+            || self.migrating_keys.contains(&name)
+            || self.unconfirmed_copies.contains_key(&name)
+    }
+
+    /// Notes which migrating slots this process has owned ever since they were opened. Of any other, a former primary
+    /// or process may have sent keys, and failed before it deleted them.
+    pub(crate) fn note_opened_slots(&mut self, before: Option<&Routing>) {
+        let (Some(before), Some(routing)) = (before, self.routing.as_deref()) else { return };
+        let is_opened_here = |slot: &Slot| {
+            [before, routing].iter().all(|table| table.owner(*slot) == SlotOwner::ThisNode)
+                && (before.migrating_to(*slot).is_none() || self.slots_opened_here.contains(slot))
+        };
+        self.slots_opened_here =
+            routing.migrating.iter().map(|(slot, _)| *slot).filter(is_opened_here).collect();
     }
 
     /// Notes keys that a MIGRATE has sent, and to which the target has not replied.

@@ -301,6 +301,27 @@ fn keys_that_move_raise_no_events_and_expire_once() {
 }
 
 #[test]
+fn a_key_that_is_evicted_while_its_slot_moves_ends_once() {
+    let mut evictions = 0;
+    for steps in 0..12 {
+        let mesh = &mut cluster(&["--notify-keyspace-events", "Kex", "--maxmemory-policy", "allkeys-random"]);
+        let listener = &mut Plain::at(mesh, C);
+        order(mesh, A, "SET b 1 PX 1000");
+        listener.ask(mesh, "PSUBSCRIBE __keyspace*");
+        // The source runs out of memory in each phase of the move.
+        let target = order(mesh, B, "CLUSTER MYID");
+        mesh.send(A, &["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "3300", "3300", "NODE", &target]);
+        (0..steps).for_each(|_| _ = mesh.step(usize::MAX));
+        mesh.send(A, &["CONFIG", "SET", "maxmemory", "1"]);
+        mesh.send(A, &["CONFIG", "SET", "maxmemory", "0"]);
+        let events = listener.receive(mesh, seconds(3));
+        assert_eq!(events.matches("__keyspace@0__:b").count(), 1, "after {steps} steps: {events}");
+        evictions += usize::from(events.contains("evicted"));
+    }
+    assert!((1..12).contains(&evictions), "both shards have had their turn: {evictions}");
+}
+
+#[test]
 fn a_key_that_a_failed_migrate_leaves_at_both_shards_expires_once() {
     let mesh = &mut cluster(&["--notify-keyspace-events", "Kx"]);
     let [source, target] = [A, B].map(|at| order(mesh, at, "CLUSTER MYID"));
@@ -324,6 +345,23 @@ fn a_key_that_a_failed_migrate_leaves_at_both_shards_expires_once() {
         listener.receive(mesh, seconds(2)),
         "[pmessage __keyspace* __keyspace@0__:{b}changed expired]"
     );
+}
+
+/// Only the former primary knew which keys it had sent.
+#[test]
+fn a_key_that_a_failover_leaves_at_both_shards_expires_once() {
+    let mesh = &mut cluster(&["--notify-keyspace-events", "Kx"]);
+    let [source, target] = [A, B].map(|at| order(mesh, at, "CLUSTER MYID"));
+    order(mesh, A, "SET b 1 PX 3000");
+    order(mesh, B, &format!("CLUSTER SETSLOT 3300 IMPORTING {source}"));
+    order(mesh, A, &format!("CLUSTER SETSLOT 3300 MIGRATING {target}"));
+    assert_eq!(order(mesh, A, &format!("MIGRATE h {} b 0 1000 COPY", port(B))), "OK");
+    order(mesh, C, "CLUSTER FAILOVER");
+    mesh.run(seconds(1));
+    assert_eq!([C, B].map(|at| order(mesh, at, "CLUSTER COUNTKEYSINSLOT 3300")), ["1", "1"]);
+    let listener = &mut Plain::at(mesh, C);
+    listener.ask(mesh, "PSUBSCRIBE __keyspace*");
+    assert_eq!(listener.receive(mesh, seconds(4)), "[pmessage __keyspace* __keyspace@0__:b expired]");
 }
 
 #[test]
