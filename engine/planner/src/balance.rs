@@ -76,7 +76,11 @@ impl Layout<'_> {
         let moves = self.choose_moves(&leaving, &staying);
         self.plan.is_uneven = !moves.is_empty();
         if self.plan.is_uneven && !is_urgent {
-            return self.wait("the shards differ by over a fifth: slots will move if that lasts".to_owned());
+            // With a wait for each swing of the sizes, the plan would never stay settled, although nothing moves.
+            if !view.is_wavering {
+                self.wait("the shards differ by over a fifth: slots will move if that lasts".to_owned());
+            }
+            return;
         }
         for step in moves {
             let Step::Move { from, to, .. } = step else { unreachable!("they are moves") };

@@ -114,11 +114,17 @@ impl Layout<'_> {
             match self.members(number).all(|(_, node)| node.is_gone() || node.is_present() && !node.has_copy)
             {
                 true => lost.extend(shard.slots.iter().map(|(slot, _)| *slot)),
-                false => self.wait(format!(
-                    "no replica has taken over from {}. CLUSTER FAILOVER TAKEOVER at one of them makes it, and gives \
-                     up the writes that it lacks",
-                    self.primary(number).name
-                )),
+                false => {
+                    let remedy = match self.view.policy.has_groups {
+                        true => "If most of its group is gone for good, GROUP RECOVER",
+                        false => "CLUSTER FAILOVER TAKEOVER",
+                    };
+                    self.wait(format!(
+                        "no replica has taken over from {}. {remedy} at one of them makes it, and gives up the writes \
+                         that it lacks",
+                        self.primary(number).name
+                    ))
+                }
             }
         }
         if lost.is_empty() {

@@ -17,6 +17,8 @@ pub struct View {
     pub unowned_slots: Vec<u16>,
     /// The shards have been uneven for a while, or slots have just moved: moves go on until they are nearly even.
     pub is_rebalancing: bool,
+    /// The shards have lately been uneven for a short time only, as those of a full cache are again and again.
+    pub is_wavering: bool,
     /// Plans have not given up failovers for long yet. The operator may not know of a node that has just failed.
     pub delays_giving_up_failovers: bool,
 }

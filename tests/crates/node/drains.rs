@@ -1,7 +1,8 @@
-//! Drains of a cluster that runs itself, with failing disks, and what they mean for the clients of nodes that stay.
+//! Drains and other steps of a cluster that runs itself, with failing disks, and what they mean for the clients of nodes that stay.
 
 use squall_resp::Value;
 
+use crate::groups::logs;
 use crate::mesh::{A, Mesh, port, seconds};
 
 /// A member of a group may answer only after its next heartbeat.
@@ -92,4 +93,39 @@ fn an_outdated_replica_replaces_an_absent_primary_only_in_a_cache() {
         mesh.run(seconds(10));
         assert_eq!(mesh.text(shard[0], &["GET", "a"]) == "2", discards == "no");
     }
+}
+
+/// A full cache is uneven again and again, for a moment.
+#[test]
+fn the_plan_stays_settled_while_the_sizes_swing_and_slots_move_when_they_stay_uneven() {
+    let (mut mesh, shard) = cluster(2, &["--cluster-replicas", "0"]);
+    let mut plan_after = |request: &str, duration| {
+        ask(&mut mesh, shard[0], request);
+        mesh.run(seconds(duration));
+        (ask(&mut mesh, shard[0], "CLUSTER PLAN"), ask(&mut mesh, shard[0], "CLUSTER SLOTS"))
+    };
+    let (plan, slots) = plan_after("SETRANGE a 400000 x", 3);
+    assert!(plan.contains("slots will move if that lasts"), "{plan}");
+    for request in ["DEL a", "SETRANGE a 400000 x", "DEL a", "SETRANGE a 400000 x"] {
+        let (plan, slots_now) = plan_after(request, 3);
+        assert!(plan.contains("settled") && slots_now == slots, "after {request}: {plan}");
+    }
+    let (plan, slots_now) = plan_after("PING", 15);
+    assert!(plan.contains("settled") && slots_now != slots, "{plan}");
+}
+
+#[test]
+fn a_shard_that_has_lost_most_of_its_group_serves_again_after_the_command_that_the_plan_names() {
+    let (mut mesh, shard) =
+        cluster(9, &["--cluster-groups", "yes", "--cluster-replicas", "2", "--cluster-replace-after", "2s"]);
+    let survivor = shard[2];
+    shard[..2].iter().for_each(|at| mesh.isolate(*at));
+    mesh.run(seconds(10));
+    let plan = ask(&mut mesh, survivor, "CLUSTER PLAN");
+    assert!(plan.contains("GROUP RECOVER") && !plan.contains("TAKEOVER"), "{plan}");
+    assert_eq!(ask(&mut mesh, survivor, "GROUP RECOVER"), "OK");
+    mesh.run(seconds(2));
+    // Without spare nodes, the manager moves the survivor's slots to the complete groups.
+    let mut alive = (0..9).filter(|at| !shard[..2].contains(at));
+    assert!(alive.any(|at| ask(&mut mesh, at, "INCR a") == "2"), "{}", logs(&mesh));
 }

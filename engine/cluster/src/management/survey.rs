@@ -52,6 +52,8 @@ pub(super) struct Survey {
     /// When a report has last shown a slot that an operator moves.
     pub open_slots_at: Option<Mono>,
     uneven_since: Option<Mono>,
+    /// When the shards have last ceased to be uneven without a move.
+    pub wavered_at: Option<Mono>,
     pub is_rebalancing: bool,
     /// Since when the plans would leave too few shards for a failover.
     pub gives_up_failovers_since: Option<Mono>,
@@ -110,6 +112,9 @@ impl Survey {
         // While a shard moves or measures its slots, the sizes say nothing about the balance.
         if census.view.shards.iter().any(|shard| shard.delays_moves) {
             return;
+        }
+        if self.uneven_since.is_some() && !plan.is_uneven && !self.is_rebalancing {
+            self.wavered_at = Some(now);
         }
         self.uneven_since = true_since(self.uneven_since, plan.is_uneven, now);
         self.is_rebalancing = plan.steps.iter().any(|step| matches!(step, Step::Move { .. }))

@@ -165,6 +165,7 @@ impl Survey {
                 .map(Slot::number)
                 .collect(),
             is_rebalancing: self.is_rebalancing,
+            is_wavering: self.wavered_at.is_some() && !has_lasted(cluster, self.wavered_at),
             delays_giving_up_failovers: !has_lasted(cluster, self.gives_up_failovers_since),
         };
         let ids = members.iter().map(|node| node.id).collect();
