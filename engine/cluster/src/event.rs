@@ -82,6 +82,8 @@ pub struct ReplicationInfo {
     pub offset: u64,
     /// Offset of the dataset that was loaded at start; zero: there was none; `None`: unknown.
     pub offset_at_start: Option<u64>,
+    /// The loaded keys were saved while this primary had no replica, and so counted no offsets. `offset_at_start` is zero.
+    pub keys_predate_stream: bool,
     /// Whether a replica's link to its primary is up (`master_link_status`).
     pub link_up: bool,
     /// Since when a replica's link is down.

@@ -138,6 +138,8 @@ pub struct Member {
     pub leads_group: bool,
     /// Whether the member is a replica that is loading its files, so that its offset says nothing yet.
     pub is_loading: bool,
+    /// Whether the member is a replica whose process has lately received its shard's stream.
+    pub has_recent_copy: bool,
     /// When another node has last called this failed member merely suspected. That node has missed the FAIL.
     pub suspected_elsewhere: Option<Mono>,
     /// The secret in the member's latest gossip, if it runs Redis 8.

@@ -50,7 +50,12 @@ fn bytes_of(world: &World, forged: &Forged) -> BytesMut {
         ports,
         flags: NodeFlags(forged.flags),
         cluster_ok: true,
-        message_flags: MessageFlags { paused: true, force_vote: forged.flags & 1 == 0, extensions: true },
+        message_flags: MessageFlags {
+            paused: true,
+            force_vote: forged.flags & 1 == 0,
+            extensions: true,
+            recent_copy: true,
+        },
         is_squall: forged.flags & 2 == 0,
         view_digest: u64::from(forged.flags),
         cluster_id: Default::default(),

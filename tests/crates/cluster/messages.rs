@@ -18,7 +18,7 @@ pub fn header(world: &World, sender: usize) -> Header {
         ports: sender.ports,
         flags: NodeFlags(NodeFlags::PRIMARY | NodeFlags::MYSELF),
         cluster_ok: true,
-        message_flags: MessageFlags { paused: false, force_vote: false, extensions: true },
+        message_flags: MessageFlags { extensions: true, ..MessageFlags::default() },
         is_squall: true,
         view_digest: 0,
         cluster_id: Default::default(),

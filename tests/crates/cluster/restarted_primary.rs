@@ -70,6 +70,20 @@ fn a_primary_that_restarts_with_fewer_writes_is_replaced_before_it_serves() {
 }
 
 #[test]
+fn keys_from_before_the_stream_give_way_only_to_a_recent_copy() {
+    for recent_copy in [true, false] {
+        let mut world = World::with_formed_cluster(25, 3, 1);
+        world.run_ms(3_000);
+        let ping = ping(&world, 1_000_000).freeze();
+        let Ok(Message::Full { mut header, body }) = decode(&ping) else { panic!("a ping") };
+        header.message_flags.recent_copy = recent_copy;
+        let message = BytesMut::from(&encode(&header, &body)[..]);
+        world.machines[PRIMARY].replication.keys_predate_stream = true;
+        assert_eq!(restart_in(&mut world, Some(0), message), (recent_copy, !recent_copy));
+    }
+}
+
+#[test]
 fn a_restarted_primary_hands_over_to_no_replica_that_is_behind_another() {
     for (offset, may_take_over) in [(1_000, false), (1_000_000, true)] {
         let mut world = World::with_formed_cluster(25, 3, 2);

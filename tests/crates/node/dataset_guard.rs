@@ -3,6 +3,7 @@
 use squall_clock::Nanos;
 use squall_resp::Value;
 
+use crate::groups::logs;
 use crate::mesh::{A, B, C, Mesh, assert_in_step, pair, port, seconds};
 
 /// A replica that runs Redis would take the empty dataset, and cannot give its own back.
@@ -196,4 +197,34 @@ fn a_broken_stream_does_not_end_the_guard() {
     mesh.run(seconds(30));
     assert_eq!(mesh.call(A, &["GET", "first"]), Value::Bulk("1".into()));
     assert_in_step(&mut mesh, &[A, B]);
+}
+
+/// The primary counted no offsets when it wrote the file, so only the recency of its replica's copy shows which is newer.
+#[test]
+fn a_primary_of_a_cluster_that_restarts_with_a_file_from_before_its_replica_lets_that_take_over() {
+    for keeps_log in ["no", "yes"] {
+        let mut mesh = Mesh::of(2, &["--cluster-enabled", "yes", "--appendonly", keeps_log]);
+        mesh.call(A, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+        mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(B)]);
+        mesh.run(seconds(3));
+        assert_eq!(mesh.text(A, &["SET", "k", "old"]), "OK");
+        assert_eq!(mesh.text(A, &["SAVE"]), "OK");
+        let earlier = mesh.servers[A].disk.clone();
+        let id = mesh.text(A, &["CLUSTER", "MYID"]);
+        mesh.call(B, &["CLUSTER", "REPLICATE", &id]);
+        mesh.run(seconds(3));
+        assert_eq!(mesh.text(A, &["SET", "k", "new"]), "OK");
+        mesh.run(seconds(1));
+
+        let later = std::mem::replace(&mut mesh.servers[A].disk, earlier);
+        mesh.servers[A].disk.files.insert("nodes.conf".into(), later.files["nodes.conf"].clone());
+        mesh.servers[A].disk.inodes.insert("nodes.conf".into(), later.inodes["nodes.conf"]);
+        mesh.isolate(A);
+        mesh.restart(A, &[]);
+        mesh.run(seconds(5));
+        for at in [A, B] {
+            mesh.call(at, &["READONLY"]);
+            assert_eq!(mesh.text(at, &["GET", "k"]), "new", "appendonly {keeps_log}\n{}", logs(&mesh));
+        }
+    }
 }

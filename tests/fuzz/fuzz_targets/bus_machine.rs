@@ -55,7 +55,12 @@ fn message(world: &World, fields: [u8; 11], data: &[u8]) -> BytesMut {
         ports: world.cluster(0).myself().ports,
         flags: NodeFlags(u16::from(flags)),
         cluster_ok: flags & 1 == 0,
-        message_flags: MessageFlags { paused: flags & 2 == 0, force_vote: flags & 4 == 0, extensions: true },
+        message_flags: MessageFlags {
+            paused: flags & 2 == 0,
+            force_vote: flags & 4 == 0,
+            extensions: true,
+            recent_copy: true,
+        },
         is_squall: flags & 8 == 0,
         view_digest: 0,
         cluster_id: Default::default(),

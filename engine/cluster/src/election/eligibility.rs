@@ -146,6 +146,11 @@ impl Cluster {
         factor == 0 || self.recency.streamed_until.is_some_and(|until| self.now.mono.since(until) <= age_max)
     }
 
+    /// Whether the copy is recent, and not merely because a factor of zero makes every copy count.
+    pub(crate) fn has_recent_stream(&self) -> bool {
+        self.recency.streamed_until.is_some() && self.is_copy_recent()
+    }
+
     /// Whether waiting for the primary would save no write, because it has returned empty. A long absence does not
     /// show that, since its disk may still have them. Only under `cluster-discard-lost-slots` are they given up after
     /// `cluster-replace-after`.

@@ -53,7 +53,11 @@ impl Cluster {
         // Any copy is better than none, so an empty primary yields to a replica that it has left behind, too.
         let is_ahead =
             |node: &&Member| node.repl_offset > mine && (!node.is_left_behind || started_from == 0);
-        let ahead = self.members.replicas_of(self.my_id()).filter(can_lead).filter(is_ahead);
+        // Keys without an offset are older than a copy that has just had the stream. Any other copy may be that of a
+        // replica which left long before they were saved.
+        let is_comparable = |node: &&Member| !self.replication.keys_predate_stream || node.has_recent_copy;
+        let ahead =
+            self.members.replicas_of(self.my_id()).filter(can_lead).filter(is_comparable).filter(is_ahead);
         ahead.max_by_key(|node| node.repl_offset).map(|node| node.id)
     }
 

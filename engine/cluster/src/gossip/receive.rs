@@ -144,6 +144,7 @@ impl Cluster {
         // Squall gives two flags a second meaning for the role that does not use them otherwise.
         node.leads_group = header.primary.is_none() && header.message_flags.force_vote;
         node.is_loading = header.primary.is_some() && header.message_flags.paused;
+        node.has_recent_copy = header.is_squall && header.message_flags.recent_copy;
         node.is_managed = header.cluster_id != ClusterId::UNMANAGED;
         node.reads_extensions |= header.message_flags.extensions;
         node.reads_light = header.flags.has(NodeFlags::READS_LIGHT);

@@ -62,6 +62,7 @@ impl Cluster {
                 paused: paused_offset.is_some() || !me.is_primary() && self.replication.is_loading,
                 force_vote: self.manual_failover.is_some() || self.leads_group(),
                 extensions: true,
+                recent_copy: !me.is_primary() && self.has_recent_stream(),
             },
             is_squall: true,
             view_digest: self.sparse_gossip.view(),

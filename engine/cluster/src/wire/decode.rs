@@ -120,6 +120,7 @@ fn header(mut fields: FieldReader<'_>, client_port: u16) -> Result<(Header, u16)
             paused: message & 1 != 0,
             force_vote: message & 2 != 0,
             extensions: message & 4 != 0,
+            recent_copy: message & 128 != 0,
         },
         is_squall: mark == SQUALL_MARK,
         view_digest: if mark == SQUALL_MARK { view } else { 0 },

@@ -113,6 +113,9 @@ pub struct MessageFlags {
     pub force_vote: bool,
     /// The sender reads extensions.
     pub extensions: bool,
+    /// The sender is a replica of Squall that has lately received its shard's stream. This is the highest bit, which
+    /// Redis and Valkey do not read.
+    pub recent_copy: bool,
 }
 
 /// What a node says of itself in every message.

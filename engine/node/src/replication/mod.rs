@@ -105,7 +105,7 @@ use self::wait::WaitClients;
 use self::write_delay::WriteDelay;
 use crate::effect::{DiskDone, Effects};
 use crate::participation::is_plain;
-use crate::persistence::Persistence;
+use crate::persistence::{Mark, Persistence};
 use crate::probes::Probe;
 pub use generation::rank_of_history;
 pub use status::ReplicationStatus;
@@ -168,9 +168,11 @@ pub(crate) struct Replication {
     /// lost.
     pub(crate) cluster_failover_started: bool,
     next_replica_check: Mono,
-    /// The offset of the dataset at the start: zero without a dataset, and `None` if its file names no
-    /// offset.
+    /// The offset of the dataset at the start: zero if no stream had begun, and `None` if its file names a history but
+    /// no offset.
     offset_at_start: Option<u64>,
+    /// That dataset has keys, and was saved while there was no stream.
+    pub(crate) keys_predate_stream: bool,
     /// The generation in which this server goes on if it starts as a primary.
     generation_at_start: Generation,
     /// This member of a group is the primary.
@@ -228,6 +230,7 @@ impl Replication {
             cluster_failover_started: false,
             next_replica_check: engine.data.now.mono,
             offset_at_start: None,
+            keys_predate_stream: false,
             generation_at_start: Generation::default(),
             has_led: false,
             may_return_to_group: false,
@@ -259,11 +262,13 @@ impl Replication {
         self.has_started_empty = loaded.is_none();
         self.offset_at_start = match loaded {
             Some(Loaded { aux: Aux { replication: Some(aux), .. }, .. }) => Some(aux.offset),
-            Some(loaded) if loaded.keys > 0 => None,
-            // A log that has lost all that followed its empty base is worth no more than a missing one. If its offset were
-            // unknown, this primary would not wait for its replicas, and would empty them.
+            Some(loaded) if loaded.keys > 0 && Mark::History.of(&loaded.aux).is_some() => None,
+            // The file was written before the first replica came, or is a log that has lost all that followed its base.
+            // If its offset were unknown, this primary would not wait for its replicas, and would overwrite their writes.
             Some(_) | None => Some(0),
         };
+        self.keys_predate_stream = self.offset_at_start == Some(0)
+            && loaded.is_some_and(|loaded| loaded.keys > 0 && loaded.aux.replication.is_none());
         if let Some(loaded) = loaded.filter(|_| is_plain(engine)) {
             let of_file = Generation::of_file(&loaded.aux);
             self.generation_at_start = self.decisions.recognise_restore(engine, loaded, of_file);
