@@ -103,7 +103,7 @@ impl Scenario {
                 text.push('\n');
             }
         }
-        if self.clients.iter().any(|group| group.get_ref().work.proxy) {
+        if self.has_proxy_clients() {
             text.push_str(&format!("proxy-port {PROXY_PORT}\n"));
         }
         if node.is_generated {

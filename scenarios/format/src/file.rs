@@ -491,6 +491,11 @@ impl Scenario {
         self.server.contains_key("group-members")
     }
 
+    /// Tells whether any clients use `proxy-port`, which all nodes then have.
+    pub fn has_proxy_clients(&self) -> bool {
+        self.clients.iter().any(|group| group.get_ref().work.proxy)
+    }
+
     /// Adds the nodes of `[cluster]`, and makes its clients cluster clients.
     pub fn add_cluster_nodes(&mut self) {
         let Some(spec) = self.cluster else { return };

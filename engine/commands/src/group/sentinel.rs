@@ -114,19 +114,15 @@ fn replicas(context: &mut Context<'_>) -> CommandResult {
     context.reply.array(replicas.len());
     for replica in replicas {
         let is_linked = replica.state == MemberState::Online;
-        let fields: [(&str, &str); 10] = [
-            ("name", &format!("{}:{}", replica.host, replica.port)),
-            ("ip", &replica.host),
-            ("port", &replica.port.to_string()),
-            ("runid", &format!("{:040x}", replica.id)),
-            ("flags", flags(replica)),
+        let fields: [(&str, &str); 5] = [
             ("role-reported", "slave"),
             ("master-link-status", if is_linked { "ok" } else { "err" }),
             ("master-host", host),
             ("master-port", &port.to_string()),
+            // Members do not know each other's priority. Libraries pass over a replica with zero, and any member can lead.
             ("slave-priority", "100"),
         ];
-        write_fields(&mut context.reply, &fields);
+        write_member(&mut context.reply, &format!("{}:{}", replica.host, replica.port), replica, &fields);
     }
     Ok(())
 }
@@ -146,18 +142,13 @@ fn sentinels(context: &mut Context<'_>) -> CommandResult {
 fn describe(reply: &mut Reply<'_>, engine: &Engine, member: &GroupMember, members: usize) {
     let others = (members - 1).to_string();
     let majority = (members / 2 + 1).to_string();
-    let fields: [(&str, &str); 9] = [
-        ("name", &engine.config.group_name),
-        ("ip", &member.host),
-        ("port", &member.port.to_string()),
-        ("runid", &format!("{:040x}", member.id)),
-        ("flags", flags(member)),
+    let fields: [(&str, &str); 4] = [
         ("config-epoch", &engine.group_view.term.to_string()),
         ("num-slaves", &others),
         ("num-other-sentinels", &others),
         ("quorum", &majority),
     ];
-    write_fields(reply, &fields);
+    write_member(reply, &engine.config.group_name, member, &fields);
 }
 
 fn flags(member: &GroupMember) -> &'static str {
@@ -170,9 +161,17 @@ fn flags(member: &GroupMember) -> &'static str {
     }
 }
 
-fn write_fields(reply: &mut Reply<'_>, fields: &[(&str, &str)]) {
-    reply.map(fields.len());
-    for (name, value) in fields {
+/// Writes the fields that every member has, and then `more`.
+fn write_member(reply: &mut Reply<'_>, name: &str, member: &GroupMember, more: &[(&str, &str)]) {
+    let common: [(&str, &str); 5] = [
+        ("name", name),
+        ("ip", &member.host),
+        ("port", &member.port.to_string()),
+        ("runid", &format!("{:040x}", member.id)),
+        ("flags", flags(member)),
+    ];
+    reply.map(common.len() + more.len());
+    for (name, value) in common.iter().chain(more) {
         reply.bulk_str(name);
         reply.bulk_str(value);
     }

@@ -71,10 +71,10 @@ pub struct StreamPosition {
 
 impl StreamPosition {
     pub fn of(replication_id: &str, offset: u64) -> StreamPosition {
-        let history = replication_id
-            .bytes()
-            .fold(0_i64, |digest, digit| digest.wrapping_mul(131).wrapping_add(digit.into()));
-        StreamPosition { history, offset: offset as i64 }
+        StreamPosition {
+            history: xxhash_rust::xxh3::xxh3_64(replication_id.as_bytes()) as i64,
+            offset: offset as i64,
+        }
     }
 }
 

@@ -307,8 +307,8 @@ impl<W: Testbed> Runner<W> {
             let reason = self.disagreement.borrow_mut().take().unwrap_or_default();
             return Err(format!("the nodes were not in sync after {} s: {reason}", timeout.as_secs()));
         }
-        let has_proxy_clients = self.scenario.clients.iter().any(|group| group.get_ref().work.proxy);
-        if has_proxy_clients && self.scenario.cluster.is_none() && !self.scenario.has_group() {
+        if self.scenario.has_proxy_clients() && self.scenario.cluster.is_none() && !self.scenario.has_group()
+        {
             self.world.sleep_until(started + PROXY_START).await;
         }
         self.start_guests().await.inspect_err(|_| record.stopped = self.world.now())?;
