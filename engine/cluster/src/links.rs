@@ -47,6 +47,8 @@ pub struct Link {
     pub peer_host: String,
     pub local_host: String,
     pub(crate) login: LinkLogin,
+    /// This outbound link may lead to another member, and carries no published messages until its ping is answered.
+    pub(crate) is_in_doubt: bool,
 }
 
 impl Link {
@@ -113,6 +115,7 @@ impl Links {
             peer_host,
             local_host,
             login: LinkLogin::default(),
+            is_in_doubt: false,
         };
         self.last_id += 1;
         self.by_id.insert(BusLink(self.last_id), link);
@@ -196,6 +199,8 @@ impl Cluster {
         let Some(node) = self.links.get(id).and_then(|link| link.node) else {
             return self.with_management(|management, cluster| management.seed_link_opened(cluster, id));
         };
+        let is_in_doubt = self.members.get(node).is_some_and(|node| self.has_given_up_address(node));
+        self.links.get_mut(id).expect("it was found above").is_in_doubt = is_in_doubt;
         let Some(node) = self.members.get_mut(node) else { return };
         node.outbound_is_open = true;
         node.refused_since = None;
@@ -207,7 +212,7 @@ impl Cluster {
         for (kind, bytes) in self.links.waiting.remove(&id).unwrap_or_default().messages {
             self.transmit(id, kind, bytes);
         }
-        if unanswered.is_some() || !self.members.is_partial_mesh() {
+        if unanswered.is_some() || is_in_doubt || !self.members.is_partial_mesh() {
             self.ping(node_id, if meet { wire::GossipKind::Meet } else { wire::GossipKind::Ping });
         }
         // A ping that was lost with an earlier connection still counts. Otherwise a hung process whose host
@@ -394,6 +399,26 @@ impl Cluster {
         })
     }
 
+    /// Whether another member has been heard at this one's address since it was itself. A link to it may then lead to that
+    /// member, which would get each published message twice:
+    ///
+    /// 1. A loses its disk. B dials it in vain, and published messages wait for that link.
+    /// 2. A returns under a new id, and gets later messages over a link to that id.
+    /// 3. The first link opens, and brings all messages again.
+    fn has_given_up_address(&self, node: &Member) -> bool {
+        let is_same = |one: &str, other: &str| !one.is_empty() && one == other;
+        // A name that this node announces too is that of a load balancer, and says nothing about the address.
+        let hostname = &node.announced.hostname;
+        let has_own_name = *hostname != self.members.me().announced.hostname;
+        let linked = self.links.iter().filter(|(_, link)| link.direction == Direction::Outbound);
+        linked.filter_map(|(_, link)| self.members.joined(link.node?)).any(|other| {
+            other.data_received > node.data_received
+                && other.ports.bus == node.ports.bus
+                && (is_same(&other.host, &node.host)
+                    || has_own_name && is_same(&other.announced.hostname, hostname))
+        })
+    }
+
     pub(crate) fn dial_address(&mut self, Address { host, port }: &Address) -> BusLink {
         let link = self.links.add(Direction::Outbound, host.clone(), String::new(), self.now);
         self.push(Event::Connect { link, host: host.clone(), port: *port });
@@ -435,10 +460,13 @@ impl Cluster {
     }
 
     fn transmit(&mut self, link: BusLink, kind: MessageKind, bytes: Bytes) {
-        *self.messages_sent.entry(kind).or_default() += 1;
         if let Some(link) = self.links.by_id.get_mut(&link) {
+            if link.is_in_doubt && matches!(kind, MessageKind::Publish | MessageKind::PublishSharded) {
+                return;
+            }
             link.used = self.now.mono;
         }
+        *self.messages_sent.entry(kind).or_default() += 1;
         self.push(Event::Send { link, bytes });
     }
 

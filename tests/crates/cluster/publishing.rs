@@ -1,6 +1,7 @@
 //! Published messages on their way to the other nodes.
 
 use bytes::{Bytes, BytesMut};
+use squall_clock::Nanos;
 use squall_cluster::wire::{
     Body, Extension, GossipKind, Header, Message, MessageFlags, MessageKind, Published, decode, encode,
 };
@@ -77,6 +78,36 @@ fn a_message_from_an_earlier_link_does_not_follow_one_from_a_later_link() {
         events.filter(|event| matches!(event, Event::Published { .. })).count()
     });
     assert_eq!(delivered, [1, 0, 1]);
+}
+
+/// The node at that address gets the messages over its own link too.
+#[test]
+fn a_link_carries_no_published_messages_while_another_member_may_have_its_address() {
+    for has_moved in [false, true] {
+        let mut world = World::with_formed_cluster(22, 3, 1);
+        world.run_ms(3_000);
+        let (silent, mut now) = (world.cluster(1).myself().id, world.time());
+        let mut ping = header(&world, 2);
+        let cluster = world.machines[0].cluster.as_mut().expect("it runs");
+        let entry =
+            |cluster: &Cluster| cluster.members().find(|node| node.id == silent).cloned().expect("a member");
+        cluster.link_closed(entry(cluster).outbound_link.expect("it is linked"), CloseReason::Lost, now);
+        if has_moved {
+            now.mono = now.mono + Nanos::from_millis(1);
+            ping.host = entry(cluster).host;
+            ping.ports = entry(cluster).ports;
+            let body = Body::Gossip { kind: GossipKind::Ping, entries: Vec::new(), extensions: Vec::new() };
+            let inbound = cluster.link_accepted(ping.host.clone(), "10.0.0.1".to_owned(), now);
+            cluster.data(inbound, &mut BytesMut::from(&encode(&ping, &body)[..]), now);
+        }
+        cluster.publish(false, "ch".into(), "before".into(), now);
+        let dialled = entry(cluster).outbound_link.expect("it is dialled again");
+        cluster.link_opened(dialled, now);
+        cluster.publish(false, "ch".into(), "after".into(), now);
+        let is_published = |event: &Event| matches!(event, Event::Send { link, bytes } if *link == dialled && matches!(decode(bytes), Ok(Message::Light(_))));
+        let sent = std::iter::from_fn(|| cluster.poll_event()).filter(is_published).count();
+        assert_eq!(sent, if has_moved { 0 } else { 2 });
+    }
 }
 
 fn is_answer_with_shard(event: &Event) -> bool {

@@ -94,6 +94,7 @@ impl Cluster {
         let id = node.id;
         let is_member = node.has_joined();
         if id == header.sender {
+            self.links.get_mut(link).expect("it was found above").is_in_doubt = false;
             return true;
         }
         // Another node answers at a member's address. Its answers must not count for the member:
