@@ -281,6 +281,7 @@ impl Cluster {
                 Deferred::Promote => self.announce_promotion(),
                 Deferred::Announce => self.announce(),
                 Deferred::GrantSlots(job) => self.grant_is_durable(job),
+                Deferred::ConfirmCopy(job) => self.import_can_save(job),
                 Deferred::SlotsTaken(job) => self.claim_is_durable(job),
             }
         }
@@ -294,6 +295,7 @@ impl Cluster {
         self.probes.insert(ClusterProbe::ConfigSaveFailed);
         self.warning(format!("Cannot save the cluster configuration: {reason}"));
         self.durability.save_failed(generation, now.mono);
+        self.imports_cannot_save();
         self.save_if_due(false);
     }
 

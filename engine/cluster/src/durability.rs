@@ -44,6 +44,8 @@ pub(crate) enum Deferred {
     Announce,
     /// The migrated slots are no longer claimed, so the target may have them.
     GrantSlots(JobId),
+    /// The disk works, so this node will be able to claim the slots of which it has a complete copy.
+    ConfirmCopy(JobId),
     /// The migrated slots are claimed by this node.
     SlotsTaken(JobId),
 }

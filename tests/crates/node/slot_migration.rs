@@ -113,16 +113,18 @@ fn a_successful_migration_has_no_message() {
 }
 
 #[test]
-fn a_source_that_cannot_save_its_configuration_keeps_serving_the_slots() {
-    let (mut mesh, [_, b]) = cluster();
-    mesh.servers[A].disk.is_read_only = true;
-    migrate_slot(&mut mesh, &b);
-    for count in 1..=3 {
-        mesh.run(seconds(1));
-        assert_eq!(mesh.try_call(A, &["INCR", "b"]), Some(Value::Integer(count)));
+fn the_source_keeps_serving_the_slots_while_either_node_cannot_save_its_configuration() {
+    for failing in [A, B] {
+        let (mut mesh, [_, b]) = cluster();
+        mesh.servers[failing].disk.is_read_only = true;
+        migrate_slot(&mut mesh, &b);
+        for count in 1..=3 {
+            mesh.run(seconds(1));
+            assert_eq!(mesh.try_call(A, &["INCR", "b"]), Some(Value::Integer(count)), "{failing} fails");
+        }
+        assert!(migrations(&mut mesh, A).contains("cannot save"));
+        mesh.servers[failing].disk.is_read_only = false;
+        mesh.run(seconds(3));
+        assert_eq!(mesh.text(B, &["GET", "b"]), "3");
     }
-    assert!(migrations(&mut mesh, A).contains("cannot save"));
-    mesh.servers[A].disk.is_read_only = false;
-    mesh.run(seconds(3));
-    assert_eq!(mesh.text(B, &["GET", "b"]), "3");
 }

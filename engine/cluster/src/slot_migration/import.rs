@@ -10,6 +10,7 @@ use crate::durability::Deferred;
 use crate::slots::SlotSet;
 use crate::{JobId, ManagementOptions, NodeId};
 
+const CANNOT_SAVE: &str = "I cannot save my cluster configuration";
 const REPLICA_OUT_OF_STEP: &str = "A replica of mine is out of step";
 /// Why a target gives a move of the manager up. The source knows it by its code, and does not try again.
 const LACKS_COPY: &str = "NOREPLICAS the target's shard lacks one of its copies";
@@ -45,8 +46,8 @@ pub(super) enum State {
     Preparing,
     /// The source sends keys and writes.
     Receiving,
-    /// The copy is complete, and has to be secured with the record that says so.
-    Recording,
+    /// The copy is complete, and has to be secured with the record that says so. A write of nodes.conf has to succeed too.
+    Recording { is_recorded: bool, can_save: bool },
     /// READY has been sent, and this node waits for GRANT.
     Ready,
     /// The slots are taken once nodes.conf is on disk.
@@ -88,7 +89,7 @@ impl Import {
             State::Requesting { .. } | State::AwaitingSource { .. } => JobState::Waiting,
             State::DeletingKeys { .. } | State::Preparing => JobState::Cleaning,
             State::Receiving => JobState::Copying,
-            State::Recording | State::Ready => JobState::Pausing,
+            State::Recording { .. } | State::Ready => JobState::Pausing,
             State::Claiming | State::Asking { .. } => JobState::Granted,
         };
         if self.status.state != job_state {
@@ -241,7 +242,7 @@ impl Cluster {
         }
         // After GRANT, the clients of the slots would wait until this node has saved its claim.
         if self.durability.is_failing {
-            return Some("I cannot save my cluster configuration");
+            return Some(CANNOT_SAVE);
         }
         None
     }
@@ -305,38 +306,73 @@ impl Cluster {
 
     /// Handles COMPLETE: the copy is whole. The record that says so has to be secured before READY, so that a
     /// successor of this node would keep the copy.
+    ///
+    /// nodes.conf is written as well, although it has not changed. The pause has no bound after GRANT, so a disk that
+    /// cannot take the claim has to show before.
     pub(super) fn import_complete(&mut self, link: MigrationLink) {
         let now = self.now;
         let Some(name) = self.import_in_state(link, State::Receiving) else { return };
         let import = self.migrations.import_mut(name);
-        import.enter(State::Recording, now);
+        import.enter(State::Recording { is_recorded: false, can_save: false }, now);
         let record =
             MigrationRecord { kind: RecordKind::Taking, peer: import.source, slots: import.slots.clone() };
         self.push_migration_order(MigrationOrder::Record { job: name, record: Some(record) });
+        self.durability.defer(Deferred::ConfirmCopy(name));
     }
 
     /// Goes on with an import whose latest record is secured.
     pub(super) fn import_recorded(&mut self, name: JobId) {
+        let Some(import) = self.migrations.imports.get_mut(&name) else { return };
+        import.awaits_record = false;
+        if let State::Recording { is_recorded, .. } = &mut import.state {
+            *is_recorded = true;
+            self.confirm_if_safe(name);
+        }
+        self.accept_if_prepared(name);
+    }
+
+    /// Goes on with an import whose copy is complete, now that a write of nodes.conf has succeeded.
+    pub(crate) fn import_can_save(&mut self, name: JobId) {
+        let Some(import) = self.migrations.imports.get_mut(&name) else { return };
+        if let State::Recording { can_save, .. } = &mut import.state {
+            *can_save = true;
+            self.confirm_if_safe(name);
+        }
+    }
+
+    /// Refuses the complete copies that wait for a write of nodes.conf, because that has failed. Their sources resume.
+    pub(crate) fn imports_cannot_save(&mut self) {
+        let waiting = self
+            .migrations
+            .imports
+            .values()
+            .filter(|it| matches!(it.state, State::Recording { can_save: false, .. }));
+        for link in waiting.filter_map(|import| import.link).collect::<Vec<_>>() {
+            self.send_migration_message(link, MigrationMessage::Refused(format!("ERR {CANNOT_SAVE}")));
+        }
+    }
+
+    /// Answers READY, once this node could take the slots and keep their keys.
+    fn confirm_if_safe(&mut self, name: JobId) {
         let now = self.now;
         let lacks_replica = self.has_replica_out_of_step();
         let is_planned = self.manager_plans_moves();
-        let Some(import) = self.migrations.imports.get_mut(&name) else { return };
-        import.awaits_record = false;
-        if import.state == State::Recording
-            && let Some(link) = import.link
-        {
-            if lacks_replica && is_planned {
-                // The source closes the connection. If this node did, the reason would not arrive.
-                import.link = None;
-                return self.give_up_for_lack_of_copy(link, name);
-            }
-            if lacks_replica {
-                return self.drop_copy(name, AfterDeletion::Retry, "a replica of this node is out of step");
-            }
-            import.enter(State::Ready, now);
-            self.send_migration_message(link, MigrationMessage::Ready);
+        let import = self.migrations.import_mut(name);
+        let (State::Recording { is_recorded: true, can_save: true }, Some(link)) =
+            (import.state, import.link)
+        else {
+            return;
+        };
+        if lacks_replica && is_planned {
+            // The source closes the connection. If this node did, the reason would not arrive.
+            import.link = None;
+            return self.give_up_for_lack_of_copy(link, name);
         }
-        self.accept_if_prepared(name);
+        if lacks_replica {
+            return self.drop_copy(name, AfterDeletion::Retry, "a replica of this node is out of step");
+        }
+        import.enter(State::Ready, now);
+        self.send_migration_message(link, MigrationMessage::Ready);
     }
 
     /// Reports that the copy cannot be made durable. The source is told why, keeps the slots, and closes the
@@ -346,7 +382,9 @@ impl Cluster {
         let is_waiting = |import: &&Import| {
             matches!(
                 import.state,
-                State::DeletingKeys { then: AfterDeletion::Receive } | State::Preparing | State::Recording
+                State::DeletingKeys { then: AfterDeletion::Receive }
+                    | State::Preparing
+                    | State::Recording { .. }
             )
         };
         if let Some(link) =
@@ -476,7 +514,7 @@ impl Cluster {
             State::DeletingKeys { .. } => {}
             // The copy can go even if a GRANT was lost with the connection. The source deletes nothing before
             // OWNED, and will be told NOTMINE when it asks.
-            State::Preparing | State::Receiving | State::Recording | State::Ready => {
+            State::Preparing | State::Receiving | State::Recording { .. } | State::Ready => {
                 self.drop_copy(name, AfterDeletion::Retry, "the connection to the source is lost");
             }
         }

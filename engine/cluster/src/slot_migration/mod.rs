@@ -8,7 +8,7 @@
 //!   keys, and later writes     ->
 //!   pauses requests for the slots
 //!   COMPLETE                   ->     has applied everything; record for its replicas: Taking
-//!                              <-     READY, once the copy and that record are secured
+//!                              <-     READY, once the copy and that record are secured, and nodes.conf is writable
 //!   stops claiming the slots: in nodes.conf, and by a record for its replicas: Granted
 //!   GRANT                      ->     takes the slots under a new epoch, in nodes.conf
 //!                              <-     OWNED
