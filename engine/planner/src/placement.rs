@@ -55,8 +55,11 @@ impl Layout<'_> {
                 self.step(&[number], Step::Unlist { shard: number, address: address.clone() });
             }
             for (place, node) in self.members(number).filter(|(_, node)| node.is_present()) {
-                // The group may have lost a copy since it has let this node go.
-                let is_needed = node.is_draining && node.has_copy && self.lacks_copies(number);
+                // The group may have lost a copy since it has let this node go. A node that stays in the cluster does not
+                // wait for a member that is gone, since it may have to become that member's replacement.
+                let is_needed = node.has_copy
+                    && self.lacks_copies(number)
+                    && (node.is_draining || self.staying_members(number).count() >= self.view.policy.copies);
                 let free = &mut self.free[self.zones[place]];
                 if node.is_unlisted && is_needed {
                     self.wait(format!("{} keeps its copy until its former group is complete", node.name));

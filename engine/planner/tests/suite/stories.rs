@@ -187,19 +187,23 @@ fn a_node_that_fails_during_a_drain_costs_the_cluster_no_third_shard() {
 }
 
 #[test]
-fn a_draining_node_that_its_group_has_let_go_keeps_its_copy_while_the_group_lacks_one() {
-    let mut model = Model::new(1, 3, true, 240);
-    "abc".chars().for_each(|zone| model.start_node(zone));
-    model.settle();
-    model.start_node("d");
-    model.view.shards.pop();
-    model.view.shards[0].members.push(3);
-    let removed = &mut model.view.nodes[3];
-    (removed.is_draining, removed.is_unlisted, removed.has_copy) = (true, true, true);
-    let leaves = |model: &Model| plan(&model.view).steps.contains(&Step::Leave { node: 3 });
-    assert!(leaves(&model));
-    model.lose(2, Presence::Silent);
-    assert!(!leaves(&model));
+fn a_node_that_its_group_has_let_go_keeps_its_copy_while_the_group_lacks_one() {
+    for is_draining in [true, false] {
+        let mut model = Model::new(1, 3, true, 240);
+        "abc".chars().for_each(|zone| model.start_node(zone));
+        model.settle();
+        model.start_node("d");
+        model.view.shards.pop();
+        model.view.shards[0].members.push(3);
+        let removed = &mut model.view.nodes[3];
+        (removed.is_draining, removed.is_unlisted, removed.has_copy) = (is_draining, true, true);
+        let leaves = |model: &Model| plan(&model.view).steps.contains(&Step::Leave { node: 3 });
+        assert!(leaves(&model));
+        model.lose(2, Presence::Silent);
+        assert!(!leaves(&model));
+        model.lose(2, Presence::Overdue);
+        assert_eq!(leaves(&model), !is_draining, "a node that stays has to replace the lost one");
+    }
 }
 
 #[test]
