@@ -83,15 +83,20 @@ fn lost_increments<'a>(record: &'a RunRecord, data: &FinalData) -> Vec<&'a Opera
         times[..times.partition_point(|at| Some(*at) <= increment.completed)].last().copied()
     };
     let mut lost = Vec::new();
-    for ((key, count), mut rivals) in by_count {
+    // For each key: when the surviving increment with the next higher count was acknowledged.
+    let mut continued: BTreeMap<&str, Option<Mono>> = BTreeMap::new();
+    for ((key, count), mut rivals) in by_count.into_iter().rev() {
         if data.counters.get(key).is_some_and(|held| count <= *held) {
-            // One of these increments has survived: that of the node that was promoted last. A client behind a
-            // proxy does not know which node has executed its request, so there the latest reply is taken.
+            // One of these increments has survived. It had begun when a higher count was built on it, and of those it
+            // is that of the node that was promoted last. A client behind a proxy does not know which node has
+            // executed its request, so there the latest reply is taken.
+            let until = continued.entry(key).or_default();
             let is_direct = rivals.iter().all(|increment| !record.proxy_clients.contains(&increment.client));
             rivals.sort_by_key(|increment| {
-                (last_seen_as_replica(increment).filter(|_| is_direct), increment.completed)
+                let is_in_time = until.is_none_or(|until| increment.invoked <= until);
+                (is_in_time, last_seen_as_replica(increment).filter(|_| is_direct), increment.completed)
             });
-            rivals.pop();
+            *until = rivals.pop().and_then(|survivor| survivor.completed);
         }
         lost.extend(rivals);
     }
