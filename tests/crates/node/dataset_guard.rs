@@ -199,6 +199,30 @@ fn a_broken_stream_does_not_end_the_guard() {
     assert_in_step(&mut mesh, &[A, B]);
 }
 
+/// The others keep the primary marked as failed for a while, but it may serve its clients again meanwhile.
+#[test]
+fn a_replica_that_has_caught_up_with_its_failed_primary_has_it_pause_before_the_election() {
+    const D: usize = 3;
+    let mut mesh = Mesh::of(4, &["--cluster-enabled", "yes", "--cluster-node-timeout", "2000"]);
+    for (at, first, last) in [(A, "0", "5000"), (B, "5001", "10000"), (D, "10001", "16383")] {
+        mesh.call(at, &["CLUSTER", "ADDSLOTSRANGE", first, last]);
+        mesh.call(C, &["CLUSTER", "MEET", &format!("10.0.0.{at}"), &port(at)]);
+    }
+    mesh.run(seconds(5));
+    let id = mesh.text(A, &["CLUSTER", "MYID"]);
+    mesh.call(C, &["CLUSTER", "REPLICATE", &id]);
+    mesh.run(seconds(3));
+    [A, C].into_iter().for_each(|at| mesh.isolate(at));
+    mesh.restart(C, &[]);
+    mesh.run(Nanos::from_millis(1_500));
+    assert!(mesh.text(C, &["CLUSTER", "NODES"]).contains("master,fail "), "{}", logs(&mesh));
+
+    mesh.servers[A].isolated = false;
+    mesh.run(seconds(3));
+    assert!(mesh.has_logged(C, "Failover election won"), "{}", logs(&mesh));
+    assert!(mesh.has_logged(A, "Manual failover requested by replica"), "{}", logs(&mesh));
+}
+
 /// The primary counted no offsets when it wrote the file, so only the recency of its replica's copy shows which is newer.
 #[test]
 fn a_primary_of_a_cluster_that_restarts_with_a_file_from_before_its_replica_lets_that_take_over() {

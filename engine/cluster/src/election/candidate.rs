@@ -147,8 +147,16 @@ impl Cluster {
         if self.members.is_partial_mesh() && !is_manual {
             self.update_turn(primary);
         }
-        if self.election.as_ref().is_some_and(|election| election.start() <= now) {
+        if self.election.as_ref().is_none_or(|election| now < election.start()) {
+            return;
+        }
+        if is_manual || !self.streams_from_returned_primary(primary) {
             self.start_election();
+        } else if self.manual_failover.is_none() {
+            self.notice(
+                "The failed primary has returned, and is asked to pause its writes for the election.",
+            );
+            self.begin_manual_failover(primary, false);
         }
     }
 

@@ -137,6 +137,19 @@ impl Cluster {
         self.recency.caught_up_from > self.members.failed_since(primary)
     }
 
+    /// Whether `primary` has returned since it failed, and is giving this replica its stream. It is then replaced as in a
+    /// manual failover. Otherwise:
+    ///
+    /// 1. A returns, and still counts as failed. A1 catches up, and its election falls due.
+    /// 2. A has reached the majority by then, and acknowledges writes while A1 wins without them.
+    pub(super) fn streams_from_returned_primary(&self, primary: NodeId) -> bool {
+        let is_answering = self
+            .members
+            .get(primary)
+            .is_some_and(|node| node.outbound_is_open && self.silence_of(node) < self.options.node_timeout);
+        self.group.is_none() && self.replication.link_up && is_answering && self.may_be_catching_up(primary)
+    }
+
     /// Whether the copy is as recent as `cluster-replica-validity-factor` demands.
     fn is_copy_recent(&self) -> bool {
         let factor = self.options.replica_validity_factor;

@@ -4,6 +4,7 @@
 
 use squall_clock::Mono;
 
+use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::probes::ClusterProbe;
 use crate::wire::{Body, Header};
@@ -61,21 +62,26 @@ impl Cluster {
                 ClusterProbe::ManualFailoverRequested
             });
             self.notice("Manual failover user request accepted.");
-            self.manual_failover = Some(ManualFailover {
-                deadline: now.mono + self.options.manual_failover_timeout,
-                primary_offset: None,
-                can_start: is_forced,
-            });
             self.election = None;
-            if let Some(header) = self.header()
-                && !is_forced
-            {
-                self.send_to(primary, &header, &Body::ManualFailoverStart);
-            }
+            self.begin_manual_failover(primary, is_forced);
         }
         self.poll_election();
         self.save_if_due(false);
         Ok(())
+    }
+
+    /// Begins a manual failover. Unless it is forced, the primary is asked to block writes.
+    pub(super) fn begin_manual_failover(&mut self, primary: NodeId, is_forced: bool) {
+        self.manual_failover = Some(ManualFailover {
+            deadline: self.now.mono + self.options.manual_failover_timeout,
+            primary_offset: None,
+            can_start: is_forced,
+        });
+        if let Some(header) = self.header()
+            && !is_forced
+        {
+            self.send_to(primary, &header, &Body::ManualFailoverStart);
+        }
     }
 
     /// Stores the offset at which the primary has blocked writes, if the header says so.
