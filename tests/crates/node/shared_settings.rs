@@ -274,21 +274,24 @@ fn assert_ready_only_with_user(mesh: &mut Mesh, servers: &[usize]) {
     assert!(are_ready, "{waiting:?} are not ready");
 }
 
-/// B has asked C, which was as empty as itself, while the group had no primary.
+/// B has asked C, which was as empty as itself, while the group had no primary. A returns at various points of the
+/// periodic comparisons, which would bring the settings too.
 #[test]
 fn a_member_without_its_disk_is_ready_only_with_the_settings_of_the_primary() {
-    let mesh = &mut Mesh::of(3, &["--group-members", "h:7000 h:7001 h:7002", "--proxy-port", "6380"]);
-    mesh.run(seconds(3));
-    set_all(mesh, A);
-    mesh.isolate(A);
-    for at in [B, C] {
-        mesh.servers[at].disk = Default::default();
-        mesh.restart(at, &[]);
+    for absence_ms in (5_000..7_000).step_by(250) {
+        let mesh = &mut Mesh::of(3, &["--group-members", "h:7000 h:7001 h:7002", "--proxy-port", "6380"]);
+        mesh.run(seconds(3));
+        set_all(mesh, A);
+        [A, B, C].into_iter().for_each(|at| mesh.isolate(at));
+        for at in [B, C] {
+            mesh.servers[at].disk = Default::default();
+            mesh.restart(at, &[]);
+        }
+        mesh.run(Nanos::from_millis(absence_ms));
+        assert!(ask(mesh, B, "READY").starts_with("NOTREADY"));
+        mesh.servers[A].isolated = false;
+        assert_ready_only_with_user(mesh, &[B, C]);
     }
-    mesh.run(seconds(5));
-    assert!(ask(mesh, B, "READY").starts_with("NOTREADY"));
-    mesh.servers[A].isolated = false;
-    assert_ready_only_with_user(mesh, &[B, C]);
 }
 
 /// Only one member still has the file of settings, and any member may be elected.
