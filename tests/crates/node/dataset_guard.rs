@@ -218,6 +218,17 @@ fn a_replica_that_has_caught_up_with_its_failed_primary_has_it_pause_before_the_
     assert!(mesh.text(C, &["CLUSTER", "NODES"]).contains("master,fail "), "{}", logs(&mesh));
 
     mesh.servers[A].isolated = false;
+    let has_caught_up = (0..2_000).any(|_| {
+        mesh.run(Nanos::from_millis(1));
+        mesh.has_logged(C, "Start of election delayed")
+    });
+    assert!(has_caught_up, "{}", logs(&mesh));
+    // Nothing is delivered while the election falls due, so the replica has to wait for the pause.
+    for _ in 0..1_200 {
+        mesh.step(0);
+    }
+    assert!(mesh.has_logged(C, "is asked to pause"), "{}", logs(&mesh));
+    assert!(mesh.servers[C].node.poll_timeout() > Some(mesh.now.mono), "its timer does not spin");
     mesh.run(seconds(3));
     assert!(mesh.has_logged(C, "Failover election won"), "{}", logs(&mesh));
     assert!(mesh.has_logged(A, "Manual failover requested by replica"), "{}", logs(&mesh));

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, TICK};
 use crate::durability::Deferred;
 use crate::event::Event;
 use crate::member::Member;
@@ -151,8 +151,11 @@ impl Cluster {
             return;
         }
         if is_manual || !self.streams_from_returned_primary(primary) {
-            self.start_election();
-        } else if self.manual_failover.is_none() {
+            return self.start_election();
+        }
+        // The election is looked at again with each tick, in case the primary fails anew.
+        self.election.as_mut().expect("an election was scheduled").starts_at = now + TICK;
+        if self.manual_failover.is_none() {
             self.notice(
                 "The failed primary has returned, and is asked to pause its writes for the election.",
             );
