@@ -1,5 +1,7 @@
 //! Keys that arrive or leave with their slot raise no keyspace events: for clients, they have not changed.
 
+use std::collections::BTreeSet;
+
 use squall_clock::UnixMs;
 use squall_store::Slot;
 
@@ -47,9 +49,10 @@ impl Engine {
     /// or process may have sent keys, and failed before it deleted them.
     pub(crate) fn note_opened_slots(&mut self, before: Option<&Routing>) {
         let (Some(before), Some(routing)) = (before, self.routing.as_deref()) else { return };
+        let were_open = BTreeSet::from_iter(before.migrating.iter().map(|(slot, _)| *slot));
         let is_opened_here = |slot: &Slot| {
             [before, routing].iter().all(|table| table.owner(*slot) == SlotOwner::ThisNode)
-                && (before.migrating_to(*slot).is_none() || self.slots_opened_here.contains(slot))
+                && (!were_open.contains(slot) || self.slots_opened_here.contains(slot))
         };
         self.slots_opened_here =
             routing.migrating.iter().map(|(slot, _)| *slot).filter(is_opened_here).collect();

@@ -176,8 +176,8 @@ impl Replication {
             Some(RoleChange::StartEmpty) => {
                 if self.is_following() {
                     self.drop_dataset(engine, persistence, effects);
-                    self.keys_predate_stream = false;
                     self.offset_at_start = Some(0);
+                    self.keys_predate_stream = false;
                     self.origin = Origin::FirstStart;
                     persistence.dataset_dropped(engine, effects);
                     let own = fresh_id(engine);
