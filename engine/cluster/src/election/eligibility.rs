@@ -142,12 +142,17 @@ impl Cluster {
     ///
     /// 1. A returns, and still counts as failed. A1 catches up, and its election falls due.
     /// 2. A has reached the majority by then, and acknowledges writes while A1 wins without them.
+    ///
+    /// Voters do not refuse a manual failover, so a majority has to report the failure still. This node's own mark may be old.
     pub(super) fn streams_from_returned_primary(&self, primary: NodeId) -> bool {
         let is_answering = self
             .members
             .get(primary)
             .is_some_and(|node| node.outbound_is_open && self.silence_of(node) < self.options.node_timeout);
-        self.group.is_none() && self.replication.link_up && is_answering && self.may_be_catching_up(primary)
+        let is_streaming = self.group.is_none() && self.replication.link_up && is_answering;
+        is_streaming
+            && self.may_be_catching_up(primary)
+            && self.failure_reports(primary) >= Some(self.members.quorum())
     }
 
     /// Whether the copy is as recent as `cluster-replica-validity-factor` demands.
