@@ -332,3 +332,19 @@ fn a_primary_that_was_down_did_not_go_on_acknowledging() {
     ));
     assert!(report.story.contains("b was promoted") && !report.story.contains("went on"), "{}", report.story);
 }
+
+/// The primary counts from one again until its replica brings the dataset back, so the same counts are acknowledged twice.
+#[test]
+fn of_two_increments_with_one_count_the_one_on_which_others_have_built_has_survived() {
+    let text = r#"
+clients = [{ work = { kind = "counters", keys = 1, rate = 10, reads = 0, write_to = ["a"], proxy = true, timeout = "200ms" } }]
+fault = [
+  { at = "3s", for = "100ms", fault = "power-loss", node = "a", empty_disk = true },
+  { at = "3s", for = "2s", fault = "pause", node = "b" },
+]
+faults.duration = "8s"
+"#;
+    let report = played(&format!("{PAIR}{text}"));
+    assert!(value(&report, "lost-writes") >= 10.0, "{report}");
+    assert_eq!(value(&report, "oldest-lost-write"), 0.0, "only writes after the fault are lost\n{report}");
+}

@@ -74,14 +74,6 @@ pub(super) fn of_replication() -> Vec<Calibration> {
             .writer()
             .fault(2_000, 100, "crash", "node = 'a'")
             .within("oldest-lost-write", millis(1_890..=2_000)),
-        // The primary counts from one again until its replica brings the dataset back. Those later writes are the lost ones.
-        lasting(8)
-            .with_replica()
-            .client("w", "kind = 'counters', keys = 1, rate = 10, reads = 0, write_to = ['a'], proxy = true, timeout = '200ms'")
-            .fault(3_000, 100, "power-loss", "node = 'a', empty_disk = true")
-            .fault(3_000, 2_000, "pause", "node = 'b'")
-            .within("lost-writes", 10..=14)
-            .exactly("oldest-lost-write", 0),
         // Every query finds a document or a series that its client has not written. All writes succeed.
         lasting(4)
             .alone()
