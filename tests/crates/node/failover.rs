@@ -159,14 +159,32 @@ fn a_lost_answer_is_not_taken_for_a_refusal() {
     // The handshake up to B's promotion. Its answer is not delivered.
     let wire = *mesh.wires.iter().find(|(_, wire)| wire.replica == A).expect("A has connected").0;
     while mesh.info_now(B, "role") != "master" {
-        assert!(mesh.deliver_up(wire, usize::MAX) + mesh.deliver_down(wire, usize::MAX) > 0);
+        assert!(mesh.deliver_down(wire, usize::MAX) + mesh.deliver_up(wire, usize::MAX) > 0);
     }
     mesh.cut(wire);
     mesh.run(seconds(4));
+    assert!(mesh.has_logged(A, "be sent to a master"), "A has had to ask again");
     assert_eq!((mesh.info(A, "role"), mesh.info(B, "role")), ("slave".into(), "master".into()));
     assert_eq!(state(&mut mesh, A), "no-failover");
     assert_in_step(&mut mesh, &[A, B]);
     assert_eq!(mesh.info(B, "sync_full"), "0");
+}
+
+/// An operator who sees the handover hang promotes the target, before that has ever been asked.
+#[test]
+fn a_target_that_has_been_promoted_meanwhile_is_followed() {
+    let mut mesh = pair(&[]);
+    mesh.call(A, &["SET", "k", "1"]);
+    mesh.run(seconds(2));
+    mesh.servers[B].deaf = true;
+    mesh.call(A, &["FAILOVER"]);
+    mesh.run(seconds(1));
+    assert_eq!(mesh.text(B, &["REPLICAOF", "NO", "ONE"]), "OK");
+    mesh.servers[B].deaf = false;
+    mesh.run(seconds(4));
+    assert_eq!((mesh.info(A, "role"), mesh.info(B, "role")), ("slave".into(), "master".into()));
+    assert_eq!(state(&mut mesh, A), "no-failover");
+    assert_in_step(&mut mesh, &[A, B]);
 }
 
 /// The texts of redis-server 7.0.

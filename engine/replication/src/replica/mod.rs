@@ -59,8 +59,8 @@ const FIRST_ACK_REPEAT: Nanos = Nanos::from_millis(20);
 const RETRY_DELAY_AFTER_BAD_DATA: Nanos = Nanos::from_secs(10);
 
 /// Part of the error with which a server that is a primary already answers PSYNC FAILOVER. Only the text
-/// identifies that case.
-const ALREADY_PRIMARY: &str = "can't be sent to a master";
+/// identifies that case. It is looked for in the quoted reply, where the apostrophe of "can't" is escaped.
+const ALREADY_PRIMARY: &str = "be sent to a master";
 /// How a restarted primary of a cluster refuses the PSYNC of a replica that is ahead of it.
 pub const STARTED_WITH_LESS: &str = "NOMASTERLINK This primary has started with less than you have";
 
@@ -158,11 +158,9 @@ pub struct Replica {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum FailoverState {
     NotNeeded,
-    /// The request has not been sent, so the successor is certainly still a replica.
+    /// The request has not been sent, so it cannot have made the successor a primary.
     Pending,
     Sent,
-    /// The connection ended before the reply, so the request may or may not have arrived.
-    Unanswered,
 }
 
 #[derive(Debug)]
@@ -601,9 +599,8 @@ impl Replica {
         handshake.expect_psync(self.position.is_some(), with_failover);
         let words: [&[u8]; 4] = [b"PSYNC", id.as_bytes(), next_byte.as_bytes(), b"FAILOVER"];
         self.send_command(if with_failover { &words } else { &words[..3] });
-        // From here on the successor may have taken over. `Unanswered` stays as it is, so that
-        // `refuse_failover` still knows of the earlier attempt.
-        if self.failover_state == FailoverState::Pending {
+        // From here on the successor may have taken over.
+        if with_failover {
             self.failover_state = FailoverState::Sent;
         }
     }
@@ -617,17 +614,15 @@ impl Replica {
         }
     }
 
-    /// Handles an error in reply to `PSYNC ... FAILOVER`. After an unanswered attempt, "already a primary"
-    /// means success. Otherwise:
+    /// Handles an error in reply to `PSYNC ... FAILOVER`. "Already a primary" means success. Otherwise:
     ///
-    /// 1. P sends the request, and R takes over. The connection ends before the reply.
+    /// 1. P sends the request, and R takes over. The connection ends before the reply. Or an operator who sees the
+    ///    handover hang promotes R.
     /// 2. P asks again, and R refuses because it is a primary already.
     /// 3. P takes its role back, and both accept writes.
     fn refuse_failover(&mut self, reason: String, now: Mono) {
-        let has_taken_over =
-            self.failover_state == FailoverState::Unanswered && reason.contains(ALREADY_PRIMARY);
         self.disconnect(&format!("it answered {reason} to PSYNC FAILOVER"), now);
-        if has_taken_over {
+        if reason.contains(ALREADY_PRIMARY) {
             self.accept_failover()
         } else {
             self.events.push_back(ReplicaEvent::FailoverRefused(reason))
@@ -684,10 +679,6 @@ impl Replica {
         // the age of this server's data by it, so failed attempts must not make the data look fresh.
         if self.is_streaming() {
             self.down_since = now;
-        }
-        // The request may have arrived although its reply has not: see `refuse_failover`.
-        if self.failover_state == FailoverState::Sent {
-            self.failover_state = FailoverState::Unanswered;
         }
         self.state =
             State::Idle { retry_at: if self.is_last_connection { Mono(u64::MAX) } else { retry_at } };
