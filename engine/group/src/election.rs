@@ -437,8 +437,12 @@ impl Group {
         };
         let whole = list.members.iter().filter(|member| is_whole(&member.address)).count();
         let other_logs = others().filter_map(|member| answers.get(&member.address)).map(|(_, log)| log);
-        // While a majority is whole, an ordinary election is possible, and that relies on no short member.
-        have_all_answered && whole < list.majority() && is_best(&own_log, other_logs)
+        // While a majority is whole, an ordinary election is possible, and that relies on no short member. That is not so
+        // for the last member, which has all that a group of two has committed:
+        // 1. A removes B, the only other member. B gets the record, and A loses it in a power cut.
+        // 2. A counts B as a member again, but B has the longer log and refuses its vote. B itself is removed.
+        let lacks_ordinary_election = whole < list.majority() || list.members.len() == 1;
+        have_all_answered && lacks_ordinary_election && is_best(&own_log, other_logs)
     }
 
     /// Makes this member the primary of `term`, with `list` in its opening.

@@ -1,5 +1,6 @@
 //! Running servers that become a group, a group that hands over to a server outside, and one that loses its majority.
 
+use squall_group::{Envelope, Invitation, MemberId, Membership, Message, Term};
 use squall_resp::Value;
 
 use crate::groups::{group, logs, millis};
@@ -222,6 +223,51 @@ fn a_group_hands_over_to_a_replica_outside_and_does_not_return() {
     mesh.run(seconds(3));
     assert_eq!(leader(&mut mesh, &[A, B, C, Z]), Z);
     assert_in_step(&mut mesh, &[A, B, C, Z]);
+}
+
+/// A member invites the primary if it is told, while that records the end, that it is outside the group.
+#[test]
+fn a_late_invitation_does_not_bring_a_server_back_into_its_ended_group() {
+    let mut mesh = created_group();
+    let tell_a = |mesh: &mut Mesh, group, message| {
+        let words = Envelope { group, from: MemberId(2), address: None, is_short: false, message }.to_words();
+        let words = ["REPLCONF", "GROUP"].into_iter().chain(words.iter().map(String::as_str));
+        let reply = mesh.text(A, &Vec::from_iter(words));
+        mesh.another_client(A);
+        reply
+    };
+    let reply = tell_a(&mut mesh, None, Message::Outdated { term: Term(0) });
+    let known: Membership = reply.trim_start_matches("OK ").parse().expect("a member names its list");
+    assert_eq!(await_reply(&mut mesh, A, &HAND_OVER), "OK");
+
+    let group = Some(known.record.group);
+    let to = "h:7000".parse().expect("an address");
+    let records = vec![(known.record, known.begin, known.begin + 1)];
+    let reply = tell_a(&mut mesh, group, Message::Invite(Invitation { to, records }));
+    assert!(reply.starts_with("ENDED"), "{reply}");
+    assert_eq!(mesh.text(Z, &["SET", "outside", "1"]), "OK");
+    mesh.run(seconds(3));
+    assert_in_step(&mut mesh, &[A, B, C, Z]);
+}
+
+/// The removed member has the record, and so the longer log, but cannot stand for election itself.
+#[test]
+fn the_last_member_leads_again_when_it_has_lost_the_removal_of_the_other() {
+    let mut mesh = group(&[]);
+    assert_eq!(await_reply(&mut mesh, A, &["GROUP", "REMOVE", "h:7002"]), "OK");
+    assert_eq!(mesh.text(A, &["SET", "k", "1"]), "OK");
+    mesh.run(seconds(1));
+    let synced = mesh.servers[A].disk.clone();
+    mesh.servers[A].hold_syncs = true;
+    mesh.send(A, &["GROUP", "REMOVE", "h:7001"]);
+    mesh.run(millis(50));
+    assert!(mesh.has_logged(B, "h:7001 is no member"), "{}", logs(&mesh));
+
+    mesh.isolate(A);
+    mesh.servers[A].disk = synced;
+    mesh.restart(A, &[]);
+    mesh.run(seconds(3));
+    assert_eq!(await_reply(&mut mesh, A, &["INCR", "k"]), "Integer(2)", "{}", logs(&mesh));
 }
 
 #[test]

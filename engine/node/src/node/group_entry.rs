@@ -208,7 +208,8 @@ impl Subsystems {
     /// other server may just have the address of a member that the sender does not know to be removed.
     fn return_to_group(&mut self, engine: &mut Engine, members: Vec<(String, u16)>) {
         let is_new = !engine.has_data() || self.replication.has_just_started_empty(engine);
-        if !is_new || self.check_fitness(engine).is_err() {
+        // A server that remembers the end of its group has not lost its directory. The invitation has only come late.
+        if !is_new || engine.config.ended_group.is_some() || self.check_fitness(engine).is_err() {
             return;
         }
         self.effects.warning("A group lists this server, which has no group.conf. It goes on as a member that has lost its data");
