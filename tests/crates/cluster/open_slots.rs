@@ -1,8 +1,12 @@
 //! Slots that an operator moves with SETSLOT, while their source or target is replaced. The replicas receive
 //! each SETSLOT before the operator gets an answer.
 
+use bytes::BytesMut;
+use squall_cluster::wire::{Body, GossipKind, Header, encode};
 use squall_cluster::{FailoverKind, Observed, SetSlot, Slot};
 use squall_cluster_sim::World;
+
+use crate::messages::header;
 
 /// Enough shards for a majority without the two between which the slot moves.
 const SHARDS: usize = 5;
@@ -39,6 +43,29 @@ fn replace_at_once(world: &mut World, machine: usize) -> usize {
     world.power_off(machine);
     world.run_command(successor, |cluster, now| cluster.failover(FailoverKind::Takeover, now).unwrap());
     successor
+}
+
+/// Only one of two primaries with the same epoch gives way, so the other may still have it when it takes the slot.
+#[test]
+fn a_target_that_shares_the_highest_epoch_with_the_source_takes_a_new_one() {
+    for seed in 1..=6 {
+        let mut world = World::with_formed_cluster(seed, SHARDS, 1);
+        world.run_ms(3_000);
+        // Taking another slot gives the target the highest epoch.
+        let id = world.node_id(TARGET);
+        world.set_slot(TARGET, Slot::checked(8).expect("a slot"), SetSlot::Owner(id)).unwrap();
+        world.run_ms(3_000);
+        let shared = world.cluster(TARGET).myself().config_epoch;
+        let ping = Body::Gossip { kind: GossipKind::Ping, entries: Vec::new(), extensions: Vec::new() };
+        let ping = encode(&Header { config_epoch: shared, ..header(&world, SOURCE) }, &ping);
+        let now = world.time();
+        let cluster = world.machines[TARGET].cluster.as_mut().expect("it runs");
+        assert_eq!(cluster.current_epoch(), shared);
+        let link = cluster.link_accepted("10.0.0.1".to_owned(), "10.0.0.1".to_owned(), now);
+        cluster.data(link, &mut BytesMut::from(&ping[..]), now);
+        cluster.set_slot(slot(), SetSlot::Owner(id), false, now).unwrap();
+        assert!(cluster.myself().config_epoch > shared, "seed {seed}");
+    }
 }
 
 #[test]

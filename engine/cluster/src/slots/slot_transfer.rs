@@ -258,9 +258,11 @@ impl Cluster {
         }
         self.members.set_owner(slot, Some(myself));
         // The claim has to beat the former owner's, or the other nodes would ignore it. That holds even if
-        // the operator has skipped IMPORTING. No new epoch is needed if this node has the highest already.
+        // the operator has skipped IMPORTING. No new epoch is needed if this node has the highest already, and no other owner
+        // shares it. The leaders of two groups can win the same one.
         let highest = self.members.iter().map(|node| node.config_epoch).max().unwrap_or_default();
-        let is_highest = self.members.me().config_epoch == highest && highest.0 > 0;
+        let is_shared = self.members.owners().any(|node| node.id != myself && node.config_epoch == highest);
+        let is_highest = self.members.me().config_epoch == highest && highest.0 > 0 && !is_shared;
         if (was_importing || former.is_some()) && !is_highest {
             self.take_next_epoch();
         } else {
