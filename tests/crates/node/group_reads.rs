@@ -145,3 +145,16 @@ fn a_member_with_a_hanging_disk_says_why_it_serves_no_reads() {
     let replicas = format!("{:?}", mesh.call(A, &["SENTINEL", "REPLICAS", "mymaster"]));
     assert_eq!(replicas.matches("s_down").count(), 1, "{replicas}");
 }
+
+/// The group gives up on the write only after `group-busy-timeout`, and reads at the replica wait for it until then.
+#[test]
+fn a_replica_is_not_ready_while_its_reads_wait_for_an_overdue_commit() {
+    let mut mesh = group(&[]);
+    mesh.isolate(B);
+    mesh.servers[A].hold_syncs = true;
+    mesh.send(A, &["SET", "k", "1"]);
+    mesh.run(seconds(2));
+    assert_eq!(mesh.text(C, &["READY"]), "OK");
+    mesh.run(seconds(2));
+    assert!(mesh.text(C, &["READY"]).contains("writes wait for a majority"));
+}

@@ -44,7 +44,8 @@ impl GroupPart {
             awaited: texts(group.awaited()),
             best_survivor: group.best_survivor().ok().map(Address::to_string),
             is_stalled: group.has_stalled_commit() || group.is_primary() && group.has_stalled_log(),
-            has_overdue_commit: group.is_primary() && group.has_overdue_commit(),
+            // Reads at a replica wait for the same commit.
+            has_overdue_commit: group.has_overdue_commit(),
         };
         let primary = view.members.iter().find(|member| member.is_primary);
         let primary = primary.map(|member| Address::new(&member.host, member.port));
