@@ -134,8 +134,9 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         let has_run = session.commands_processed > before.commands.get(&session.id).copied().unwrap_or(0);
         let is_read =
             session.last_command.is_some_and(|id| engine.table.row(id).command.flags.has(Flag::ReadOnly));
-        // Within a transaction, a read is only queued.
-        let has_shown = is_read && session.transaction.is_none() && !output.is_empty();
+        // The output has no reply yet to a read that is queued in a transaction, or that the proxy has passed on.
+        let is_open = session.transaction.is_some() || subsystems.proxy.has_open_requests(session.id);
+        let has_shown = is_read && !is_open && !output.is_empty();
         has_run && has_shown && session.peer == Peer::Client
     });
     ensure(
