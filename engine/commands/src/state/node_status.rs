@@ -156,7 +156,7 @@ pub struct GroupView {
     pub best_survivor: Option<String>,
     /// Whether the group has a primary, but has stopped committing its writes.
     pub is_stalled: bool,
-    /// Whether this member is the primary, and its writes have waited for a commit for some seconds.
+    /// Whether writes in this member's stream have waited for a commit for some seconds.
     pub has_overdue_commit: bool,
 }
 
