@@ -249,6 +249,23 @@ fn late_steps_do_not_open_a_slot_again() {
     }
 }
 
+#[test]
+fn a_late_step_does_not_open_a_slot_whose_target_has_been_replaced() {
+    let mut world = world_with_open_slot(7);
+    let target = world.node_id(TARGET);
+    for machine in [TARGET, SOURCE] {
+        world.set_slot(machine, slot(), SetSlot::Owner(target)).unwrap();
+    }
+    world.run_ms(3_000);
+    replace(&mut world, TARGET);
+    world.run_ms(3_000);
+    let replica = SOURCE + SHARDS;
+    world.run_command(replica, |cluster, now| {
+        cluster.replay_set_slot(slot(), SetSlot::Migrating(target), now)
+    });
+    assert!(world.cluster(replica).open_slots().0.is_empty());
+}
+
 /// The target has taken the slot. Before the source learns that, it gets a higher epoch for another reason,
 /// so its claim would win again; and then it would give the slot up.
 #[test]

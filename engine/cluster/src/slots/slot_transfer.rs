@@ -124,9 +124,11 @@ impl Cluster {
         let was_unconfirmed = self.unconfirmed_owners.remove(&slot).is_some();
         let owner = self.members.owner(slot);
         // The stream may lag behind the bus, and bring the beginning of a move whose end a claim has already
-        // shown. The slot would then stay open for ever.
+        // shown. The slot would then stay open for ever. The target may have been replaced by its replica since.
         let is_over = match step {
-            SetSlot::Migrating(to) => owner == Some(to) && !was_unconfirmed,
+            SetSlot::Migrating(to) => {
+                owner.is_some_and(|owner| self.members.same_shard(owner, to)) && !was_unconfirmed
+            }
             SetSlot::Importing(_) => owner == self.members.me().primary && !was_unconfirmed,
             SetSlot::Stable | SetSlot::Owner(_) => false,
         };
