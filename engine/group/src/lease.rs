@@ -115,7 +115,7 @@ impl Group {
         //    `READONLY` client, just before it discards them.
         if let Role::Replica(Replica { is_streaming: true, .. }) = &self.role {
             self.learn_commit(commit);
-            self.commit_progress.observe(self.committed, self.end.offset, self.heartbeat_period(), self.now);
+            self.commit_progress.observe(self.committed, self.end.offset, self.options.timeout, self.now);
         }
         self.review_reads();
         // A primary whose lease rested on this member would keep its role, although it could commit nothing.

@@ -38,12 +38,13 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Notes where the offset is at a heartbeat. Each call adds at most one `period` to the wait, so the time in which
-    /// a member was busy or stopped does not count. Otherwise each long command would look like a stalled disk.
-    pub fn observe(&mut self, offset: u64, end: u64, period: Nanos, now: Mono) {
+    /// Notes where the offset is at a heartbeat. Each call adds at most half of `group_timeout` to the wait. A heartbeat
+    /// that is merely late on a loaded machine thus counts in full, but the time in which a member was busy or stopped
+    /// does not. Otherwise each long command would look like a stalled disk.
+    pub fn observe(&mut self, offset: u64, end: u64, group_timeout: Nanos, now: Mono) {
+        let elapsed = now.since(self.observed_at).min(Nanos(group_timeout.0 / 2));
         let is_waiting = offset == self.offset && offset < end;
-        let waited =
-            if is_waiting { self.waited + now.since(self.observed_at).min(period) } else { Nanos::ZERO };
+        let waited = if is_waiting { self.waited + elapsed } else { Nanos::ZERO };
         *self = Progress { offset, waited, observed_at: now };
     }
 
@@ -80,7 +81,7 @@ impl Group {
     /// Observes the progress of the replicas and of the committed offset, at each heartbeat of this primary.
     pub(crate) fn watch_progress(&mut self) {
         let now = self.now;
-        let period = self.heartbeat_period();
+        let timeout = self.options.timeout;
         let end = self.end.offset;
         let Role::Primary(primary) = &mut self.role else { return };
         // A replica that does not answer may be busy with a slow write, for which the group waits. If it is gone
@@ -88,11 +89,11 @@ impl Group {
         for (id, round) in &primary.acked_rounds {
             if primary.round - round <= UNANSWERED_HEARTBEATS_MAX {
                 let offset = primary.match_offsets.get(id).copied().unwrap_or(0);
-                primary.progress.entry(*id).or_default().observe(offset, end, period, now);
+                primary.progress.entry(*id).or_default().observe(offset, end, timeout, now);
             }
         }
         if primary.has_lease(now) {
-            self.commit_progress.observe(self.committed, end, period, now);
+            self.commit_progress.observe(self.committed, end, timeout, now);
         }
         self.log_stalls();
     }

@@ -158,3 +158,15 @@ fn a_replica_is_not_ready_while_its_reads_wait_for_an_overdue_commit() {
     mesh.run(seconds(2));
     assert!(mesh.text(C, &["READY"]).contains("writes wait for a majority"));
 }
+
+#[test]
+fn late_heartbeats_do_not_delay_the_report_of_an_overdue_commit() {
+    let mut mesh = group(&[]);
+    mesh.isolate(B);
+    mesh.servers[A].hold_syncs = true;
+    mesh.send(A, &["SET", "k", "1"]);
+    mesh.run_with_late_timers(seconds(2), millis(125));
+    assert_eq!(mesh.text(C, &["READY"]), "OK");
+    mesh.run_with_late_timers(millis(1_500), millis(125));
+    assert!(mesh.text(C, &["READY"]).contains("writes wait for a majority"));
+}

@@ -374,6 +374,15 @@ impl Mesh {
         while self.deliver_everything() {}
     }
 
+    /// Like [`Mesh::run`] on overloaded machines, where the servers get to run only once in each `gap`.
+    pub fn run_with_late_timers(&mut self, duration: Nanos, gap: Nanos) {
+        let end = self.now.mono + duration;
+        while self.now.mono < end {
+            self.tick(self.now.mono + gap);
+            while self.deliver_everything() {}
+        }
+    }
+
     /// Time passes, and nothing is delivered.
     pub fn wait(&mut self, duration: Nanos) {
         let end = self.now.mono + duration;
