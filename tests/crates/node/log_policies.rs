@@ -125,6 +125,17 @@ fn a_log_that_has_outgrown_its_base_is_rewritten() {
     assert_eq!(write(&mut world, 0), begun + 3);
 }
 
+/// With `always`, the reply waits for the sync in any case, so it must not say that there is no local copy.
+#[test]
+fn waitaof_counts_the_local_copy_that_its_reply_has_waited_for() {
+    let (mut world, client) = logged(&["--appendfsync", "always"]);
+    world.held = vec![DiskQueue::LogSync];
+    world.send(client, b"SET k 1\r\nWAITAOF 0 0 0\r\n");
+    world.held.clear();
+    world.settle();
+    assert_eq!(world.received(client), b"+OK\r\n*2\r\n:1\r\n:0\r\n");
+}
+
 /// The data of a failed sync may be lost, and a later sync would not report it. Writes are refused until the dataset is
 /// in a new base.
 #[test]

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use squall_clock::{Mono, Nanos};
+use squall_commands::config::AppendFsync;
 use squall_commands::node_control::WaitAofTarget;
 use squall_commands::{ClientId, CommandResult, Engine, Session};
 use squall_replication::{Position, ReplOffset};
@@ -24,6 +25,8 @@ pub(super) struct WaitClients {
     awaited_offset: u64,
     /// How far this server's append-only file is durable.
     log_durable: Option<LogPosition>,
+    /// Whether no reply leaves before the append-only file is synced (`appendfsync always`).
+    syncs_before_replies: bool,
 }
 
 /// A client that is blocked in WAIT or WAITAOF.
@@ -49,6 +52,8 @@ struct Disks {
 #[derive(Clone, Copy)]
 struct Reached {
     local: bool,
+    /// The write is not on the local disk yet, but will be before any reply leaves.
+    is_syncing: bool,
     replicas: u64,
 }
 
@@ -155,7 +160,12 @@ impl Replication {
             let offset = position.filter(|position| position.id == history).map(|position| position.offset);
             primary_link.replica.set_durable_offset(offset, engine.data.now.mono);
         }
-        if std::mem::replace(&mut self.wait_clients.log_durable, durable) != durable {
+        let config = &engine.config;
+        let syncs = durable.is_some()
+            && config.appendfsync == AppendFsync::Always
+            && !config.no_appendfsync_on_rewrite;
+        let has_new_policy = std::mem::replace(&mut self.wait_clients.syncs_before_replies, syncs) != syncs;
+        if std::mem::replace(&mut self.wait_clients.log_durable, durable) != durable || has_new_policy {
             self.answer_satisfied(engine, effects);
         }
     }
@@ -220,7 +230,7 @@ impl Replication {
             let replicas = *counted
                 .entry((waiter.offset, waiter.disks.is_some()))
                 .or_insert_with(|| self.count_replicas(waiter));
-            let reached = Reached { local: self.is_logged(waiter), replicas };
+            let reached = self.reached_with(waiter, replicas);
             let answered = is_answered(waiter, reached);
             if answered {
                 let in_time = waiter.is_satisfied(reached);
@@ -233,7 +243,12 @@ impl Replication {
     }
 
     fn reached(&self, waiter: &Waiter) -> Reached {
-        Reached { local: self.is_logged(waiter), replicas: self.count_replicas(waiter) }
+        self.reached_with(waiter, self.count_replicas(waiter))
+    }
+
+    fn reached_with(&self, waiter: &Waiter, replicas: u64) -> Reached {
+        let local = self.is_logged(waiter);
+        Reached { local, is_syncing: !local && self.wait_clients.syncs_before_replies, replicas }
     }
 
     fn is_logged(&self, waiter: &Waiter) -> bool {
@@ -253,7 +268,9 @@ impl Replication {
 
 impl Waiter {
     fn is_satisfied(&self, reached: Reached) -> bool {
-        let local = self.disks.is_none_or(|disks| reached.local || !disks.local);
+        // A replica's sync may end before this server's. An answer at that moment would say that there is no local copy,
+        // and then wait at the reply gate until there is one.
+        let local = self.disks.is_none_or(|disks| reached.local || !disks.local && !reached.is_syncing);
         local && reached.replicas >= self.replicas
     }
 
