@@ -83,7 +83,6 @@ impl From<Release> for String {
 macro_rules! imitation {
     ($($line:literal),*) => {
         concat!(
-            "cluster-quick-failover no\n",
             "cluster-full-gossip-nodes-max 1000000\n",
             "cluster-config-save-behavior sync\n",
             "repl-rewind no\n",

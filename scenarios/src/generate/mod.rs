@@ -41,7 +41,8 @@ pub mod swarm;
 mod templates;
 pub(crate) mod threads;
 
-use squall_scenario_format::file::Scenario;
+use squall_scenario_format::file::{Scenario, Setting};
+use squall_sim::random::{chance, seeded_rng};
 
 pub use self::faults::section::{random_faults_as_toml, with_random_faults};
 
@@ -55,4 +56,8 @@ pub(crate) fn add_shared_draws(seed: u64, scenario: &mut Scenario) {
     busy::add(seed, scenario);
     lasting::silence_a_client(seed, scenario);
     persistence::name_or_leave_to_defaults(seed, scenario);
+    // Caches turn quick failover on.
+    if scenario.cluster.is_some() && chance(&mut seeded_rng(seed, "swarm quick failover", 0), 0.3) {
+        scenario.server.entry("cluster-quick-failover".to_owned()).or_insert(Setting::Flag(true));
+    }
 }

@@ -61,7 +61,7 @@ const OWN: [(&str, &str); 57] = [
     ("replica-keep-dataset", "yes"),
     ("catch-up-timeout", "10"),
     ("stop-writes-when-cut-off", "yes"),
-    ("cluster-quick-failover", "yes"),
+    ("cluster-quick-failover", "no"),
     ("cluster-full-gossip-nodes-max", "32"),
     ("cluster-full-mesh-nodes-max", "100"),
     ("metrics-port", "0"),

@@ -203,7 +203,10 @@ fn a_broken_stream_does_not_end_the_guard() {
 #[test]
 fn a_replica_that_has_caught_up_with_its_failed_primary_has_it_pause_before_the_election() {
     const D: usize = 3;
-    let mut mesh = Mesh::of(4, &["--cluster-enabled", "yes", "--cluster-node-timeout", "2000"]);
+    let mut mesh = Mesh::of(
+        4,
+        &["--cluster-enabled", "yes", "--cluster-node-timeout", "2000", "--cluster-quick-failover", "yes"],
+    );
     for (at, first, last) in [(A, "0", "5000"), (B, "5001", "10000"), (D, "10001", "16383")] {
         mesh.call(at, &["CLUSTER", "ADDSLOTSRANGE", first, last]);
         mesh.call(C, &["CLUSTER", "MEET", &format!("10.0.0.{at}"), &port(at)]);
