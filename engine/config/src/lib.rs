@@ -205,6 +205,20 @@ impl Config {
         self.named.contains(parameter)
     }
 
+    /// Whether the save points and a shutdown give the append-only file a new base, in place of a snapshot. Somebody who
+    /// has named save points expects a snapshot.
+    pub fn saves_to_log(&self) -> bool {
+        self.appendonly && !self.names("save") && self.imitated.is_none()
+    }
+
+    /// The first save point that this many changes in this time have reached.
+    pub fn reached_save_point(&self, changes: u64, seconds: u64) -> Option<&SavePoint> {
+        // When all shards together have enough changes, at least one has its part of them.
+        let changes = changes * self.shard.map_or(1, |shard| shard.count.into());
+        let is_reached = |point: &&SavePoint| changes >= point.changes && seconds > point.seconds;
+        self.save.iter().find(is_reached).filter(|point| point.changes > 0)
+    }
+
     /// From how many elements on a read goes to another thread. Without other threads none does.
     #[inline]
     pub fn slow_read_threshold(&self) -> usize {

@@ -352,9 +352,9 @@ parameters! {
     dir: String = ".".into(), "dir", Text, Protected;
     /// Name of the snapshot (RDB) file in `dir`.
     dbfilename: String = "dump.rdb".into(), "dbfilename", DB_FILE_NAME, Protected;
-    /// Pairs of seconds and changes: a snapshot is written when both of a pair are reached. Empty for never.
+    /// Pairs of seconds and changes: a snapshot is written when both of a pair are reached. Empty for never. Unless you name them, they rewrite the append-only file instead while that is on.
     save: Vec<SavePoint> = DEFAULT_SAVE_POINTS.to_vec(), "save", SavePoints;
-    /// Refuse writes while the last snapshot has failed and `save` is set.
+    /// Refuse writes while the last snapshot has failed and save points write snapshots.
     stop_writes_on_bgsave_error: bool = true, "stop-writes-on-bgsave-error", YesNo;
     /// Compress strings in snapshots with LZF. Valkey's `lzf`, `lz4` and `zstd` count as `yes`. Unless you set it, a full sync stops compressing while its link keeps up.
     rdbcompression: bool = true, "rdbcompression", SnapshotCompression;
@@ -553,8 +553,8 @@ parameters! {
     cluster_allow_pubsubshard_when_down: bool = true, "cluster-allow-pubsubshard-when-down", YesNo;
     /// Unsent bytes at which a link of the cluster bus is closed; 0 for half of `maxmemory`, within 32 and 256 MB.
     cluster_link_sendbuf_bytes_max: u64 = 0, "cluster-link-sendbuf-limit", Memory::any();
-    /// Count refused connections as evidence of failure, and elect at once. `no` gives Redis's timing. Squall only.
-    cluster_quick_failover: bool = true, "cluster-quick-failover", YesNo;
+    /// Count refused connections as evidence of failure, and elect at once. A primary that restarts then loses the writes that only it has. Squall only.
+    cluster_quick_failover: bool = false, "cluster-quick-failover", YesNo;
     /// Largest cluster in which every node pings all others; in larger ones it pings a few. Squall only.
     cluster_full_gossip_nodes_max: u32 = 32, "cluster-full-gossip-nodes-max", COUNT;
     /// Largest cluster with `cluster-seeds` in which all nodes are linked; larger ones open links on demand. Squall only.

@@ -32,6 +32,8 @@ pub enum Hold {
     KeysInTransit,
     /// The append-only file cannot be written.
     Disk,
+    /// More writes would take the room on the disk that the running rewrite or snapshot needs.
+    Room,
     /// The owner of this slot is about to change.
     Slot(Slot),
 }
@@ -65,7 +67,7 @@ impl Writer {
             Writer::CachingRead | Writer::BlockedClient => &[Pause, Failover, Group],
             Writer::Eviction => &[Pause, Failover, Group, Loading, Import, Site, Script],
             Writer::OtherSite | Writer::DelayedFlush => {
-                &[Pause, Failover, Group, Script, KeysInTransit, Disk]
+                &[Pause, Failover, Group, Script, KeysInTransit, Disk, Room]
             }
             Writer::SlotImport => &[Pause, Failover, Script],
             Writer::Stream => &[Failover, Group],
@@ -83,6 +85,8 @@ pub struct WriteHolds {
     pub by_node: bool,
     /// This primary of a group has not heard from the others for a moment.
     pub by_group: bool,
+    /// The disk has no room for writes until a rewrite or a snapshot has ended.
+    pub by_room: bool,
     /// A shutdown waits for the replicas, at most until then.
     pub by_shutdown: Option<Mono>,
 }
@@ -108,6 +112,7 @@ impl Dataset {
             Hold::Pause => self.client_pause().is_some() || holds.by_shutdown.is_some(),
             Hold::Failover => holds.by_node,
             Hold::Group => holds.by_group,
+            Hold::Room => holds.by_room,
             Hold::Loading => self.loading,
             Hold::Import => self.config.import_mode,
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.

@@ -442,7 +442,7 @@ impl ConnectionKind {
     fn wants_input(self, node: &Node) -> bool {
         match self {
             ConnectionKind::Client(id) => node.wants_input(id),
-            ConnectionKind::Link(_) => true,
+            ConnectionKind::Link(id) => node.link_wants_input(id),
         }
     }
 

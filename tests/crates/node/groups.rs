@@ -525,9 +525,9 @@ fn a_ping_does_not_put_a_primary_ahead_of_its_heir() {
 fn a_member_that_could_not_shut_down_follows_its_primary_again() {
     let mut mesh = group(&[]);
     mesh.run(seconds(2));
-    let disk = &mut mesh.servers[B].disk;
-    disk.fail_at = Some(disk.log.len());
+    mesh.servers[B].disk.is_read_only = true;
     assert!(mesh.text(B, &["SHUTDOWN", "SAVE"]).starts_with("ERR Errors trying to SHUTDOWN"));
+    mesh.servers[B].disk.is_read_only = false;
     assert_eq!(mesh.text(A, &["SET", "k", "v"]), "OK");
     mesh.run(seconds(2));
     assert_in_step(&mut mesh, &[A, B, C]);

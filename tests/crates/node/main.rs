@@ -14,6 +14,7 @@ mod damaged_log;
 mod data_files;
 mod dataset_guard;
 mod decisions;
+mod disk_budget;
 mod drains;
 mod failover;
 mod group_disks;

@@ -40,6 +40,7 @@ fn limitation(engine: &Engine) -> Option<&'static str> {
         (Hold::Failover, "writes wait for a failover"),
         (Hold::Group, "requests wait until this primary hears from a majority of its group"),
         (Hold::Backpressure, "writes wait for other sites: SITES says for which"),
+        (Hold::Room, "writes wait for a rewrite or a snapshot, because the disk is nearly full"),
     ];
     if let Some((_, cause)) = holds.into_iter().find(|(hold, _)| engine.is_held(*hold)) {
         Some(cause)

@@ -156,6 +156,12 @@ impl Engine {
         {
             return Err(Admission::Wait(Hold::Backpressure));
         }
+        if self.data.is_held(Hold::Room)
+            && call.row.footprint != Footprint::Message
+            && request.may_write(&self.scripts)
+        {
+            return Err(Admission::Wait(Hold::Room));
+        }
         if self.whole_databases.differing_note(&self.slot_migration_notes).is_some()
             && request.may_write(&self.scripts)
         {
@@ -221,7 +227,10 @@ impl Engine {
                 || self.node_status.is_cut_off,
             Preconditions::WRITE,
         );
-        require(self.data.is_held(Hold::Failover) || self.has_paused_slots(), Preconditions::WRITE);
+        require(
+            self.data.is_held(Hold::Failover) || self.data.is_held(Hold::Room) || self.has_paused_slots(),
+            Preconditions::WRITE,
+        );
         if let Some(site) = &self.site {
             require(!site.serves_all_slots(), Preconditions::ANY);
         }
@@ -325,7 +334,7 @@ impl Engine {
 
     /// Whether the configuration lets a primary take no writes after a snapshot has failed.
     pub fn failed_save_stops_writes(&self) -> bool {
-        !self.config.save.is_empty() && self.config.stop_writes_on_bgsave_error
+        !self.config.save.is_empty() && !self.config.saves_to_log() && self.config.stop_writes_on_bgsave_error
     }
 }
 

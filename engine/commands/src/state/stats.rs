@@ -146,6 +146,12 @@ impl Stats {
         })
     }
 
+    /// The total duration of the commands that write. Those in scripts and transactions count, but not the script itself.
+    pub fn write_nanos(&self, table: &CommandTable) -> u64 {
+        let writes = table.rows().iter().filter(|row| row.command.flags.has(crate::Flag::Write));
+        writes.map(|row| self.command(row.id).nanos).sum()
+    }
+
     /// The total duration of all commands.
     pub fn command_nanos(&self) -> u64 {
         self.commands.iter().map(|counters| counters.nanos).sum()

@@ -102,7 +102,9 @@ impl Subsystems {
         if engine.data.role == Role::Primary && std::mem::take(&mut engine.data.has_replayed_clock_reading) {
             self.persistence.log.scheduled |= engine.config.appendonly;
         }
-        self.persistence.start_due_rewrite(engine, &mut self.effects);
+        if !self.persistence.is_ending {
+            self.persistence.start_due_rewrite(engine, &mut self.effects);
+        }
     }
 
     /// Closes clients that have been silent for longer than `timeout`, except other servers and subscribers.

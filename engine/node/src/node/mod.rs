@@ -578,6 +578,11 @@ impl Node {
         self.input(now, |engine, subsystems| subsystems.link_data(engine, id, input));
     }
 
+    /// Whether the driver reads from a link. A primary's stream waits like a client's writes while the disk has no room.
+    pub fn link_wants_input(&self, id: LinkId) -> bool {
+        !(self.engine.is_held(squall_commands::Hold::Room) && self.subsystems.replication.has_link(id))
+    }
+
     /// Works like [`Node::bytes_wanted`] for a link that has `input_len` bytes of unused input.
     pub fn link_bytes_wanted(&self, id: LinkId, input_len: usize) -> usize {
         let wanted = self.subsystems.replication.bytes_wanted(id, input_len);

@@ -4,7 +4,7 @@
 //! 2. The primary of a group hands its role to another member.
 //! 3. The replicas get `shutdown-timeout` to catch up. Meanwhile reads are served, and only writes wait.
 //! 4. With FAILOVER, a replica takes over this primary's slots.
-//! 5. The dataset is saved, if that is wanted.
+//! 5. The append-only file gets a new base, and a snapshot is saved if one is wanted.
 //! 6. The append-only file is synced, and the process exits.
 //!
 //! Without FORCE, the shutdown is cancelled if the save fails, or if SAFE was given and slots would be left
@@ -59,6 +59,10 @@ enum Stage {
     },
     /// After a signal, the node waits until its append-only file contains the dataset.
     WaitingForBase,
+    /// The node waits until the append-only file has no commands left that a start would have to replay.
+    RewritingLog {
+        has_begun: bool,
+    },
     Saving,
     /// The node waits until the append-only file is durable.
     SyncingLog,
@@ -74,7 +78,7 @@ impl Shutdown {
     }
 
     pub fn is_saving(&self) -> bool {
-        self.stage == Stage::Saving
+        matches!(self.stage, Stage::RewritingLog { .. } | Stage::Saving)
     }
 
     pub fn deadline(&self, now: Mono) -> Option<Mono> {
@@ -87,6 +91,7 @@ impl Shutdown {
             Stage::FailingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
             Stage::CheckingLog
             | Stage::WaitingForBase
+            | Stage::RewritingLog { .. }
             | Stage::Saving
             | Stage::SyncingLog
             | Stage::WaitingForFirstShard
@@ -248,6 +253,19 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         }
         Stage::WaitingForBase if lacks_first_base(subsystems) => {}
         Stage::WaitingForBase => save(engine, subsystems, options),
+        Stage::RewritingLog { has_begun } => {
+            let persistence = &mut subsystems.persistence;
+            // A rewrite cannot get past appends that fail.
+            if persistence.log.is_busy() && persistence.log.write_error().is_none() {
+                return;
+            }
+            if has_begun || !persistence.wants_last_base(engine) {
+                // If the rewrite has failed, the old files still have every write.
+                return save_snapshot(engine, subsystems, options);
+            }
+            persistence.log.begin_rewrite(&engine.config, &mut subsystems.effects, now);
+            set_stage(subsystems, Stage::RewritingLog { has_begun: true });
+        }
         Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
             // Without NOSAVE, nobody has asked to lose what the files lack.
@@ -272,7 +290,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
     }
 }
 
-/// Begins the final snapshot if one is wanted, unless the shutdown has to be refused.
+/// Begins to write the final files, unless the shutdown has to be refused.
 fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptions) {
     if options.failover && subsystems.serves_slots() {
         subsystems.effects.warning("No replica has taken over: this node's slots will be without a server");
@@ -290,22 +308,52 @@ fn save(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptio
         return set_stage(subsystems, Stage::WaitingForBase);
     }
     subsystems.end_stream_of_group(engine);
-    let is_wanted = options.save.unwrap_or(!engine.config.save.is_empty());
     subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
     // A snapshot of a half-loaded dataset would replace the complete file.
-    if !is_wanted || !subsystems.is_up || engine.data.loading {
+    if !subsystems.is_up || engine.data.loading || options.save == Some(false) {
         return sync_log(engine, subsystems);
     }
-    // The final snapshot needs the snapshot cursor, which a full sync may be using.
+    if !subsystems.persistence.wants_last_base(engine) {
+        return save_snapshot(engine, subsystems, options);
+    }
+    stand_still(engine, subsystems);
+    subsystems.effects.notice("Rewriting the append-only file before exiting.");
+    set_stage(subsystems, Stage::RewritingLog { has_begun: false });
+    advance(engine, subsystems);
+}
+
+/// Frees the snapshot cursor, which a full sync may be using, and keeps the dataset as it is.
+fn stand_still(engine: &mut Engine, subsystems: &mut Subsystems) {
     subsystems.replication.abort_transfers(engine, &mut subsystems.effects);
     if let Some(site) = &mut subsystems.site {
         site.abort_full_sync(engine);
     }
-    subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
-    set_stage(subsystems, Stage::Saving);
+    subsystems.persistence.is_ending = true;
     // Keys that expired from here on would be deleted at the replicas, but not in the snapshot. The replicas
     // would then take the restarted server for one that has lost writes.
     engine.data.write_holds.by_shutdown = Some(engine.data.now.mono);
+}
+
+/// Whether the shutdown must not go on without a snapshot.
+fn needs_snapshot(engine: &Engine, subsystems: &Subsystems, options: ShutdownOptions) -> bool {
+    let log = &subsystems.persistence.log;
+    let log_suffices = engine.config.saves_to_log() && log.is_published() && !log.is_failing();
+    options.save.unwrap_or(!engine.config.save.is_empty() && !log_suffices)
+}
+
+/// Begins the final snapshot if one is wanted.
+///
+/// Where the log suffices, a snapshot that exists already is still brought up to date. That takes no lasting room, and
+/// lets the next start tell an older snapshot that somebody has put back, as a restore, from the server's own.
+fn save_snapshot(engine: &mut Engine, subsystems: &mut Subsystems, options: ShutdownOptions) {
+    let renews_file = engine.config.saves_to_log() && subsystems.persistence.has_snapshot_file();
+    if !renews_file && !needs_snapshot(engine, subsystems, options) {
+        return sync_log(engine, subsystems);
+    }
+    subsystems.persistence.abort_saving(engine, &mut subsystems.effects);
+    stand_still(engine, subsystems);
+    subsystems.effects.notice("Saving the final RDB snapshot before exiting.");
+    set_stage(subsystems, Stage::Saving);
     let aux = subsystems.replication.snapshot_aux(engine);
     let started =
         subsystems.persistence.start_saving(engine, &mut subsystems.effects, aux, SaveFor::Shutdown);
@@ -331,6 +379,7 @@ pub(crate) fn saved(engine: &mut Engine, subsystems: &mut Subsystems, result: Re
     let Some(shutdown) = &subsystems.shutdown else { return };
     if let Err(reason) = &result
         && !shutdown.options.force
+        && needs_snapshot(engine, subsystems, shutdown.options)
     {
         return refuse(engine, subsystems, &format!("error trying to save the DB: {reason}"));
     }
@@ -372,6 +421,7 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
             .answer(engine, id, |reply| reply.error("ERR Errors trying to SHUTDOWN. Check logs."));
     }
     engine.data.write_holds.by_shutdown = None;
+    subsystems.persistence.is_ending = false;
     subsystems.resume_stream_of_group(engine);
     subsystems.effects.wake_all_clients(engine);
 }

@@ -425,6 +425,7 @@ impl Subsystems {
             }
         }
         while self.apply_stream(engine, id, input) {}
+        self.persistence.decide_on_writes(engine);
         engine.stats.replication_input_bytes += (arrived - input.len()) as u64;
         if !self.replication.has_link(id) {
             input.clear();

@@ -234,6 +234,7 @@ impl Subsystems {
             self.replication.note_write();
         }
         self.persistence.record(engine, &mut self.effects, &recorded);
+        self.persistence.decide_on_writes(engine);
         // The writes of a suspended script are recorded only when it ends.
         if !engine.scripts.is_suspended() {
             engine.data.observer.unwritten.recorded_until(self.persistence.log.position().0);
@@ -328,7 +329,18 @@ impl Subsystems {
             self.poll_securing(engine);
         }
         self.effects.gate.requeue_for_log(&engine.clients);
+        let was_held = engine.is_held(Hold::Room);
         self.persistence.poll_log(engine, &mut self.effects);
+        if was_held && !engine.is_held(Hold::Room) {
+            self.effects.extend(self.replication.primary_link_id().map(Effect::WakeLink));
+        }
+        // Fast writers could use up the room before the next periodic work.
+        if self.persistence.is_short_of_room(engine)
+            && !engine.scripts.is_suspended()
+            && self.shutdown.is_none()
+        {
+            self.persistence.start_due_rewrite(engine, &mut self.effects);
+        }
         let log = &self.persistence.log;
         self.replication.log_reached(engine, &mut self.effects, log.durable(), log.durable_position());
         if self.is_up {

@@ -1,7 +1,9 @@
 //! The files `discarded-TIME.aof` and `discarded-TIME.rdb`, which keep writes that a server has discarded to follow
-//! another one. The server never deletes a finished copy, and counts them in INFO until an operator does.
+//! another one. INFO counts them until an operator deletes them.
 //!
-//! A copy counts only if it leaves room for the next save. Otherwise it would keep the new data off the disk.
+//! A copy must not take the room that the server's own files need (`room`), or it would stop all writes. So the server
+//! removes copies of whole datasets when that room is short, the oldest first, and a new copy counts only if it leaves
+//! that room.
 
 use bytes::Bytes;
 use squall_clock::{Mono, Nanos, Now};
@@ -10,7 +12,7 @@ use squall_commands::administration::info::InfoFields;
 use squall_store::rdb::Aux;
 
 use super::save::{Save, SaveTarget};
-use super::{Persistence, SaveFor};
+use super::{Persistence, SaveFor, room};
 use crate::atomic_file::AtomicWrite;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects};
 
@@ -39,8 +41,6 @@ pub(crate) struct Copies {
     /// The name of the latest copy that has been begun.
     path: String,
     stage: Stage,
-    /// The size of the latest snapshot or base, which the next one probably has too.
-    pub(super) saved_bytes: u64,
 }
 
 #[derive(Default)]
@@ -49,9 +49,9 @@ enum Stage {
     Idle,
     AwaitingCursor,
     Saving,
-    Writing(Box<AtomicWrite>, u64),
-    /// The copy is written, and has this size. The free space is being measured.
-    Measuring(DiskTicket, u64),
+    Writing(Box<AtomicWrite>),
+    /// The copy is written, and the free space is being measured.
+    Measuring(DiskTicket),
     Kept,
     Failed(Mono),
 }
@@ -72,9 +72,8 @@ impl Copies {
         let extension = if commands.is_some() { "aof" } else { "rdb" };
         self.path = format!("{PREFIX}{}.{extension}", now.unix_ms().0);
         self.stage = commands.map_or(Stage::AwaitingCursor, |commands| {
-            let bytes = commands.len() as u64;
             let write = AtomicWrite::begin(effects, DiskOwner::Snapshot, self.path.clone(), commands);
-            Stage::Writing(Box::new(write), bytes)
+            Stage::Writing(Box::new(write))
         });
     }
 
@@ -107,13 +106,36 @@ impl Copies {
     pub(super) fn owns(&self, ticket: DiskTicket) -> bool {
         self.listing == Some(ticket)
             || match &self.stage {
-                Stage::Writing(write, _) => write.owns(ticket),
-                Stage::Measuring(own, _) => *own == ticket,
+                Stage::Writing(write) => write.owns(ticket),
+                Stage::Measuring(own) => *own == ticket,
                 _ => false,
             }
     }
 
-    pub(super) fn disk_done(&mut self, effects: &mut Effects, done: DiskDone, now: Mono) {
+    /// Whether the latest copy is one of the whole dataset.
+    pub(super) fn is_of_dataset(&self) -> bool {
+        is_dataset(&self.path)
+    }
+
+    /// Removes the oldest copy of a whole dataset, and returns false if there is none.
+    pub(super) fn remove_oldest_dataset(&mut self, effects: &mut Effects) -> bool {
+        // A listing may have found the copy that is still being judged.
+        let is_judged = |name: &str| matches!(self.stage, Stage::Measuring(_)) && name == self.path;
+        let Some(at) = self.names.iter().position(|name| is_dataset(name) && !is_judged(name)) else {
+            return false;
+        };
+        let path = self.names.remove(at);
+        effects
+            .warning(format!("{path} is removed, because this server needs its room to go on taking writes"));
+        // A listing that is under way may still have the name.
+        self.listing = None;
+        // The next measurement of the free space has to follow the removal.
+        effects.disk(DiskOwner::Snapshot, DiskQueue::Snapshot, DiskOp::Remove { path });
+        true
+    }
+
+    /// Handles a finished disk operation. A new copy has to leave `needed_bytes` free.
+    pub(super) fn disk_done(&mut self, effects: &mut Effects, done: DiskDone, needed_bytes: u64, now: Mono) {
         if self.listing.take_if(|ticket| *ticket == done.ticket).is_some() {
             if let Ok(DiskResult::Names(names)) = &done.result {
                 self.note_names(names);
@@ -121,17 +143,21 @@ impl Copies {
             return;
         }
         match (&mut self.stage, &done.result) {
-            (Stage::Writing(write, bytes), _) => {
-                let bytes = *bytes;
+            (Stage::Writing(write), _) => {
                 if let Some(result) = write.advance(effects, done) {
-                    self.written(effects, result.map(|()| bytes).map_err(|error| error.message), now);
+                    self.written(effects, result.map_err(|error| error.message), now);
                 }
             }
-            (Stage::Measuring(_, bytes), Ok(DiskResult::Len(free)))
-                if *free < self.saved_bytes.max(*bytes) =>
-            {
+            (Stage::Measuring(_), Ok(DiskResult::Len(free))) if *free < needed_bytes => {
+                if self.remove_oldest_dataset(effects) {
+                    return self.written(effects, Ok(()), now);
+                }
                 request(effects, DiskOp::Remove { path: self.path.clone() });
-                self.written(effects, Err("it would leave no room for the next save".to_owned()), now);
+                self.written(
+                    effects,
+                    Err("it would leave no room for the server's own files".to_owned()),
+                    now,
+                );
             }
             _ => {
                 effects.warning(format!(
@@ -145,12 +171,10 @@ impl Copies {
         }
     }
 
-    /// Goes on when the file is durable with that size, or has failed.
-    pub(super) fn written(&mut self, effects: &mut Effects, result: Result<u64, String>, now: Mono) {
+    /// Goes on when the file is durable, or has failed.
+    pub(super) fn written(&mut self, effects: &mut Effects, result: Result<(), String>, now: Mono) {
         self.stage = match result {
-            Ok(bytes) => {
-                Stage::Measuring(request(effects, DiskOp::FreeSpace { path: ".".to_owned() }), bytes)
-            }
+            Ok(()) => Stage::Measuring(room::measure(effects)),
             Err(reason) => {
                 effects.warning(format!(
                     "Can't keep the writes that a sync would discard in {}: {reason}",
@@ -176,6 +200,12 @@ impl Copies {
 
 fn is_copy(name: &str) -> bool {
     name.starts_with(PREFIX) && !name.ends_with(".tmp")
+}
+
+/// Whether this server has given the name to a copy of its dataset. An operator keeps one by renaming it.
+fn is_dataset(name: &str) -> bool {
+    let time = name.strip_prefix(PREFIX).and_then(|rest| rest.strip_suffix(".rdb"));
+    time.is_some_and(|time| time.parse::<u64>().is_ok())
 }
 
 fn request(effects: &mut Effects, op: DiskOp) -> DiskTicket {

@@ -49,6 +49,10 @@ impl Persistence {
             fields.add("squall_not_loaded_file", path.as_str());
         }
         self.copies.info(&mut fields);
+        self.info_of_room(engine, &mut fields);
+        if self.log.is_published() && engine.process_info.stopwatch.is_some() {
+            self.since_base.info(&mut fields);
+        }
         self.backup_status.info(engine, &mut fields);
         self.log.info(text, engine.data.now.mono);
         text.push_str("module_fork_in_progress:0\r\nmodule_fork_last_cow_size:0\r\n");

@@ -18,6 +18,8 @@
 //!    log has them.
 //! 3. A save point, a command or a rewrite of the log starts a save, which runs in slices while clients are
 //!    served (`save`). It replaces no file that the server has neither loaded nor written (`own_files`).
+//! 4. The log gets a new base when its replay has become slow or its disk short of room, and at a shutdown
+//!    (`rewrite_causes`, `room`).
 //!
 //! The keyspace has only one snapshot cursor, which saves share with full syncs. While it is in use, BGSAVE
 //! and BGREWRITEAOF are refused or scheduled, and replicas wait.
@@ -39,6 +41,8 @@ mod load;
 mod marks;
 mod order;
 mod own_files;
+mod rewrite_causes;
+mod room;
 mod save;
 mod securing;
 mod set_aside;
@@ -71,6 +75,8 @@ pub(crate) use marks::Mark;
 use order::LastSave;
 pub use own_files::NOT_LOADED_PREFIX;
 use own_files::OwnFiles;
+use rewrite_causes::SinceBase;
+use room::Room;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};
 pub(crate) use securing::DiskGoal;
@@ -103,6 +109,8 @@ pub(crate) struct Persistence {
     pub backup_status: BackupStatus,
     pub copies: Copies,
     own_files: OwnFiles,
+    room: Room,
+    since_base: SinceBase,
     survey: Option<Survey>,
     log_loading: Option<Box<LogLoad>>,
     loading: Option<Load>,
@@ -144,6 +152,8 @@ pub(crate) struct Persistence {
     /// The number of the latest snapshot to `dbfilename` that has ended, in the order of files.
     last_ended_snapshot: u64,
     set_aside: Option<SetAside>,
+    /// A shutdown waits for the saves, so `rdb-key-save-delay` does not apply to them.
+    pub is_ending: bool,
 }
 
 /// FLUSHALL and FUNCTION FLUSH, which empty the dataset when the append-only file is loaded.
@@ -162,6 +172,8 @@ impl Persistence {
             copies: Copies::default(),
             last_save_began: Mono(0),
             own_files: OwnFiles::new(engine),
+            room: Room::default(),
+            since_base: SinceBase::new(engine.data.now.mono),
             survey: None,
             log_loading: None,
             loading: None,
@@ -186,6 +198,7 @@ impl Persistence {
             saves_current_dataset: false,
             last_ended_snapshot: 0,
             set_aside: None,
+            is_ending: false,
         }
     }
 
@@ -241,6 +254,10 @@ impl Persistence {
             return Err("A snapshot for a replica is in progress".to_string());
         }
         let is_last = purpose == SaveFor::Shutdown;
+        // The snapshot may be the only way to keep what a failing log lacks.
+        if !self.log.is_failing() {
+            self.reserve_for_snapshot(engine).inspect_err(|_| self.last_save_ok = false)?;
+        }
         if let Some(file) = self.import_log.snapshot_begins(engine, effects, is_last) {
             Mark::ImportLog.put(&mut aux, &file.mark());
             // The field tells a reader that this server wrote the commands after the snapshot.
@@ -279,6 +296,7 @@ impl Persistence {
         }
         self.dirty_at_start = engine.data.dirty;
         self.saves_current_dataset = true;
+        self.room.note_save_begun(engine);
         self.saving = Some(save);
         self.scheduled = false;
         Ok(())
@@ -363,18 +381,17 @@ impl Persistence {
         if self.is_saving() || engine.data.loading {
             return;
         }
-        self.scheduled |= std::mem::take(&mut engine.snapshot_requested);
+        let saves_to_log = engine.config.saves_to_log();
+        // These requests replace an outdated snapshot, and the log has all that they are about.
+        self.scheduled |=
+            std::mem::take(&mut engine.snapshot_requested) && (!saves_to_log || self.has_snapshot_file());
         let since_save = engine.data.now.unix_ms().0.saturating_sub(self.last_save.0) / 1_000;
         let may_retry =
             self.last_save_ok || engine.data.now.mono.since(self.last_attempt).as_secs() > RETRY_SECONDS;
-        // When all shards together have enough changes, at least one has its part of them.
-        let changes = engine.data.dirty * engine.config.shard.map_or(1, |shard| shard.count.into());
         let due = engine
             .config
-            .save
-            .iter()
-            .find(|point| changes >= point.changes && since_save > point.seconds)
-            .filter(|point| point.changes > 0 && may_retry);
+            .reached_save_point(engine.data.dirty, since_save)
+            .filter(|_| may_retry && !saves_to_log);
         if let Some(point) = due {
             effects.notice(format!("{} changes in {} seconds. Saving...", point.changes, point.seconds));
         }
@@ -395,13 +412,23 @@ impl Persistence {
         let aux = aux(engine);
         if let Err(reason) = self.start_saving(engine, effects, aux, purpose) {
             effects.warning(format!("Can't save in background: {reason}"));
+            self.scheduled = false;
         }
+    }
+
+    /// Whether `dbfilename` has a snapshot, as far as this process knows.
+    pub fn has_snapshot_file(&self) -> bool {
+        self.room.snapshot_bytes.is_some()
     }
 
     #[inline]
     pub fn next_slice(&self, engine: &Engine) -> Option<Mono> {
         let save = self.saving.as_ref()?;
-        if self.has_log_caught_up(save) { Some(Mono(0)) } else { save.next_slice(&engine.config) }
+        if self.has_log_caught_up(save) {
+            Some(Mono(0))
+        } else {
+            save.next_slice(&engine.config, self.is_ending)
+        }
     }
 
     pub fn write_slice(&mut self, engine: &mut Engine, effects: &mut Effects) {
@@ -435,13 +462,16 @@ impl Persistence {
         result: Result<(), String>,
     ) -> Option<Outcome> {
         if save.purpose == SaveFor::Copy {
-            self.copies.written(effects, result.map(|()| save.written_bytes()), engine.data.now.mono);
+            self.copies.written(effects, result, engine.data.now.mono);
             return None;
         }
-        if result.is_ok() {
-            self.copies.saved_bytes = save.written_bytes();
+        if result.is_ok() && save.purpose != SaveFor::SetAside {
+            self.room.note_saved(save.written_bytes());
         }
         if save.purpose == SaveFor::LogBase {
+            if result.is_ok() {
+                self.since_base.note_base_saved();
+            }
             let written = result.map(|()| save.written_bytes());
             self.log.base_saved(written, effects, engine.data.now.mono);
             return None;
@@ -465,6 +495,7 @@ impl Persistence {
         match &result {
             Ok(()) => {
                 self.saves += 1;
+                self.room.snapshot_bytes = Some(save.written_bytes());
                 self.last_save_began = save.started;
                 self.has_unsaved_dataset &= !self.saves_current_dataset;
                 self.last_save = engine.data.now.unix_ms();
@@ -498,6 +529,7 @@ impl Persistence {
     pub fn record(&mut self, engine: &Engine, effects: &mut Effects, recorded: &Recorded<'_>) {
         let saving = self.is_saving();
         self.log.record(recorded, engine, saving, effects);
+        self.room.note_write(recorded.logged_bytes() as u64);
         self.import_log.record(recorded, effects, engine.data.now.mono);
         self.backup.record(recorded, effects);
     }
@@ -579,18 +611,6 @@ impl Persistence {
         Ok("Background append only file rewriting started")
     }
 
-    /// Starts a rewrite that was scheduled, or that is due because of the file's size or an error.
-    pub fn start_due_rewrite(&mut self, engine: &Engine, effects: &mut Effects) {
-        let reading = self.log_loading.is_some() || self.loading.is_some();
-        if self.has_begun_loading
-            && !reading
-            && !self.is_saving()
-            && self.log.wants_rewrite(&engine.config, engine.data.now.mono)
-        {
-            self.log.begin_rewrite(&engine.config, effects, engine.data.now.mono);
-        }
-    }
-
     /// Whether a rewrite or a backup waits only for the snapshot cursor.
     pub fn wants_base(&mut self, engine: &Engine) -> bool {
         !self.is_saving() && (self.log.wants_cursor() || self.backup.wants_cursor() && !engine.data.loading)
@@ -615,6 +635,8 @@ impl Persistence {
             Mark::Place.put(&mut aux, &self.own_files.next_base(self.log.is_recording()).text());
             // A restart will prefer this base to the last snapshot, and so will not read its import log.
             self.import_log.end(effects);
+            self.since_base.note_base_begun(engine);
+            self.room.note_base_begun();
             (SaveFor::LogBase, self.log.switch(&engine.config, Stamp::of(engine), engine.data.now.mono))
         } else {
             // A restored dataset begins a history of its own.
@@ -626,6 +648,7 @@ impl Persistence {
         };
         // The new increment cannot rely on a SELECT in the previous file.
         engine.data.propagation.force_select();
+        self.room.note_save_begun(engine);
         self.saving = Some(Save::begin(engine, effects, &aux, purpose, target).expect("the cursor is free"));
     }
 
@@ -647,6 +670,7 @@ impl Persistence {
         if self.log_loading.is_none() {
             self.log.check_names(effects, engine.data.now.mono);
         }
+        self.review_room(engine, effects);
         self.log.report_unlogged(engine);
         engine.data.observer.unwritten.set_enabled(self.log.is_recording());
         self.report_written(engine, effects);
@@ -695,6 +719,7 @@ impl Persistence {
                 return Some(Outcome::LoadFailed);
             }
             self.copies.note_names(&names);
+            self.room.snapshot_bytes = found.snapshot.as_ref().map(|(_, identity)| identity.len);
             return Some(Outcome::Surveyed(Box::new(found)));
         }
         if let Some(mut load) = self.log_loading.take_if(|load| load.owns(done.ticket)) {
@@ -714,14 +739,24 @@ impl Persistence {
             }
             if let Outcome::Loaded(Some(loaded)) = &outcome {
                 self.note_loaded(engine, effects, loaded);
+                let file_bytes = self.room.snapshot_bytes.unwrap_or(0);
+                self.room.note_loaded(engine, file_bytes, file_bytes);
                 let deferred = load.deferred_expiries(&engine.data.keyspace);
                 self.last_load_keys -= deferred;
                 self.last_load_expired_keys += deferred;
             }
             return Some(outcome);
         }
+        if self.room.owns(done.ticket) {
+            self.room_measured(engine, effects, &done);
+            return None;
+        }
         if self.copies.owns(done.ticket) {
-            self.copies.disk_done(effects, done, engine.data.now.mono);
+            let needed_bytes = match self.copies.is_of_dataset() {
+                true => self.needed_bytes(engine),
+                false => self.room.copy_size(engine).least,
+            };
+            self.copies.disk_done(effects, done, needed_bytes, engine.data.now.mono);
             return None;
         }
         if self.import_log.owns(done.ticket) {
@@ -788,6 +823,8 @@ impl Persistence {
                 // The loader also reads `preload-file` and import logs, which are never published as the log.
                 self.has_loaded_log = self.log.is_published();
                 self.note_loaded(engine, effects, &loaded);
+                self.room.note_loaded(engine, load.base_bytes(), load.progress().1);
+                self.since_base.note_replay(load.replay_time(engine));
                 Some(Outcome::Loaded(Some(Box::new(loaded))))
             }
             Some(LoadStep::Ended(LogLoaded::NoLog)) => {

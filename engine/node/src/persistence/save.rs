@@ -154,11 +154,11 @@ impl Save {
     }
 
     /// When the next slice is due. None while the save waits for the disk.
-    pub fn next_slice(&self, config: &Config) -> Option<Mono> {
+    pub fn next_slice(&self, config: &Config, is_ending: bool) -> Option<Mono> {
         let wants_slice = self.stage == Stage::Writing && self.unwritten_bytes() < UNWRITTEN_BYTES_MAX;
-        wants_slice.then(|| match self.purpose {
-            SaveFor::Shutdown => Mono(0),
-            _ => test_delays::not_before(self.started, self.keys, config.rdb_key_save_delay_us),
+        wants_slice.then(|| match is_ending {
+            true => Mono(0),
+            false => test_delays::not_before(self.started, self.keys, config.rdb_key_save_delay_us),
         })
     }
 

@@ -186,6 +186,11 @@ impl Replication {
         }
     }
 
+    /// The link to the primary, if there is one.
+    pub fn primary_link_id(&self) -> Option<LinkId> {
+        self.upstream.link()?.id()
+    }
+
     /// Whether `id` is still the link to the primary.
     pub fn has_link(&self, id: LinkId) -> bool {
         self.upstream.link().is_some_and(|link| link.id() == Some(id))

@@ -26,12 +26,14 @@ pub struct MemoryDisk {
     open: BTreeMap<FileId, String>,
     /// Takes the appends to open files that have been removed.
     unnamed: Vec<u8>,
-    /// Names of the operations so far, except for `Identify` and `Verify`.
+    /// Names of the operations so far, except for `Identify`, `Verify` and `FreeSpace`.
     pub log: Vec<String>,
     /// The operation with this number (counted from zero) fails.
     pub fail_at: Option<usize>,
     /// Appends fail.
     pub is_full: bool,
+    /// Appends fail if all files together would exceed this size.
+    pub capacity: Option<usize>,
     /// No file can be opened for writing.
     pub is_read_only: bool,
     /// This file is a mount point, so nothing can be renamed over it.
@@ -361,7 +363,7 @@ impl World {
 impl MemoryDisk {
     pub fn perform(&mut self, op: DiskOp) -> Result<DiskResult, DiskError> {
         // These only check the files, a log's names each second. They would shift the numbers of all other operations.
-        if matches!(op, DiskOp::Identify { .. } | DiskOp::Verify { .. }) {
+        if matches!(op, DiskOp::Identify { .. } | DiskOp::Verify { .. } | DiskOp::FreeSpace { .. }) {
             return self.carry_out(op);
         }
         let number = self.log.len();
@@ -370,7 +372,7 @@ impl MemoryDisk {
             return Err(DiskError { kind: ErrorKind::Other, message: "Input/output error".to_string() });
         }
         match &op {
-            DiskOp::Append { .. } if self.is_full => Err(DiskError {
+            DiskOp::Append { data, .. } if self.is_full || data.len() > self.free_bytes() => Err(DiskError {
                 kind: ErrorKind::StorageFull,
                 message: "No space left on device".to_string(),
             }),
@@ -435,7 +437,7 @@ impl MemoryDisk {
                     owner: u32::from(self.of_another_user.as_ref() == Some(content)),
                 }));
             }
-            DiskOp::FreeSpace { .. } => return Ok(DiskResult::Len(u64::MAX)),
+            DiskOp::FreeSpace { .. } => return Ok(DiskResult::Len(self.free_bytes() as u64)),
             DiskOp::List { path } => {
                 let name = |file: &String| file.strip_prefix(&format!("{path}/")).unwrap_or(file).to_owned();
                 return Ok(DiskResult::Names(self.files.keys().map(name).collect()));
@@ -446,6 +448,11 @@ impl MemoryDisk {
             | DiskOp::SyncDir { .. } => {}
         }
         Ok(DiskResult::Done)
+    }
+
+    pub fn free_bytes(&self) -> usize {
+        self.capacity
+            .map_or(usize::MAX, |capacity| capacity.saturating_sub(self.files.values().map(Vec::len).sum()))
     }
 
     fn file(&mut self, file: FileId) -> &mut Vec<u8> {

@@ -21,7 +21,7 @@
 //! 2. The writes of each turn are recorded, appended to the last increment, and synced as `appendfsync` says
 //!    (`writer`). A reply waits until the log is written, or with `always` durable, up to the
 //!    [`AppendLog::position`] after its request.
-//! 3. When the log has grown enough, a **rewrite** switches to a new increment and saves a new base, while
+//! 3. From time to time, a **rewrite** switches to a new increment and saves a new base, while
 //!    clients are served (`rewrite`, `command_encoder`).
 //! 4. A new manifest names these two files, and the old ones are removed (`cleanup`).
 //!
@@ -98,6 +98,8 @@ pub(crate) struct AppendLog {
     writer: Option<Writer>,
     /// The position at which the next writer starts, so that positions never go back.
     last_end: LogPosition,
+    /// The bytes that earlier writers have appended.
+    closed_bytes: u64,
     /// The position of the failed append whose commands the engine has been told of.
     reported_stuck_at: Option<LogPosition>,
     unsynced_note: UnsyncedNote,
@@ -162,6 +164,7 @@ impl AppendLog {
             manifest_known: false,
             writer: None,
             last_end: LogPosition::default(),
+            closed_bytes: 0,
             reported_stuck_at: None,
             disk_wait: DiskWait::default(),
             published: false,
@@ -316,6 +319,7 @@ impl AppendLog {
         self.published = false;
         if let Some(writer) = self.writer.take() {
             self.last_end = writer.end();
+            self.closed_bytes += writer.appended_bytes + writer.waiting_bytes();
             writer.close(effects);
         }
         // Without a writer, nothing else would release the replies that wait for the log.
@@ -501,28 +505,24 @@ impl AppendLog {
         self.rewrite.is_some()
     }
 
-    /// Whether an automatic rewrite is due.
-    pub fn wants_rewrite(&self, config: &Config, now: Mono) -> bool {
-        if self.is_busy() {
-            return false;
-        }
+    /// Whether an automatic rewrite may begin now.
+    pub fn may_rewrite(&self, now: Mono) -> bool {
         let rested = |at: Mono| now.since(at).as_secs() >= RETRY_SECONDS;
-        if !self.stats.last_rewrite_ok && !self.stats.last_attempt.is_none_or(rested) {
-            return false;
-        }
-        self.scheduled || self.is_beginning() || self.is_distrusted() || self.has_outgrown(config)
+        !self.is_busy() && (self.stats.last_rewrite_ok || self.stats.last_attempt.is_none_or(rested))
+    }
+
+    /// Whether a rewrite has been asked for, or the log is of no use without one.
+    pub fn needs_rewrite(&self) -> bool {
+        self.scheduled || self.is_beginning() || self.is_distrusted()
     }
 
     /// Whether the log has grown beyond both `auto-aof-rewrite-percentage` and `auto-aof-rewrite-min-size`.
-    fn has_outgrown(&self, config: &Config) -> bool {
+    pub fn has_outgrown(&self, config: &Config) -> bool {
         let current_bytes = self.current_bytes();
         let base_bytes = self.stats.base_bytes.max(1);
         let percentage = u64::from(config.auto_aof_rewrite_percentage);
         let growth = current_bytes.saturating_sub(base_bytes).saturating_mul(100) / base_bytes;
-        self.published
-            && percentage > 0
-            && current_bytes > config.auto_aof_rewrite_min_size_bytes
-            && growth >= percentage
+        current_bytes > config.auto_aof_rewrite_min_size_bytes && growth >= percentage
     }
 
     /// Whether the rewrite waits only for the snapshot cursor.
@@ -698,7 +698,17 @@ impl AppendLog {
         is_steady.then(|| Extent { base, bytes: self.current_bytes() })
     }
 
-    fn current_bytes(&self) -> u64 {
+    /// How many bytes this process has appended to the log's files.
+    pub fn appended_bytes(&self) -> u64 {
+        self.closed_bytes + self.writer.as_ref().map_or(0, |writer| writer.appended_bytes)
+    }
+
+    /// How many more are being appended, or wait for that.
+    pub fn waiting_bytes(&self) -> u64 {
+        self.writer.as_ref().map_or(0, Writer::waiting_bytes)
+    }
+
+    pub fn current_bytes(&self) -> u64 {
         self.stats.earlier_bytes + self.writer.as_ref().map_or(0, Writer::size_bytes)
     }
 }

@@ -20,7 +20,7 @@ pub(super) struct Replay {
     scanner: Scanner,
     /// The statistics that replace the engine's during the replay, so that INFO counts only the commands of
     /// clients.
-    stats: Stats,
+    pub stats: Stats,
     /// The file offset of the open transaction's MULTI.
     unit: Option<u64>,
     /// The replication id of the last `#ID` line.

@@ -68,6 +68,8 @@ pub(crate) struct Writer {
     failed_sync: Option<FailedSync>,
     /// How often appends waited because a sync took too long.
     delayed_syncs: u64,
+    /// The bytes of all appends that have succeeded.
+    pub appended_bytes: u64,
 }
 
 /// Why appends fail.
@@ -144,6 +146,7 @@ impl Writer {
             append_failure: None,
             failed_sync: None,
             delayed_syncs: 0,
+            appended_bytes: 0,
         }
     }
 
@@ -386,6 +389,12 @@ impl Writer {
         self.files.iter().map(Target::pending_bytes).sum()
     }
 
+    /// The bytes that are being appended, or wait for that.
+    pub fn waiting_bytes(&self) -> u64 {
+        let underway = if let Appending::Underway { data, .. } = &self.appending { data.len() } else { 0 };
+        (underway + self.pending_bytes()) as u64
+    }
+
     /// Syncs everything that is recorded as soon as possible.
     pub fn sync_soon(&mut self) {
         self.sync_up_to = self.end;
@@ -533,6 +542,7 @@ impl Writer {
 
     fn appended(&mut self, effects: &mut Effects, bytes: usize, end: LogPosition) {
         self.written = end;
+        self.appended_bytes += bytes as u64;
         let first = &mut self.files[0];
         first.size_bytes += bytes as u64;
         // After a switch, `handed_over` may lie beyond long frames that are still being appended.

@@ -3,6 +3,16 @@
 use super::*;
 
 impl LogLoad {
+    /// The size of the loaded base, or zero if the log has none.
+    pub fn base_bytes(&self) -> u64 {
+        self.sources.first().filter(|_| self.manifest.base.is_some()).map_or(0, |base| base.size_bytes)
+    }
+
+    /// How long the commands of the log have taken.
+    pub fn replay_time(&self, engine: &Engine) -> squall_clock::Nanos {
+        squall_clock::Nanos(self.replay.stats.write_nanos(engine.table))
+    }
+
     /// Opens the last increment for appending, or creates the first.
     pub(super) fn open_last(&mut self, effects: &mut Effects) {
         let file = effects.next_file();

@@ -219,6 +219,7 @@ impl Page {
         page.sizing(info, replies.has_save_points);
         page.certificates(info);
         page.persistence(info, now, zone);
+        page.disk(info);
         page.writes(info);
         page.health(info, replies.not_ready.as_deref());
         page

@@ -1,4 +1,5 @@
-//! What will go wrong if nobody acts: certificates that expire, and a `maxmemory` that does not fit into the memory limit.
+//! What will go wrong if nobody acts: certificates that expire, a `maxmemory` that does not fit into the memory limit, and a
+//! disk that is too small.
 
 use super::{Info, Page, duration, mebibytes};
 
@@ -7,6 +8,9 @@ const EXPIRY_WARNING_SECONDS: u64 = 7 * 86_400;
 
 /// What the process needs without any data, by the sizing rule of `docs/operations.md`.
 const BASE_BYTES: u64 = 50_000_000;
+
+/// A disk with less is nearly full, however little data the server has.
+const FREE_BYTES_MIN: u64 = 1 << 20;
 
 impl Page {
     pub(super) fn certificates(&mut self, info: Info<'_>) {
@@ -29,6 +33,22 @@ impl Page {
         }
         if !shown.is_empty() {
             self.line("certificates", &shown.join(", "));
+        }
+    }
+
+    pub(super) fn disk(&mut self, info: Info<'_>) {
+        let Ok(free) = info.get("squall_disk_free_bytes").parse::<u64>() else { return };
+        let needed = info.number("squall_disk_needed_bytes");
+        self.line(
+            "disk",
+            &format!("{} free, of which the server may need {}", mebibytes(free), mebibytes(needed)),
+        );
+        if free < needed.max(FREE_BYTES_MIN) {
+            self.warnings.push(format!(
+                "the disk has only {} free, and writes stop when it is full: give it three times the size of the data, and {} to spare",
+                mebibytes(free),
+                mebibytes(FREE_BYTES_MIN)
+            ));
         }
     }
 
@@ -74,6 +94,21 @@ mod tests {
             let mut page = Page::default();
             page.sizing(Info(&info), has_save_points);
             assert_eq!(page.warnings.is_empty(), fits, "{info}: {:?}", page.warnings);
+        }
+    }
+
+    #[test]
+    fn a_disk_is_a_warning_before_it_is_full() {
+        for (free_mb, needed_mb, warns) in [(200, 200, false), (199, 200, true), (0, 0, true), (2, 0, false)]
+        {
+            let info = format!(
+                "squall_disk_free_bytes:{}\nsquall_disk_needed_bytes:{}\n",
+                free_mb << 20,
+                needed_mb << 20
+            );
+            let mut page = Page::default();
+            page.disk(Info(&info));
+            assert_eq!((page.warnings.len(), page.faults.len()), (usize::from(warns), 0), "{info}");
         }
     }
 
