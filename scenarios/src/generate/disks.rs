@@ -1,11 +1,12 @@
 //! Courses for all swarms in which disks let their servers down for longer than any timeout: disks that are full or hang
 //! at any subset of the servers, and a log that an operator shortens while the others who have its writes are away.
+//! In one more course the disks are only small, and no client may notice.
 
 use rand_chacha::ChaCha8Rng;
-use squall_scenario_format::file::{Bound, LogShortening, Order, Scenario, Setting};
+use squall_scenario_format::file::{Bound, ClientGroup, LogShortening, Order, Scenario, Setting};
 use squall_scenario_format::topology::Leadership;
 use squall_sim::random::{below, chance};
-use squall_sim::{DiskFault, Size, Span};
+use squall_sim::{DiskFault, Size, Span, Workload, WorkloadKind};
 
 use super::faults::steps::{crash, disk, order_at, send_once, stalled_disk, step};
 use super::lasting::{has_groups, set, start_afresh};
@@ -27,9 +28,42 @@ pub(super) fn replace_course(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, 
     }
     if scenario.has_any_group() && chance(family, 0.4) {
         shortened_log(variant, scenario);
+    } else if scenario.sites.is_empty() && chance(family, 0.4) {
+        small_disks(family, variant, scenario);
     } else {
         stuck_disks(family, variant, scenario);
     }
+}
+
+/// Each disk has three times the size of the data, which clients overwrite many times.
+fn small_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
+    const VALUE_BYTES: u64 = 2_000;
+    /// The room that a key takes in memory.
+    const KEY_BYTES: u64 = 2_200;
+    const LASTING_MS: u64 = 8_000;
+    // A snapshot or a file for a replica would need room of its own.
+    let defaults = ["save", "auto-aof-rewrite-min-size", "aof-use-rdb-preamble", "repl-diskless-sync"];
+    scenario.server.retain(|name, _| !defaults.contains(&name.as_str()));
+    for node in &mut scenario.nodes {
+        node.get_mut().config.retain(|name, _| !defaults.contains(&name.as_str()));
+    }
+    // The clients' values would otherwise take next to no room in a base.
+    set(scenario, "rdbcompression", Setting::Flag(chance(family, 0.3)));
+    let names = node_names(scenario);
+    let keys = *pick(family, &[60, 150]);
+    let on_nodes = Workload::on_nodes(WorkloadKind::Registers, names.clone(), 2_000);
+    let work = Workload { rate: 50.0, reads: 0.0, keys, value: Size(VALUE_BYTES), ..on_nodes };
+    scenario.clients.push(unspanned(ClientGroup { name: "large".to_owned(), count: 3, work }));
+    let small = DiskFault { capacity: Some(Size(3 * keys * KEY_BYTES)), ..DiskFault::default() };
+    for node in &names {
+        // On a slow disk, many writes arrive during each rewrite.
+        let latency = chance(variant, 0.3).then(|| Span::from_millis(1 + below(variant, 10)));
+        let state = DiskFault { latency, ..small.clone() };
+        scenario.faults.push(unspanned(step(0, LASTING_MS, disk(node, state))));
+    }
+    scenario.fault_phase.duration = Span::from_millis(LASTING_MS);
+    scenario.expectations.push(unspanned(at_most("longest-write-outage", Bound::Text("2s".to_owned()))));
+    scenario.expectations.push(unspanned(expect_zero("full-resyncs")));
 }
 
 /// Some disks are full, or hang in all operations, or only in syncs.

@@ -7,13 +7,16 @@ use squall_scenario_format::file::{Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
 
 /// Of the seeds whose servers have the log that is their default, this share does not name it.
-const SHARE_OF_DEFAULTS: f64 = 0.25;
+const SHARE_OF_DEFAULTS: f64 = 0.75;
 
 /// The seed's expectations stay as they are, so the defaults have to keep what the named settings promise.
 pub(super) fn name_or_leave_to_defaults(seed: u64, scenario: &mut Scenario) {
     let is_group = scenario.has_any_group();
     let usual_sync = Setting::Text(if is_group { "always" } else { "everysec" }.to_owned());
     let mut of_nodes = scenario.nodes.iter().flat_map(|node| node.get_ref().config.keys());
+    let has_save_points =
+        (scenario.nodes.iter().map(|node| &node.get_ref().config).chain([&scenario.server]))
+            .any(|config| config.get("save").is_some_and(|points| *points != Setting::Text(String::new())));
     let server = &mut scenario.server;
     let has_default_log = matches!(server.get("appendonly"), Some(it) if it.config_lines("") == [" yes"])
         && server.get("appendfsync").map_or(!is_group, |sync| *sync == usual_sync)
@@ -23,6 +26,9 @@ pub(super) fn name_or_leave_to_defaults(seed: u64, scenario: &mut Scenario) {
         server.remove("appendonly");
         server.remove("appendfsync");
         return;
+    }
+    if has_save_points && scenario.sites.is_empty() {
+        server.entry("appendonly".to_owned()).or_insert(Setting::Flag(false));
     }
     server.entry("save".to_owned()).or_insert(Setting::Text(String::new()));
     if is_group {
