@@ -208,19 +208,27 @@ impl Increment {
             }
             Increment::Float { by, lower, upper } => {
                 let old = float_of(old)?;
+                if !old.is_finite() {
+                    return Err(CommandError::line("ERR value cannot be Infinity"));
+                }
                 let wanted = old + by;
-                // The sum of two finite numbers is only infinite on the side of both.
-                let wanted = if wanted.is_finite() || !by.is_negative() { wanted } else { wanted.negated() };
-                let is_below = wanted.compare(lower) == Ordering::Less;
+                // A sum that overflows has passed even an infinite bound.
+                let is_below = match wanted.is_finite() {
+                    true => wanted.compare(lower) == Ordering::Less,
+                    false => wanted.is_negative(),
+                };
                 let is_within = !is_below && wanted.compare(upper) != Ordering::Greater && wanted.is_finite();
                 if !is_within && !saturate {
                     let change = Number::Float(Float80::ZERO);
                     return Ok(Sum { value: Number::Float(old), change, is_stored: false });
                 }
                 let bound = if is_below { lower } else { upper };
-                let value = if is_within { wanted } else { bound.limited() };
-                let change = Number::Float(value + old.negated());
-                Ok(Sum { value: Number::Float(value), change, is_stored: true })
+                let value = if is_within { wanted } else { bound };
+                let change = value + old.negated();
+                if !change.is_finite() {
+                    return Err(CommandError::line("ERR applied increment would be Infinity"));
+                }
+                Ok(Sum { value: Number::Float(value), change: Number::Float(change), is_stored: true })
             }
         }
     }

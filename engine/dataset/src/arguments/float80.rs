@@ -23,8 +23,7 @@ const SHORT_TEXT_BYTES_MAX: usize = 37;
 /// This power of five has 59 bits, which leaves 66 for a quotient.
 const SHORT_PLACES_MAX: u32 = 25;
 
-/// `mantissa * 2^exponent`, or an infinity. There is no NaN: no accepted text spells one, and operations
-/// return an infinity instead, which the callers reject as well.
+/// `mantissa * 2^exponent`, an infinity, or NaN. No accepted text spells NaN: it is only the sum of opposite infinities.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Float80 {
     negative: bool,
@@ -39,6 +38,7 @@ impl Float80 {
     pub const MAX: Float80 =
         Float80 { negative: false, mantissa: u64::MAX, exponent: EXPONENT_MAX, finite: true };
     const INFINITE: Float80 = Float80 { negative: false, mantissa: 0, exponent: 0, finite: false };
+    const NAN: Float80 = Float80 { mantissa: 1, ..Float80::INFINITE };
 
     /// Parses all of `text`. `None` if it is not a number or exceeds the range.
     pub fn parse(text: &[u8]) -> Option<Float80> {
@@ -61,8 +61,11 @@ impl Float80 {
         number.finite.then_some(Float80 { negative, ..number })
     }
 
-    /// The nearest double, or an infinity.
+    /// The nearest double.
     pub fn to_f64(self) -> f64 {
+        if self.is_nan() {
+            return f64::NAN;
+        }
         if !self.finite {
             return if self.negative { f64::NEG_INFINITY } else { f64::INFINITY };
         }
@@ -76,17 +79,16 @@ impl Float80 {
         self.finite
     }
 
+    fn is_nan(self) -> bool {
+        !self.finite && self.mantissa != 0
+    }
+
     pub fn negated(self) -> Float80 {
         self.with_sign(!self.negative)
     }
 
     pub fn is_negative(self) -> bool {
         self.negative
-    }
-
-    /// The number, or the largest finite one of its sign if it is infinite.
-    pub fn limited(self) -> Float80 {
-        if self.finite { self } else { Float80::MAX.with_sign(self.negative) }
     }
 
     /// Compares two numbers. Zeros are equal, whatever their sign.
@@ -105,7 +107,9 @@ impl Float80 {
 
     /// Formats the number without exponent and with up to 17 decimal places.
     pub fn to_text(self) -> String {
-        assert!(self.finite, "an infinity has no digits");
+        if !self.finite {
+            return self.to_short_text();
+        }
         let sign = if self.negative { "-" } else { "" };
         if self.exponent >= 0 {
             return [sign, &Natural::from(self.mantissa).shifted_left(self.exponent as u32).to_decimal()]
@@ -136,6 +140,9 @@ impl Float80 {
     /// Formats the number with up to 17 digits, and with an exponent if it is very large or small, as `%.17Lg` does.
     pub fn to_short_text(self) -> String {
         const DIGITS: usize = 17;
+        if self.is_nan() {
+            return "nan".to_owned();
+        }
         if !self.finite || self.mantissa == 0 {
             let text = if self.finite { "0" } else { "inf" };
             return if self.negative { format!("-{text}") } else { text.to_owned() };
@@ -236,8 +243,11 @@ impl Add for Float80 {
     type Output = Float80;
 
     fn add(self, other: Float80) -> Float80 {
-        if !self.finite || !other.finite {
-            return Float80::INFINITE;
+        match (self.finite, other.finite) {
+            (true, true) => {}
+            (false, false) if self != other => return Float80::NAN,
+            (false, _) => return self,
+            (true, false) => return other,
         }
         let (large, small) = if self.exponent >= other.exponent { (self, other) } else { (other, self) };
         // The larger operand is shifted up as far as 128 bits allow. Bits that the smaller one loses are
