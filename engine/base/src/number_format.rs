@@ -1,4 +1,4 @@
-//! Formats numbers as C's `%g` does, for arguments of commands and for encoded values.
+//! Formats numbers as C's `%g` does, for messages and for encoded values.
 
 /// `%.{precision}g`
 pub fn format_g(number: f64, precision: usize) -> String {
@@ -55,15 +55,6 @@ fn plain(digits: &str, exponent: i32) -> String {
         Some((whole, fraction)) => format!("{sign}{whole}.{fraction}"),
         None => format!("{sign}{digits}{}", "0".repeat(whole_len - digits.len())),
     }
-}
-
-/// Formats a number as a command argument: integral numbers as integers, others with full precision.
-pub fn with_argument<R>(number: f64, take: impl FnOnce(&str) -> R) -> R {
-    let whole = number as i64;
-    if whole as f64 == number && !(number == 0.0 && number.is_sign_negative()) && number.abs() < 9.2e18 {
-        return take(itoa::Buffer::new().format(whole));
-    }
-    take(&format_g(number, 17))
 }
 
 /// Removes trailing zeros after the decimal point.

@@ -53,6 +53,20 @@ impl DoubleText {
         out
     }
 
+    /// The text that a command gets when a script passes it this number. Scripts store such texts, and look for those that
+    /// Redis has stored, so the digits are exactly those of Redis. A zero has no sign, and NaN has one.
+    pub fn for_argument(number: f64) -> DoubleText {
+        let mut out = DoubleText { text: [0; 32], len: 0 };
+        if number.abs() <= INTEGER_MAX && number as i64 as f64 == number {
+            out.push(itoa::Buffer::new().format(number as i64));
+        } else if number.is_nan() && number.is_sign_negative() {
+            out.push("-nan");
+        } else {
+            return DoubleText::for_digest(number);
+        }
+        out
+    }
+
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(self.as_bytes()).expect("only ASCII is pushed")
     }

@@ -18,6 +18,23 @@ const CALLS: &[&str] = &[
     "redis.call('INCR', 'counter') redis.pcall(unpack(ARGV)) return redis.call('GET', 'counter')",
 ];
 
+/// A script that runs the request in its arguments, and passes those that are numbers as such.
+const CALL_WITH_NUMBERS: &str = "local words = {} \
+    for at, word in ipairs(ARGV) do words[at] = word:match('^%-?%d[%d.e+-]*$') and tonumber(word) or word end \
+    return redis.call(unpack(words))";
+
+/// Scripts that pass the numbers in ARGV[1] and ARGV[2], or what they compute from them, to commands.
+const PASSING_NUMBERS: &[&str] = &[
+    "return redis.call('ECHO', tonumber(ARGV[1]))",
+    "return {redis.call('ECHO', ARGV[1] + ARGV[2]), redis.call('ECHO', ARGV[1] * ARGV[2])}",
+    "return {redis.call('ECHO', ARGV[1] / ARGV[2]), redis.call('ECHO', -ARGV[1])}",
+    "redis.call('SET', 's1', tonumber(ARGV[1])) return redis.call('INCRBYFLOAT', 's1', tonumber(ARGV[2]))",
+    "return redis.call('INCRBY', 's2', math.floor(ARGV[1]))",
+    "return redis.call('HINCRBYFLOAT', 'h1', tonumber(ARGV[1]), tonumber(ARGV[2]))",
+    "redis.call('SADD', 'e1', ARGV[1]) return redis.call('SISMEMBER', 'e1', tonumber(ARGV[1]))",
+    "return redis.call('ZADD', 'z1', tonumber(ARGV[1]), tonumber(ARGV[2]))",
+];
+
 /// Scripts with a JSON value as ARGV[1].
 const OVER_JSON: &[&str] = &[
     "return cjson.encode(cjson.decode(ARGV[1]))",
@@ -248,7 +265,9 @@ pub fn request(reference: &ServerInfo, random: &mut Random) -> Request {
         words.extend(arguments);
         words
     };
-    match random.below(12) {
+    // Redis before 7.2 passes a number with 17 digits.
+    let kinds = if reference.is_redis_before((7, 2)) { 12 } else { 16 };
+    match random.below(kinds) {
         0..2 => {
             let rows = Family::by_name("everything").expect("it is one of the families").rows(reference);
             let row = rows[random.below(rows.len())];
@@ -277,8 +296,29 @@ pub fn request(reference: &ServerInfo, random: &mut Random) -> Request {
             eval(random.pick(OVER_NUMBERS), numbers)
         }
         9 => eval(random.pick(HOSTILE), vec![b"a".to_vec()]),
-        _ => random.pick(FUNCTIONS).split('\u{1}').map(|word| word.as_bytes().to_vec()).collect(),
+        10..12 => random.pick(FUNCTIONS).split('\u{1}').map(|word| word.as_bytes().to_vec()).collect(),
+        12 => {
+            let rows = Family::by_name("everything").expect("it is one of the families").rows(reference);
+            eval(CALL_WITH_NUMBERS, grammar::request(rows[random.below(rows.len())], reference, random))
+        }
+        _ => {
+            let numbers = vec![any_number(random), any_number(random)];
+            eval(random.pick(PASSING_NUMBERS), numbers)
+        }
     }
+}
+
+/// A price, a whole number near a power of two, a fraction of any size, or a number at a limit.
+fn any_number(random: &mut Random) -> Vec<u8> {
+    let text = match random.below(6) {
+        0 => format!("{:.2}", random.fraction(1e3)),
+        1 => ((1_i128 << random.below(70)) + i128::from(random.between(-1, 1))).to_string(),
+        2 => format!("{}e{}", random.fraction(10.0), random.between(-12, 25)),
+        3 => format!("{}e{}", random.between(-99, 99), random.between(-325, 308)),
+        4 => random.pick(&["0", "-0", "inf", "-inf", "5e-324", "1.7976931348623157e308"]).to_owned(),
+        _ => random.pick(NUMBERS).to_owned(),
+    };
+    text.into_bytes()
 }
 
 /// A JSON value, sometimes malformed.
@@ -377,7 +417,10 @@ pub fn innermost_request(words: &[Vec<u8>]) -> &[Vec<u8>] {
         [name, script, count, rest @ ..]
             if name.to_ascii_uppercase().starts_with(b"EVAL")
                 && count == b"0"
-                && CALLS.iter().any(|call| call.as_bytes() == script.as_slice())
+                && CALLS
+                    .iter()
+                    .chain([&CALL_WITH_NUMBERS])
+                    .any(|call| call.as_bytes() == script.as_slice())
                 && !rest.is_empty() =>
         {
             rest

@@ -4,10 +4,9 @@ use std::rc::Rc;
 
 use mlua::{Lua, Table};
 use squall_base::budget::STEPS_PER_MS;
-use squall_base::number_format::with_argument;
 use squall_lua::errors::{self, LuaError};
 use squall_lua::{Item, Stack, function, metered_function};
-use squall_resp::{OwnedArgs, Protocol};
+use squall_resp::{DoubleText, OwnedArgs, Protocol};
 
 use super::channel::{EngineResponse, ScriptChannel, ScriptRequest, VmKind, with_channel};
 use super::from_reply;
@@ -154,7 +153,7 @@ fn read_request(stack: &Stack<'_>, request: &mut OwnedArgs, bytes_max: usize) ->
             Item::String(text) if request.bytes_len() + text.len() <= bytes_max && request.push(text) => {
                 continue;
             }
-            Item::Number(number) if with_argument(number, |text| request.push(text.as_bytes())) => continue,
+            Item::Number(number) if request.push(DoubleText::for_argument(number).as_bytes()) => continue,
             Item::String(_) | Item::Number(_) => b"ERR Lua redis lib command arguments are too long",
             _ => b"ERR Lua redis lib command arguments must be strings or integers",
         };
