@@ -459,3 +459,29 @@ fn a_key_is_checked_also_if_an_optional_list_of_keys_is_empty() {
     ];
     crate::set_members::check(&mut world, client, &steps);
 }
+
+#[test]
+fn rights_are_checked_on_the_keys_that_a_command_uses_whatever_its_other_words_are() {
+    let mut world = World::start();
+    let (admin, client) = (world.connect(), world.connect());
+    for line in [
+        "XADD secret 1-1 f v",
+        "XGROUP CREATE secret g 0",
+        "XADD own 1-1 f v",
+        "XGROUP CREATE own g 0",
+        "GEOADD own:places 1 1 here",
+        "ACL SETUSER u on nopass +@all ~own* ~STREAMS",
+    ] {
+        assert!(!world.ask(admin, line).starts_with('-'), "{line}");
+    }
+    world.ask(client, "AUTH u any");
+    for line in [
+        "XREADGROUP COUNT 1 GROUP g STREAMS STREAMS secret >",
+        "GEORADIUS own:places 1 1 1 km STORE own:found STORE secret",
+        "GEORADIUSBYMEMBER own:places here 1 km STOREDIST own:found STOREDIST secret",
+    ] {
+        assert_eq!(world.ask(client, line), "-NOPERM No permissions to access a key\r\n", "{line}");
+    }
+    world.ask(admin, "ACL SETUSER u resetkeys ~own*");
+    assert!(world.ask(client, "XREADGROUP COUNT 1 GROUP g STREAMS STREAMS own >").contains("1-1"));
+}

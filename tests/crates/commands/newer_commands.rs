@@ -182,3 +182,18 @@ fn hot_keys_are_counted_while_somebody_asks() {
     assert_eq!(world.ask(client, "HOTKEYS RESET"), "+OK\r\n");
     assert_eq!(world.ask(client, "HOTKEYS GET"), "$-1\r\n");
 }
+
+#[test]
+fn infinities_are_refused_and_summed_as_in_redis_8_10() {
+    answers_as(include_str!("facts/infinities-redis-8.10.txt"));
+}
+
+#[test]
+fn scripts_pass_numbers_as_in_redis_8_10() {
+    answers_as(include_str!("facts/script-numbers-redis-8.10.txt"));
+}
+
+#[test]
+fn keys_behind_keywords_are_those_of_redis_8_10() {
+    answers_as(include_str!("facts/keys-behind-keywords-redis-8.10.txt"));
+}

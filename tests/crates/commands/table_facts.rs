@@ -132,7 +132,6 @@ fn getkeys_finds_the_keys_that_redis_finds() {
         "bitop and d a b",
         "pfmerge d a b",
         "georadius k 1 2 3 m store d",
-        "georadius k 1 2 3 m store d storedist e",
         "georadiusbymember k m 3 m storedist e",
         "georadiusbymember k m 3 m",
         "geosearchstore d k fromlonlat 1 2 byradius 3 m",

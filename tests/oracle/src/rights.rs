@@ -153,7 +153,7 @@ pub fn shows_own_state(full_name: &str) -> bool {
 }
 
 /// Whether XREAD or XREADGROUP has an unknown word before its streams, or not one id for each of them.
-/// docs/differences.md: Redis checks no keys of such a request.
+/// Redis 8.10 checks no keys of such a request, but older servers do.
 pub fn has_stray_option(words: &[Vec<u8>]) -> bool {
     let mut at = 1;
     while let Some(word) = words.get(at) {

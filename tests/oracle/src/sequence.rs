@@ -155,7 +155,10 @@ impl SequenceBuilder<'_> {
             let words = grammar::request(row, self.reference, &mut self.random);
             // Valkey's CLUSTER REPLICATE NO ONE has a word more than Redis allows.
             let is_valkeys = row.full_name == "cluster|replicate" && words.len() > 3;
-            if is_valkeys || row.full_name.starts_with("xread") && rights::has_stray_option(&words) {
+            let is_older = self.reference.is_valkey || self.reference.is_redis_before((8, 10));
+            if is_valkeys
+                || is_older && row.full_name.starts_with("xread") && rights::has_stray_option(&words)
+            {
                 continue;
             }
             if self.random.one_in(2) {

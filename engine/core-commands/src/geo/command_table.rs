@@ -8,6 +8,7 @@ use squall_dataset::table::{
 
 use super::add::*;
 use super::lookup::*;
+use super::query::find_radius_keys;
 use super::search::*;
 
 const READ: KeySpec = KeySpec::one(1, &[KeyFlag::Ro, KeyFlag::Access]);
@@ -76,8 +77,9 @@ const fn storing_at(keyword: &'static str, start_from: i32) -> KeySpec {
     KeySpec::new(
         BeginSearch::Keyword { keyword, start_from },
         FindKeys::Range { last: 0, step: 1, limit: 0 },
-        &[KeyFlag::Ow, KeyFlag::Update],
+        &[KeyFlag::Ow, KeyFlag::Update, KeyFlag::Incomplete],
     )
+    .notes("Of several STORE and STOREDIST options, only the last one counts")
 }
 
 const SEARCH_COMPLEXITY: &str =
@@ -114,6 +116,7 @@ pub const COMMANDS: &[Command] = &[
     geo("georadius", -6, georadius)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[READ, storing_at("STORE", 6), storing_at("STOREDIST", 6)])
+        .key_finder(|args| find_radius_keys(args, 6))
         .complexity(SEARCH_COMPLEXITY)
         .summary("Returns or stores the members within a distance from a position.")
         .deprecated("6.2.0", "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS`")
@@ -151,6 +154,7 @@ pub const COMMANDS: &[Command] = &[
     geo("georadiusbymember", -5, georadiusbymember)
         .flags(&[Flag::DenyOom, Flag::Write])
         .keys(&[READ, storing_at("STORE", 5), storing_at("STOREDIST", 5)])
+        .key_finder(|args| find_radius_keys(args, 5))
         .complexity(SEARCH_COMPLEXITY)
         .summary("Returns or stores the members within a distance from another member.")
         .deprecated("6.2.0", "`GEOSEARCH` and `GEOSEARCHSTORE` with `BYRADIUS` and `FROMMEMBER`")

@@ -4,6 +4,7 @@
 use squall_dataset::CommandError;
 use squall_dataset::arguments::counts::positive_or;
 use squall_dataset::arguments::float::parse_float;
+use squall_dataset::table::{FoundKey, KeyFlag, KeyFlags};
 use squall_resp::{ArgReader, Args};
 use squall_store::{ZSet, parse_i64};
 
@@ -51,6 +52,22 @@ pub(super) enum SearchCommand {
     },
     Search,
     SearchStore,
+}
+
+/// The keys of GEORADIUS and GEORADIUSBYMEMBER, whose options begin at `options_at`. The last destination is the one that
+/// [`Query::parse`] takes, so a user's rights have to be checked on that.
+pub(super) fn find_radius_keys(args: Args<'_>, options_at: usize) -> Option<Vec<FoundKey>> {
+    let source = FoundKey { index: 1, flags: KeyFlags::of(&[KeyFlag::Ro, KeyFlag::Access]) };
+    let flags = KeyFlags::of(&[KeyFlag::Ow, KeyFlag::Update]);
+    let mut destination = None;
+    let mut args = args.reader_at(options_at);
+    while !args.is_empty() {
+        if args.take_before("STORE", 1) || args.take_before("STOREDIST", 1) {
+            destination = Some(FoundKey { index: args.position(), flags });
+        }
+        args.next_arg();
+    }
+    Some([source].into_iter().chain(destination).collect())
 }
 
 impl<'a> Query<'a> {

@@ -213,12 +213,14 @@ pub const COMMANDS: &[Command] = &[
         .arguments(&[KEY, Argument::string("start"), Argument::string("end"), COUNT]),
     stream("xread", -4, xread, &[Flag::Blocking, Flag::ReadOnly])
         .keys(&[keyword_keys(1)])
+        .key_finder(find_stream_keys)
         .complexity("O(N) where N is the number of entries returned.")
         .summary("Returns the new entries of streams. May block until there are some.")
         .arguments(&[COUNT, BLOCK, MAXCOUNT, MAXSIZE, STREAMS]),
     stream("xreadgroup", -7, xreadgroup, &[Flag::Blocking, Flag::Write])
         .footprint(Footprint::StreamClients)
         .keys(&[keyword_keys(4)])
+        .key_finder(find_stream_keys)
         .complexity("O(N) where N is the number of entries returned.")
         .summary(
             "Returns the new entries of a group to one of its consumers. May block until there are some.",
@@ -264,8 +266,9 @@ const fn keyword_keys(start_from: i32) -> KeySpec {
     KeySpec::new(
         BeginSearch::Keyword { keyword: "STREAMS", start_from },
         FindKeys::Range { last: -1, step: 1, limit: 2 },
-        &[KeyFlag::Ro, KeyFlag::Access],
+        &[KeyFlag::Ro, KeyFlag::Access, KeyFlag::Incomplete],
     )
+    .notes("A group or a consumer may be named STREAMS too, so only the options before it tell which word is the keyword")
 }
 
 const XGROUP: &[Command] = &[

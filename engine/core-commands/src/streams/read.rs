@@ -4,6 +4,7 @@ use squall_clock::{Mono, Nanos};
 use squall_dataset::arguments::counts::{integer, positive_or};
 use squall_dataset::arguments::stream_ids as ids;
 use squall_dataset::blocked_clients::KeyWait;
+use squall_dataset::table::{FoundKey, KeyFlag, KeyFlags};
 use squall_dataset::{CommandError, CommandResult, DataContext};
 use squall_resp::{Args, OwnedArgs, Reply};
 use squall_store::stream::{Stream, StreamId};
@@ -51,6 +52,28 @@ pub(super) struct Room {
     /// The length of the output before the reply.
     start: usize,
     is_empty: bool,
+}
+
+/// The keys of XREAD and XREADGROUP. It passes over the values of options as [`ReadOptions::parse`] does, or the rights of a user
+/// would be checked on other keys than those that are read. `None` only for a request that the parser refuses too.
+pub(super) fn find_stream_keys(args: Args<'_>) -> Option<Vec<FoundKey>> {
+    const VALUES_OF_OPTIONS: &[(&str, usize)] = &[
+        ("BLOCK", 1),
+        ("CLAIM", 1),
+        ("COUNT", 1),
+        ("GROUP", 2),
+        ("MAXCOUNT", 1),
+        ("MAXSIZE", 1),
+        ("NOACK", 0),
+    ];
+    let mut args = args.reader_at(1);
+    while !args.take_before("STREAMS", 1) {
+        let values = args.take_one_of(VALUES_OF_OPTIONS)?;
+        args.values(values).ok()?;
+    }
+    let flags = KeyFlags::of(&[KeyFlag::Ro, KeyFlag::Access]);
+    let keys = (args.position()..).take(args.len() / 2).map(|index| FoundKey { index, flags });
+    args.len().is_multiple_of(2).then(|| keys.collect())
 }
 
 pub(super) fn xread(context: &mut DataContext<'_>) -> CommandResult {
