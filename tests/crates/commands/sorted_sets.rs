@@ -1,6 +1,9 @@
 //! Sorted set commands where redis-server is no reference: newer options, and the format of floating-point
 //! numbers.
 
+use squall_resp::{Protocol, Value};
+
+use crate::oracle::in_process::InProcessEngine;
 use crate::world::World;
 
 #[test]
@@ -88,4 +91,20 @@ fn blocking_pops_are_propagated_with_their_key() {
     );
     assert_eq!(world.propagated(), "SELECT 0\nZADD k 1 a 2 b 3 c\nZPOPMAX k 3");
     assert_eq!(world.ask(client, "EXISTS k"), ":0\r\n");
+}
+
+#[test]
+fn minus_zero_in_a_set_that_has_shrunk_is_loaded_again() {
+    let mut squall = InProcessEngine::start(Protocol::Resp2);
+    let mut ask = |line: &str, payload: &[&[u8]]| {
+        let words = line.split(' ').map(str::as_bytes).chain(payload.iter().copied());
+        squall.ask(&words.map(<[u8]>::to_vec).collect::<Vec<_>>())
+    };
+    let long = "m".repeat(100);
+    ask(&format!("ZADD z 1 {long} 2 two -0 zero -1 less"), &[]);
+    ask(&format!("ZREM z {long}"), &[]);
+    let Value::Bulk(payload) = crate::oracle::value(&ask("DUMP z", &[])) else { panic!("it has a dump") };
+    assert_eq!(ask("RESTORE copy 0", &[&payload]), b"+OK\r\n");
+    assert_eq!(ask("ZSCORE copy zero", &[]), b"$2\r\n-0\r\n");
+    assert_eq!(ask("ZRANGE copy 0 -1 WITHSCORES", &[]), ask("ZRANGE z 0 -1 WITHSCORES", &[]));
 }

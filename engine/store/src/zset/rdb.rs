@@ -117,6 +117,10 @@ impl ElementReader for ZSetReader {
             let large = Large::of_members(self.left as usize, std::iter::empty(), limits);
             self.zset = ZSet { form: ZSetForm::Large(Box::new(large)) };
         }
+        // A listpack has no sign for zero, so a set that has shrunk would come back with another score.
+        if score == 0.0 && score.is_sign_negative() {
+            self.zset.reserve(usize::MAX, limits);
+        }
         let old = self.zset.insert(member.as_bytes(&mut itoa::Buffer::new()), score, limits);
         self.left -= 1;
         if old.is_none() { Ok(None) } else { Err(MALFORMED.into()) }
