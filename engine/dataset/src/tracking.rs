@@ -31,6 +31,8 @@ pub struct TrackingOptions {
     pub caching: Option<bool>,
     /// NOLOOP: do not notify of the client's own changes.
     pub no_loop: bool,
+    /// The client's user, whose rights decide which keys a broadcast names.
+    pub user: Vec<u8>,
 }
 
 /// Clients with tracking, and the keys that they have read.

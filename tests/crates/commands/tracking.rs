@@ -197,3 +197,28 @@ fn the_first_prefix_that_overlaps_is_named() {
     assert!(track("abc").starts_with("-ERR Prefix 'abc' overlaps with an existing prefix 'ab'"));
     assert_eq!(track("c ac"), "+OK\r\n");
 }
+
+#[test]
+fn a_broadcast_names_the_keys_that_the_user_could_read_when_they_changed() {
+    let mut world = World::start();
+    let (client, admin) = (world.connect(), world.connect());
+    let invalid = |key: &str| format!(">2\r\n$10\r\ninvalidate\r\n*1\r\n$2\r\n{key}\r\n");
+    world.ask(admin, "ACL SETUSER a on nopass +@all ~a* %W~b*");
+    world.ask(admin, "ACL SETUSER b on nopass +@all (%R~b*)");
+    world.ask(client, "HELLO 3 AUTH a any");
+    world.ask(client, "CLIENT TRACKING on BCAST");
+    world.ask(admin, "MSET a1 1 b1 1");
+    assert_eq!(world.received(client), invalid("a1"));
+
+    for line in ["MULTI", "SET a2 1", "AUTH b any"] {
+        world.ask(client, line);
+    }
+    assert_eq!(world.ask(client, "EXEC"), format!("*2\r\n+OK\r\n+OK\r\n{}", invalid("a2")));
+    world.ask(admin, "MSET a3 1 b3 1");
+    assert_eq!(world.received(client), invalid("b3"));
+
+    for line in ["MULTI", "SET b4 1", "ACL SETUSER b clearselectors", "SET b5 1", "EXEC"] {
+        world.ask(admin, line);
+    }
+    assert_eq!(world.received(client), invalid("b4"));
+}

@@ -113,6 +113,8 @@ fn setuser(context: &mut Context<'_>) -> CommandResult {
             CommandError::Bytes([start, &rule, b"': ", reason.as_bytes()].concat())
         })?;
     }
+    // Changes so far are told by the rights that held when they were made.
+    context.engine.broadcast_invalidations();
     context.engine.acl.set_user(name, user);
     context.engine.acl.note_change();
     close_forbidden_subscribers(context, name);

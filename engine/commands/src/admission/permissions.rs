@@ -63,6 +63,7 @@ impl Engine {
             self.log_denial(session, "auth", DenialContext::TopLevel, [command, name]);
             return Err(CommandError::line("WRONGPASS invalid username-password pair or user is disabled."));
         }
+        self.track_as(session, name);
         session.user = name.to_vec();
         session.authenticated = true;
         Ok(())
@@ -71,6 +72,8 @@ impl Engine {
     /// Replaces the users by those of an ACL file. Returns the clients to disconnect: their user is gone or
     /// may no longer access their channels.
     pub fn load_users(&mut self, path: &str, text: &[u8]) -> Result<Vec<ClientId>, String> {
+        // Changes so far are told by the rights that held when they were made.
+        self.broadcast_invalidations();
         self.acl.read_file(path, text, &self.config)?;
         self.shared.restore_users(&mut self.acl, &self.config);
         Ok(self.acl.clients_without_rights(&self.clients, &self.subscriptions))

@@ -47,6 +47,7 @@ pub(crate) fn tracking(context: &mut Context<'_>) -> CommandResult {
             prefixes.insert(Bytes::new());
         }
     }
+    options.user.clone_from(&context.session.user);
     context.engine.data.tracking.set(id, options);
     context.session.is_tracking = true;
     context.engine.subscriptions.note_listener(context.session);

@@ -2,7 +2,7 @@
 //!
 //! In the default mode, the server remembers every key that a client reads, and notifies the client once when
 //! the key changes. A broadcasting client is notified of all keys with its prefixes, once per batch of requests that
-//! changes them. With RESP3 the messages go to the client itself. With RESP2 they go to another client
+//! changes them, as far as its user may read them. With RESP3 the messages go to the client itself. With RESP2 they go to another client
 //! (`REDIRECT`) that must be subscribed to `CHANNEL`.
 //!
 //! - `commands.rs`: the commands; `squall_dataset::tracking`: which clients have read which keys.
@@ -73,6 +73,17 @@ impl Engine {
         }
     }
 
+    /// The session is about to get another user. It is first told of the changes so far, which the new user may not be
+    /// allowed to hear of, so that its cache keeps no key that has changed before the login.
+    pub(crate) fn track_as(&mut self, session: &Session, user: &[u8]) {
+        if session.is_tracking {
+            self.broadcast_invalidations();
+        }
+        if let Some(options) = self.data.tracking.options_mut(session.id) {
+            user.clone_into(&mut options.user);
+        }
+    }
+
     /// Notifies clients or their redirection targets. `None` invalidates all keys.
     pub(crate) fn send_invalidations(&mut self, clients: &[ClientId], keys: Option<&[Bytes]>) {
         let invalidation = Invalidation::of(keys);
@@ -89,6 +100,27 @@ impl Engine {
     }
 
     fn deliver(&mut self, client: ClientId, invalidation: &Invalidation<'_>) {
+        match invalidation.keys.and_then(|keys| self.readable_part(client, keys)).as_deref() {
+            None => self.deliver_whole(client, invalidation),
+            Some([]) => {}
+            Some(keys) => self.deliver_whole(client, &Invalidation::of(Some(keys))),
+        }
+    }
+
+    /// The keys of a broadcast that the client may read, unless those are all. The names of other keys are not its business.
+    /// A proxy's link gets every key, because only the proxy knows as whom its client is logged in by now.
+    fn readable_part(&self, client: ClientId, keys: &[Bytes]) -> Option<Vec<Bytes>> {
+        if !self.acl.has_restrictions() || self.subscriptions.is_link(client) {
+            return None;
+        }
+        let options = self.data.tracking.options(client).filter(|options| options.prefixes.is_some())?;
+        let user = self.acl.user(&options.user);
+        let is_readable = |key: &&Bytes| user.is_some_and(|user| user.has_read_pattern_for(key));
+        (!keys.iter().all(|key| is_readable(&key)))
+            .then(|| keys.iter().filter(is_readable).cloned().collect())
+    }
+
+    fn deliver_whole(&mut self, client: ClientId, invalidation: &Invalidation<'_>) {
         let Some(options) = self.data.tracking.options(client) else { return };
         let target = options.redirect.unwrap_or(client);
         if self.clients.contains(target) {

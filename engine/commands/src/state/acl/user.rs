@@ -138,10 +138,12 @@ impl User {
 
     /// Whether the user may execute a request that reads this key, which its arguments do not name.
     pub fn may_read_key(&self, call: &Call<'_>, db: usize, key: &[u8]) -> bool {
-        let reads = |selector: &Selector| {
-            selector.keys.iter().any(|known| known.read && glob_match(&known.pattern, key))
-        };
-        self.all_selectors().any(|selector| reads(selector) && selector.check(call, db).is_ok())
+        self.all_selectors().any(|selector| selector.reads(key) && selector.check(call, db).is_ok())
+    }
+
+    /// Whether any selector lets the user read this key, with whichever command.
+    pub fn has_read_pattern_for(&self, key: &[u8]) -> bool {
+        self.all_selectors().any(|selector| selector.reads(key))
     }
 
     /// Whether the user may subscribe to a channel, or to all channels that match a pattern.
@@ -265,6 +267,10 @@ impl Selector {
             Some(channel) => Err(Denied::Channel(channel.to_vec())),
             None => Ok(()),
         }
+    }
+
+    fn reads(&self, key: &[u8]) -> bool {
+        self.keys.iter().any(|known| known.read && glob_match(&known.pattern, key))
     }
 
     /// Whether one of the patterns has every key that begins with `prefix`.
