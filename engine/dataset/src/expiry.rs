@@ -35,10 +35,12 @@ impl LocalVolatileKeys {
 
 impl Dataset {
     /// Whether the key exists but counts as missing because it has expired. A primary then deletes the key
-    /// and propagates the deletion; a replica waits for the primary's DEL.
+    /// and propagates the deletion; a replica waits for the primary's DEL. A primary also deletes a hash whose fields
+    /// have all expired.
     #[inline]
     pub(crate) fn expire_if_needed(&mut self, db: usize, key: &[u8]) -> bool {
-        if self.keyspace.db(db).volatile_len() == 0 {
+        let database = self.keyspace.db(db);
+        if database.volatile_len() == 0 && database.expiring_collections_len() == 0 {
             return false;
         }
         self.expire_volatile_if_needed(db, key)
@@ -46,8 +48,9 @@ impl Dataset {
 
     fn expire_volatile_if_needed(&mut self, db: usize, key: &[u8]) -> bool {
         let now = self.now.unix_ms();
-        if !self.keyspace.db(db).lookup(key).is_some_and(|entry| self.counts_as_expired(entry, now)) {
-            return false;
+        let Some(entry) = self.keyspace.db(db).lookup(key) else { return false };
+        if !self.counts_as_expired(entry, now) {
+            return self.removes_as_emptied(db, entry) && self.remove_emptied_hash(db, key);
         }
         if self.may_delete_expired() {
             self.remove(db, key, Removal::Expired);

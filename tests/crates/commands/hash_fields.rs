@@ -108,6 +108,59 @@ fn a_command_removes_few_of_many_expired_fields_but_all_that_it_changes() {
 }
 
 #[test]
+fn a_hash_of_any_size_is_gone_with_its_last_live_field() {
+    for len in [2, 3_000] {
+        for (before, request, reply, ttl) in [
+            ("PING", "EXISTS h", ":0\r\n", ":-2\r\n"),
+            ("PING", "HLEN h", ":0\r\n", ":-2\r\n"),
+            ("PING", "HSET h new 1", ":1\r\n", ":-1\r\n"),
+            ("PING", "RPUSH h new", ":1\r\n", ":-1\r\n"),
+            ("HSET h live 1", "HDEL h live", ":1\r\n", ":-2\r\n"),
+        ] {
+            let mut world = World::start();
+            world.engine.data.propagation.feeds_replicas = true;
+            let client = world.connect();
+            let pairs: String = (0..len).map(|n| format!(" f{n} v")).collect();
+            world.ask(client, &format!("HSETEX h PX 5 FIELDS {len}{pairs}"));
+            world.ask(client, "EXPIRE h 1000");
+            world.ask(client, before);
+            world.advance_ms(10);
+            assert_eq!(world.ask(client, request), reply, "{request} after {len} fields");
+            assert_eq!(world.ask(client, "TTL h"), ttl, "{request} after {len} fields");
+            assert_eq!(world.engine.data.stats.expired_fields, len);
+            let replica = replica_of(&world.propagated());
+            assert_eq!(
+                replica.engine.data.keyspace.digest(),
+                world.engine.data.keyspace.digest(),
+                "{request}"
+            );
+        }
+    }
+}
+
+/// The events are those of Redis 8.10.
+#[test]
+fn a_condition_of_hsetex_reports_the_field_that_it_finds_expired() {
+    for (options, others, expected) in [
+        ("FXX EX 100", " b 1", &["hexpired"][..]),
+        ("FXX PXAT 1", "", &["hexpired", "del"]),
+        ("FNX EX 100", " b 1", &["hexpired", "hset", "hexpire"]),
+        ("FNX PXAT 1", " b 1", &["hexpired", "hset", "hdel"]),
+    ] {
+        let mut world = World::start();
+        let (client, listener) = (world.connect(), world.connect());
+        world.ask(client, &format!("HSET h a 1{others}"));
+        world.ask(client, "HPEXPIRE h 5 FIELDS 1 a");
+        world.advance_ms(10);
+        world.ask(client, "CONFIG SET notify-keyspace-events Kgh");
+        world.ask(listener, "SUBSCRIBE __keyspace@0__:h");
+        world.ask(client, &format!("HSETEX h {options} FIELDS 1 a 2"));
+        let messages = world.received(listener);
+        assert_eq!(messages.lines().skip(6).step_by(7).collect::<Vec<_>>(), expected, "{options}");
+    }
+}
+
+#[test]
 fn values_and_times_in_one() {
     let (mut world, client) = start();
     assert_eq!(world.ask(client, "HGETEX h EX 5 FIELDS 2 a x"), "*2\r\n$1\r\n1\r\n$-1\r\n");

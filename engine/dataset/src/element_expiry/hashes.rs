@@ -2,15 +2,16 @@
 //!
 //! A million fields may expire at one instant, and removing them all would keep every client waiting. So a command removes
 //! only some, and leaves the rest to active expiry. A read hides that rest. A write first removes those that it names,
-//! because replicas repeat it on a hash in which nothing is hidden.
+//! because replicas repeat it on a hash in which nothing is hidden. A hash without any live field is deleted as a whole.
 
 use squall_clock::UnixMs;
 use squall_config::EventClass;
 use squall_resp::Args;
 use squall_store::listpack::Item;
-use squall_store::{EncodingLimits, Hash, HashView};
+use squall_store::{EncodingLimits, Entry, Hash, HashView};
 
 use super::{Elements, Names};
+use crate::removal::Removal;
 use crate::{CommandError, Dataset};
 
 /// How many expired fields a command removes beside those that it names.
@@ -82,6 +83,29 @@ impl Dataset {
     ) -> Result<R, CommandError> {
         self.expire_fields(db, key, args.iter());
         self.edit_or_create(db, key, change)
+    }
+
+    /// Whether the entry is a hash whose fields have all expired, and this server has to delete it. If the key stayed until
+    /// the last of them is removed, it would exist without fields, and a new field would inherit its time to live.
+    #[inline]
+    pub(crate) fn removes_as_emptied(&self, db: usize, entry: &Entry) -> bool {
+        self.removes_expired_elements(db) && entry.has_only_expired_fields(self.hides_elements_until())
+    }
+
+    /// Deletes such a hash, and reports that as the expiry of its fields. Returns false if the key is no hash.
+    #[cold]
+    pub(crate) fn remove_emptied_hash(&mut self, db: usize, key: &[u8]) -> bool {
+        let Some(hash) = self.keyspace.db(db).lookup(key).and_then(Entry::hash) else { return false };
+        self.stats.expired_fields += hash.len() as u64;
+        if self.config.notify_keyspace_events.name_subkeys() {
+            let fields: Vec<_> = hash.iter().map(|(field, _)| field.to_vec()).collect();
+            self.name_subkeys(fields.iter().map(Vec::as_slice));
+        }
+        self.remove(db, key, Removal::Emptied);
+        self.propagate_removal(self.config.lazyfree_lazy_expire, db, key);
+        self.signal_modified(db, key);
+        self.notify_edited(db, key, Hash::NAMES.class, Hash::NAMES.expired_event);
+        true
     }
 
     /// Removes some of the expired fields of a hash, which include all that are `named`.
