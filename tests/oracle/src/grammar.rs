@@ -1,7 +1,7 @@
 //! Generates a request from a row of the command table: the documented arguments with generated values, correct
 //! counts, and random options. Some requests are then mutated.
 
-use squall_commands::table::{Argument, ArgumentKind, Row};
+use squall_commands::table::{Argument, ArgumentKind, Group, Row};
 use squall_testkit::Request;
 
 use crate::random::Random;
@@ -10,8 +10,22 @@ use crate::values::{self, LEX_KEY};
 
 /// Generates a request with arguments that the reference supports.
 pub fn request(row: &Row, reference: &ServerInfo, random: &mut Random) -> Request {
+    request_with(row, reference, random, values::argument_value)
+}
+
+/// Draws the value of an argument of a command in this group.
+pub type DrawValue = fn(&Argument, Group, &mut Random) -> Vec<u8>;
+
+/// The same as [`request`], with other values for the arguments.
+pub fn request_with(
+    row: &Row,
+    reference: &ServerInfo,
+    random: &mut Random,
+    draw_value: DrawValue,
+) -> Request {
     let name = row.full_name.split('|').map(|word| word.to_ascii_uppercase().into_bytes()).collect();
-    let mut builder = RequestBuilder { row, reference, random, words: name, counted: None, keys: 1 };
+    let mut builder =
+        RequestBuilder { row, reference, random, draw_value, words: name, counted: None, keys: 1 };
     builder.add_arguments(row.command.arguments);
     let RequestBuilder { mut words, random, .. } = builder;
     if is_lex_range(&words) && words.len() > 1 {
@@ -48,6 +62,7 @@ struct RequestBuilder<'a> {
     row: &'a Row,
     reference: &'a ServerInfo,
     random: &'a mut Random,
+    draw_value: DrawValue,
     words: Request,
     /// The position of the number that counts the following arguments.
     counted: Option<usize>,
@@ -113,7 +128,7 @@ impl RequestBuilder<'_> {
                     self.words.push(b"1".to_vec());
                 }
                 _ => {
-                    let value = values::argument_value(argument, self.row.command.group, self.random);
+                    let value = (self.draw_value)(argument, self.row.command.group, self.random);
                     self.words.push(value);
                 }
             }

@@ -544,7 +544,9 @@ impl Mesh {
     fn carry_out(&mut self, at: usize, effect: Effect) {
         match effect {
             Effect::Resolve(name) => unreachable!("no test has the seed {name}"),
-            Effect::Connect { link, port, .. } => self.connect(at, link, usize::from(port) - FIRST_PORT),
+            Effect::Connect { link, port, .. } => {
+                self.connect(at, link, usize::from(port).wrapping_sub(FIRST_PORT))
+            }
             Effect::CloseClient(client) => {
                 self.servers[at].closed.push(client);
                 let wire =
@@ -600,7 +602,9 @@ impl Mesh {
 
     fn connect(&mut self, replica: usize, link: LinkId, port: usize) {
         let primary = port % BUS_PORT_OFFSET;
-        if self.crosses_border(replica, primary)
+        if port > usize::from(u16::MAX)
+            || primary >= self.servers.len()
+            || self.crosses_border(replica, primary)
             || self.servers[primary].deaf
             || self.servers[primary].isolated
             || self.servers[replica].isolated

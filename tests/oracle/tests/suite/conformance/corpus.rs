@@ -136,7 +136,8 @@ pub fn draw(family: &Family, seed: u64, info: &ServerInfo) -> Case {
     }
 }
 
-fn example(line: &str, copies: u64) -> Vec<Case> {
+/// The requests in a line that is written as those of [`EXAMPLES`].
+pub fn requests_of(line: &str) -> Vec<Request> {
     let repeated = |line: &str| match line.split_once('@') {
         Some(("", whole)) => vec![parse_command(whole); 100],
         Some((first, rest)) if first.ends_with(' ') && rest.starts_with(' ') => {
@@ -144,9 +145,12 @@ fn example(line: &str, copies: u64) -> Vec<Case> {
         }
         _ => vec![parse_command(line)],
     };
-    let requests: Vec<Request> = line.split(" | ").flat_map(repeated).collect();
-    let requests: Vec<Request> =
-        requests.into_iter().map(|request| request.iter().map(|word| unescaped(word)).collect()).collect();
+    let requests = line.split(" | ").flat_map(repeated);
+    requests.map(|request| request.iter().map(|word| unescaped(word)).collect()).collect()
+}
+
+fn example(line: &str, copies: u64) -> Vec<Case> {
+    let requests = requests_of(line);
     let case = |seed: u64| Case {
         name: format!("{line:.40}, seed {seed}"),
         protocol: 2 + (seed % 2) as u8,
