@@ -89,7 +89,7 @@ stored_parameters! {
     "payloads are always validated" {
         "sanitize-dump-payload": SanitizeDump = SanitizeDump::No, OneOf;
     }
-    "all waiting connections are accepted at once, and TCP_NODELAY is always set" {
+    "all waiting connections are accepted at once, other threads compute their TLS handshakes, and TCP_NODELAY is always set" {
         "max-new-connections-per-cycle": u32 = 10, Integer::within(1, 1000);
         "max-new-tls-connections-per-cycle": u32 = 1, Integer::within(1, 1000);
         "repl-disable-tcp-nodelay": bool = false, YesNo;

@@ -13,7 +13,7 @@ use crate::dataset::await_equal;
 use crate::harness::{PATIENCE, Program, Server, eventually, free_port, require, run};
 
 /// Options of a server with the certificate `server`, beside `--port`.
-fn options(authority: &Authority, tls_port: u16, more: &[&str]) -> Vec<String> {
+pub fn options(authority: &Authority, tls_port: u16, more: &[&str]) -> Vec<String> {
     let port = tls_port.to_string();
     let (certificate, key) = (authority.file("server.crt"), authority.file("server.key"));
     let ca = authority.file("ca.crt");
@@ -22,11 +22,11 @@ fn options(authority: &Authority, tls_port: u16, more: &[&str]) -> Vec<String> {
     words.map(str::to_owned).collect()
 }
 
-fn start(program: Program, options: &[String]) -> Server {
+pub fn start(program: Program, options: &[String]) -> Server {
     Server::start(program, &options.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-fn prepared() -> (Authority, u16) {
+pub fn prepared() -> (Authority, u16) {
     let authority = Authority::create();
     authority.certify("server");
     (authority, free_port())

@@ -69,6 +69,7 @@ mod sizing;
 mod slot_migration;
 mod start;
 mod status;
+mod tls_crowds;
 mod tls_expiry;
 mod tls_like_redis;
 mod tls_refusals;

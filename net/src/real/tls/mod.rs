@@ -1,6 +1,7 @@
 //! TLS by the system's OpenSSL, which parses and judges all certificates. [`files`] reads certificates and keys,
 //! [`authorities`] those of the CAs, and [`context`] turns the settings into OpenSSL's. [`session`] encrypts one connection
-//! without any I/O, so the simulator uses it too, and [`stream`] joins it to a socket.
+//! without any I/O, so the simulator uses it too, and [`stream`] joins it to a socket. [`handshakes`] has the threads
+//! that compute handshakes.
 //!
 //! As in Redis, a server's name is not compared with its certificate: servers are reached at addresses that change.
 //! The certificate must come from a configured CA.
@@ -9,6 +10,7 @@ mod authorities;
 mod certificate;
 mod context;
 mod files;
+mod handshakes;
 mod session;
 mod stream;
 
@@ -28,13 +30,17 @@ pub use authorities::{Authorities, PeerRole};
 pub use certificate::unix_seconds;
 use files::OwnCertificate;
 pub use files::{read_certificates, read_private_key};
+use handshakes::{Handshakes, Urgency};
 pub use session::Session;
 pub(super) use stream::TlsSocket;
 
 /// The settings for new connections; empty until `Host::configure_tls` has succeeded. All listeners share them, so a
 /// renewed certificate takes effect on existing listeners.
 #[derive(Clone, Default)]
-pub(super) struct SharedTlsConfigs(Arc<RwLock<Option<TlsConfigs>>>);
+pub(super) struct SharedTlsConfigs {
+    current: Arc<RwLock<Option<TlsConfigs>>>,
+    handshakes: Handshakes,
+}
 
 /// Certificates and keys that have been read and match each other.
 pub struct TlsConfigs {
@@ -65,7 +71,7 @@ impl SharedTlsConfigs {
     /// An expired certificate does not replace another one. The first settings may have one, because a server that
     /// does not start would also be lost to its clients without TLS. `now` is in seconds since 1970.
     pub fn replace(&self, prepared: TlsConfigs, now: i64) -> io::Result<()> {
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(in_use) = current.as_ref() {
             for certificate in &prepared.certificates {
                 certificate.check_replacement_of(&in_use.certificates, now)?;
@@ -91,25 +97,26 @@ impl SharedTlsConfigs {
 
     /// Changes the timeout of the current settings, if there are any.
     pub fn set_accept_timeout(&self, timeout: Duration) {
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(prepared) = current.as_mut() {
             prepared.accept_timeout = timeout;
         }
     }
 
     fn current(&self) -> RwLockReadGuard<'_, Option<TlsConfigs>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.current.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts the server's side of a handshake.
     pub fn accept(&self, stream: TcpStream, accepts: Accepts) -> io::Result<TlsSocket> {
         let prepared = self.current();
         let prepared = prepared.as_ref().ok_or_else(not_configured)?;
-        let context = match accepts {
-            Accepts::Clients => &prepared.server,
-            Accepts::Servers => prepared.mutual.as_ref().ok_or_else(not_configured)?,
+        let (context, urgency) = match accepts {
+            Accepts::Clients => (&prepared.server, Urgency::Newcomer),
+            Accepts::Servers => (prepared.mutual.as_ref().ok_or_else(not_configured)?, Urgency::Urgent),
         };
-        Ok(TlsSocket::new(Session::accept(context, None)?, stream, prepared.accept_timeout))
+        let session = Session::accept(context, None)?;
+        Ok(TlsSocket::new(session, stream, prepared.accept_timeout, self.handshakes.clone(), urgency))
     }
 
     /// Performs a handshake as the client of `host`.
@@ -119,7 +126,8 @@ impl SharedTlsConfigs {
             let prepared = prepared.as_ref().ok_or_else(not_configured)?;
             Session::connect(&prepared.client, host, prepared.pinned.clone())?
         };
-        let mut socket = TlsSocket::new(session, stream, stream::HANDSHAKE_TIMEOUT);
+        let threads = self.handshakes.clone();
+        let mut socket = TlsSocket::new(session, stream, stream::HANDSHAKE_TIMEOUT, threads, Urgency::Urgent);
         socket.finish_handshake().await?;
         Ok(socket)
     }

@@ -1,5 +1,5 @@
 //! A TLS connection on a socket. The handshake of an accepted connection runs as part of its first reads and writes, so a
-//! slow client delays no other; it must finish within [`HANDSHAKE_TIMEOUT`].
+//! slow client delays no other; it must finish within [`HANDSHAKE_TIMEOUT`]. [`Handshakes`] computes its steps.
 
 use std::future::{Future, poll_fn};
 use std::io::{self, ErrorKind, IoSlice};
@@ -13,8 +13,10 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 use tokio::time::Sleep;
 
+use super::handshakes::{Handshakes, Urgency};
 use super::session::Session;
 use crate::{CertifiedNames, RawWriter};
 
@@ -35,11 +37,21 @@ pub(in crate::real) struct TlsSocket {
 }
 
 enum Phase {
-    /// The handshake has to end before this timer does.
-    Handshaking(Pin<Box<Sleep>>),
+    Handshaking(Handshake),
     Open,
     /// The handshake has failed, and the error has been returned once.
     Failed,
+}
+
+struct Handshake {
+    /// The handshake has to end before this timer does, also if it is this server that keeps it waiting. Otherwise the
+    /// clients that have given up during an overload would pile up.
+    timer: Pin<Box<Sleep>>,
+    threads: Handshakes,
+    /// That of the next step.
+    urgency: Urgency,
+    /// The step that waits for a thread, or is being computed.
+    step: Option<oneshot::Receiver<()>>,
 }
 
 struct Connection {
@@ -48,11 +60,18 @@ struct Connection {
 }
 
 impl TlsSocket {
-    pub(super) fn new(session: Session, socket: TcpStream, timeout: Duration) -> TlsSocket {
+    pub(super) fn new(
+        session: Session,
+        socket: TcpStream,
+        timeout: Duration,
+        threads: Handshakes,
+        urgency: Urgency,
+    ) -> TlsSocket {
+        let timer = Box::pin(tokio::time::sleep(timeout));
         TlsSocket {
             peer: socket.peer_addr().ok(),
             connection: Arc::new(Mutex::new(Connection { socket, session })),
-            phase: Phase::Handshaking(Box::pin(tokio::time::sleep(timeout))),
+            phase: Phase::Handshaking(Handshake { timer, threads, urgency, step: None }),
         }
     }
 
@@ -77,7 +96,7 @@ impl TlsSocket {
 
     /// Registers the connection with the runtime of the current thread instead of the old one.
     pub fn register_again(&mut self) -> io::Result<()> {
-        if let Phase::Handshaking(timer) = &mut self.phase {
+        if let Phase::Handshaking(Handshake { timer, .. }) = &mut self.phase {
             *timer = Box::pin(tokio::time::sleep_until(timer.deadline()));
         }
         // The old handle cannot be moved out from behind the lock, so the new one is a copy.
@@ -93,38 +112,57 @@ impl TlsSocket {
 
     /// Waits for the handshake, then returns the connection.
     fn poll_established(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<MutexGuard<'_, Connection>>> {
-        let mut connection = lock(&self.connection);
-        let timer = match &mut self.phase {
-            Phase::Open => return Poll::Ready(Ok(connection)),
+        let handshake = match &mut self.phase {
+            Phase::Open => return Poll::Ready(Ok(lock(&self.connection))),
             Phase::Failed => return Poll::Ready(Err(ErrorKind::NotConnected.into())),
-            Phase::Handshaking(timer) => timer,
+            Phase::Handshaking(handshake) => handshake,
         };
-        let outcome = match connection.poll_handshake(cx) {
+        let outcome = match handshake.poll(&self.connection, cx) {
             Poll::Ready(outcome) => outcome,
             Poll::Pending => {
-                ready!(timer.as_mut().poll(cx));
+                ready!(handshake.timer.as_mut().poll(cx));
                 Err(io::Error::new(ErrorKind::TimedOut, "the TLS handshake took too long"))
             }
         };
         self.phase = if outcome.is_ok() { Phase::Open } else { Phase::Failed };
-        Poll::Ready(outcome.map(|()| connection))
+        Poll::Ready(outcome.map(|()| lock(&self.connection)))
     }
 }
 
-impl Connection {
-    fn poll_handshake(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+impl Handshake {
+    fn poll(&mut self, shared: &Arc<Mutex<Connection>>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
-            let is_over = self.session.handshake().inspect_err(|_| self.send_without_waiting())?;
-            let sent = ready!(self.poll_send(cx));
+            if let Some(step) = &mut self.step {
+                ready!(Pin::new(step).poll(cx)).map_err(io::Error::other)?;
+                self.step = None;
+            }
+            let mut connection = lock(shared);
+            // The step has used up what was received, so this call only repeats its outcome.
+            let is_over =
+                connection.session.handshake().inspect_err(|_| connection.send_without_waiting())?;
+            if !connection.session.unsent().is_empty() {
+                self.urgency = Urgency::Urgent;
+            }
+            let sent = ready!(connection.poll_send(cx));
             // A client may send its requests and close without reading the session tickets. Those requests still count.
             if is_over {
                 return Poll::Ready(Ok(()));
             }
             sent?;
-            ready!(self.poll_receive(cx))?;
+            ready!(connection.poll_receive(cx))?;
+            drop(connection);
+            // A step that waits must not keep the socket open.
+            let shared = Arc::downgrade(shared);
+            self.step = Some(self.threads.compute(self.urgency, move || {
+                if let Some(connection) = shared.upgrade() {
+                    let _ = lock(&connection).session.handshake();
+                }
+            }));
         }
     }
+}
 
+impl Connection {
     /// Reads from the session, and sends the alerts that this causes, such as the refusal of a renegotiation.
     fn decrypt(&mut self, plain: &mut ReadBuf<'_>) -> io::Result<()> {
         let before = self.session.unsent().len();

@@ -1,0 +1,81 @@
+//! The threads that compute handshakes, and the order in which they do so.
+//!
+//! A handshake costs as much as a thousand GETs, and after a failover all clients connect at once. A thread that served
+//! connections too would keep them waiting for seconds, and the other servers would take this one for dead.
+//!
+//! What waits here is a *step*: the answer to bytes that have arrived. A peer that is silent or far away therefore
+//! occupies no thread.
+
+use std::num::NonZero;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::oneshot;
+
+/// Handshakes may take half of the cores, and at most eight.
+static THREADS_MAX: LazyLock<usize> =
+    LazyLock::new(|| (std::thread::available_parallelism().map_or(1, NonZero::get) / 2).clamp(1, 8));
+
+/// Which steps go first.
+#[derive(Clone, Copy)]
+pub(super) enum Urgency {
+    /// A step of a connection to a port for clients that has had no answer yet.
+    Newcomer,
+    /// A step of a link that is known to be between servers, or of a handshake on which work has been spent already.
+    Urgent,
+}
+
+/// The steps of all connections of a process. A clone is another handle to them.
+#[derive(Clone, Default)]
+pub(super) struct Handshakes(Arc<Mutex<Waiting>>);
+
+type Step = Box<dyn FnOnce() + Send>;
+
+#[derive(Default)]
+struct Waiting {
+    urgent: Vec<Step>,
+    /// The latest one goes first. Members and sentinels connect to the port for clients too, and soon give up. In the
+    /// order of arrival, each of their attempts would wait behind the whole crowd, and would be in vain.
+    newcomers: Vec<Step>,
+    threads: usize,
+}
+
+impl Handshakes {
+    /// Lets another thread call `work`, unless the returned receiver is dropped before. That completes afterwards.
+    pub fn compute(&self, urgency: Urgency, work: impl FnOnce() + Send + 'static) -> oneshot::Receiver<()> {
+        let (done, receiver) = oneshot::channel();
+        let step = Box::new(move || {
+            if !done.is_closed() {
+                work();
+                let _ = done.send(());
+            }
+        });
+        let mut waiting = self.waiting();
+        match urgency {
+            Urgency::Newcomer => waiting.newcomers.push(step),
+            Urgency::Urgent => waiting.urgent.push(step),
+        }
+        if waiting.threads < *THREADS_MAX {
+            waiting.threads += 1;
+            drop(waiting);
+            let handshakes = self.clone();
+            tokio::task::spawn_blocking(move || {
+                while let Some(step) = handshakes.next_step() {
+                    step();
+                }
+            });
+        }
+        receiver
+    }
+
+    /// Without a step, the calling thread counts as ended.
+    fn next_step(&self) -> Option<Step> {
+        let mut waiting = self.waiting();
+        let step = waiting.urgent.pop().or_else(|| waiting.newcomers.pop());
+        waiting.threads -= usize::from(step.is_none());
+        step
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
