@@ -24,12 +24,14 @@ pub(crate) enum TlsReload {
 pub(crate) struct Certificates {
     /// The load that is under way.
     reload: Option<TlsReload>,
+    /// A CONFIG SET that has met a renewal, and the configuration that it loads afterwards.
+    next: Option<(Config, TlsReload)>,
     loaded_at: Mono,
 }
 
 impl Certificates {
     pub fn new(now: Mono) -> Certificates {
-        Certificates { reload: None, loaded_at: now }
+        Certificates { reload: None, next: None, loaded_at: now }
     }
 
     pub fn load(&mut self, effects: &mut Effects, config: &Config, reason: TlsReload) {
@@ -46,14 +48,18 @@ impl Certificates {
         wanted: Config,
         change: ConfigChange,
     ) -> CommandResult {
-        if self.reload.is_some() {
+        // Another CONFIG SET would change what `wanted` was derived from. A renewal changes no parameter.
+        if self.next.is_some() || !matches!(self.reload, None | Some(TlsReload::Renewal)) {
             return Err(CommandError::line(
                 "ERR CONFIG SET failed - certificates are just being read, try again",
             ));
         }
         session.reply_later();
         let reason = TlsReload::Client { client: session.id, change, wanted: Box::new(wanted.clone()) };
-        self.load(effects, &wanted, reason);
+        match self.reload {
+            Some(_) => self.next = Some((wanted, reason)),
+            None => self.load(effects, &wanted, reason),
+        }
         Ok(())
     }
 
@@ -67,9 +73,13 @@ impl Certificates {
     }
 
     /// Notes that the load has ended, and returns what it was for.
-    pub fn loaded(&mut self, now: Mono) -> Option<TlsReload> {
+    pub fn loaded(&mut self, effects: &mut Effects, now: Mono) -> Option<TlsReload> {
         self.loaded_at = now;
-        self.reload.take()
+        let ended = self.reload.take();
+        if let Some((wanted, reason)) = self.next.take() {
+            self.load(effects, &wanted, reason);
+        }
+        ended
     }
 }
 

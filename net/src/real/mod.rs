@@ -31,7 +31,7 @@ pub use network::RealListener;
 pub use stream::RealStream;
 
 use crate::{Address, CertificateExpiry, DetachedStream, Endpoint, Host, TlsSettings};
-use tls::{SharedTlsConfigs, TlsConfigs};
+use tls::SharedTlsConfigs;
 
 /// Threads that wait for the disk and for name resolution, or compute. A server has only a few disk queues, and as many
 /// slow reads as `io-threads` says. A thread exists only while there is work for it.
@@ -156,9 +156,7 @@ impl Host for RealHost {
         let (encryption, disk) = (self.shared.tls.clone(), self.shared.disk.clone());
         async move {
             let now = i64::try_from(wall_us() / 1_000_000).unwrap_or(i64::MAX);
-            let prepared =
-                disk.run_blocking(move |directory| TlsConfigs::load(directory, &settings, now)).await?;
-            encryption.replace(prepared, now)
+            disk.run_blocking(move |directory| encryption.configure(directory, &settings, now)).await
         }
     }
 

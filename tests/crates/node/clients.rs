@@ -532,6 +532,27 @@ fn changes_of_certificates_wait_until_they_are_read() {
 }
 
 #[test]
+fn a_change_of_certificates_waits_for_a_renewal() {
+    let mut world = World::new(&["--tls-auto-reload-interval", "1"]);
+    let client = world.connect();
+    let finish_load = |world: &mut World| {
+        world.node.certificates_loaded(Ok(()), world.now);
+        world.settle();
+    };
+    assert_eq!(world.try_call(client, &["CONFIG", "SET", "tls-port", "6380"]), None);
+    finish_load(&mut world);
+    assert_eq!(world.reply(client), Some(ok()));
+
+    world.advance(Nanos::from_secs(2));
+    assert_eq!(world.try_call(client, &["CONFIG", "SET", "tls-cert-file", "b.crt"]), None);
+    finish_load(&mut world);
+    assert_eq!(world.reply(client), None, "that was the renewal");
+    finish_load(&mut world);
+    assert_eq!(world.reply(client), Some(ok()));
+    assert_eq!(world.node.config().tls_cert_file, "b.crt");
+}
+
+#[test]
 fn watched_keys_subscriptions_and_prefixes_count_as_memory_of_their_client() {
     for command in [&["WATCH"][..], &["PSUBSCRIBE"], &["CLIENT", "TRACKING", "ON", "BCAST", "PREFIX"]] {
         let mut world = World::new(&["--maxmemory-clients", "200kb"]);

@@ -40,7 +40,7 @@ impl Subsystems {
         if let Err(reason) = &result {
             self.effects.warning(format!("Failed to configure TLS: {reason}"));
         }
-        match (self.certificates.loaded(engine.data.now.mono), result) {
+        match (self.certificates.loaded(&mut self.effects, engine.data.now.mono), result) {
             (None | Some(TlsReload::Renewal), _) => {}
             (Some(TlsReload::Start), Ok(())) => self.find_role(engine),
             (Some(TlsReload::Start), Err(_)) => self.effects.push(Effect::Exit { status: 1 }),

@@ -171,6 +171,32 @@ fn renewed_certificates_are_shown_to_those_who_come_later() {
 
 #[test]
 #[ignore = "slow, and needs openssl"]
+fn only_changed_files_are_reloaded() {
+    let (authority, port) = prepared();
+    let more = ["--tls-auth-clients", "no", "--tls-auto-reload-interval", "1"];
+    let server = start(Program::Squall, &options(&authority, port, &more));
+    let (certificate, session) = (authority.file("server.crt"), authority.file("session"));
+    let is_resumed = |option: &str| {
+        let address = format!("127.0.0.1:{port}");
+        let client = ["s_client", "-ign_eof", "-no-CAfile", "-connect", &address, option, &session];
+        String::from_utf8_lossy(&run("openssl", &client, b"QUIT\r\n").stdout).contains("Reused, ")
+    };
+    assert!(!is_resumed("-sess_out"));
+    std::thread::sleep(std::time::Duration::from_millis(1500));
+    server.client().done(&["CONFIG", "SET", "tls-cert-file", &certificate]);
+    assert!(is_resumed("-sess_in"), "new contexts would not know the session");
+
+    authority.certify("server");
+    eventually("the new certificate is shown", || {
+        let mut client = connect(&authority, port);
+        ping(&mut client);
+        shown_certificate(&client) == authority.certificate("server.crt")
+    });
+    assert!(!is_resumed("-sess_in"));
+}
+
+#[test]
+#[ignore = "slow, and needs openssl"]
 fn a_session_is_resumed_within_its_lifetime_if_the_cache_is_on() {
     let (authority, port) = prepared();
     let server = start(Program::Squall, &options(&authority, port, &[]));

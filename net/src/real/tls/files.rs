@@ -1,19 +1,20 @@
 //! PEM files with certificates and private keys. Every error names its file.
 #![allow(clippy::disallowed_methods, reason = "this is where real files are reached")]
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use openssl::nid::Nid;
 use openssl::pkey::{Id, PKey, Private};
+use openssl::sha::Sha256;
 use openssl::x509::{X509, X509VerifyResult};
 use squall_base::text;
 
 use super::authorities::{Authorities, PeerRole};
 use super::certificate::unix_seconds;
 use super::{invalid_setting, reason};
-use crate::Identity;
+use crate::{Identity, TlsSettings};
 
 /// For comparison: a bundle of all public CAs takes a quarter of a megabyte.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -136,6 +137,31 @@ pub fn read_private_key(file: &Path, password: &str) -> io::Result<PKey<Private>
         (true, "") => file_error(file, "the key is encrypted, and no password is given"),
         (true, _) => file_error(file, "the password does not open the key"),
     })
+}
+
+/// A hash of all files that `settings` name, and of those in their CA directories. A file that cannot be read counts by
+/// its name alone.
+pub(super) fn digest(directory: &Path, settings: &TlsSettings) -> [u8; 32] {
+    let identities = [&settings.identity].into_iter().chain(&settings.client_identity);
+    let names =
+        identities.flat_map(|it| [&it.certificate_file, &it.key_file]).chain([&settings.authorities_file]);
+    let mut files: Vec<PathBuf> = names.map(|name| directory.join(name)).collect();
+    for name in settings.authorities_directory.split(':').filter(|name| !name.is_empty()) {
+        files.extend(
+            fs::read_dir(directory.join(name)).into_iter().flatten().flatten().map(|entry| entry.path()),
+        );
+        files.push(directory.join(name));
+    }
+    files.sort();
+    let mut hash = Sha256::new();
+    for file in files.iter().filter(|file| file.exists()) {
+        // Opening a named pipe in a CA directory would wait for ever.
+        let content = if file.is_file() { read(file).unwrap_or_default() } else { Vec::new() };
+        hash.update(file.as_os_str().as_encoded_bytes());
+        hash.update(&content.len().to_le_bytes());
+        hash.update(&content);
+    }
+    hash.finish()
 }
 
 fn read(file: &Path) -> io::Result<Vec<u8>> {

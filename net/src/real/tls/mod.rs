@@ -56,6 +56,9 @@ pub struct TlsConfigs {
     certificates: Vec<OwnCertificate>,
     /// What an operator should know about these files.
     warnings: Vec<String>,
+    /// What all this was made from.
+    settings: TlsSettings,
+    digest_of_files: [u8; 32],
 }
 
 /// Who connects to a listener.
@@ -68,9 +71,20 @@ pub(super) enum Accepts {
 }
 
 impl SharedTlsConfigs {
+    /// Puts `settings` into force; see [`TlsConfigs::load`]. The contexts stay if neither the settings nor the files have
+    /// changed, because new ones resume no session, and each connection keeps its old ones in memory.
+    pub fn configure(&self, directory: &Path, settings: &TlsSettings, now: i64) -> io::Result<()> {
+        let digest = files::digest(directory, settings);
+        let is_current = |it: &TlsConfigs| it.settings == *settings && it.digest_of_files == digest;
+        if self.current().as_ref().is_some_and(is_current) {
+            return Ok(());
+        }
+        self.replace(TlsConfigs::load(directory, settings, now)?, now)
+    }
+
     /// An expired certificate does not replace another one. The first settings may have one, because a server that
-    /// does not start would also be lost to its clients without TLS. `now` is in seconds since 1970.
-    pub fn replace(&self, prepared: TlsConfigs, now: i64) -> io::Result<()> {
+    /// does not start would also be lost to its clients without TLS.
+    fn replace(&self, prepared: TlsConfigs, now: i64) -> io::Result<()> {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(in_use) = current.as_ref() {
             for certificate in &prepared.certificates {
@@ -137,6 +151,8 @@ impl TlsConfigs {
     /// Reads all files that `settings` name; relative paths start at `directory`. Blocks on the disk. `now` is in
     /// seconds since 1970.
     pub fn load(directory: &Path, settings: &TlsSettings, now: i64) -> io::Result<TlsConfigs> {
+        // Taken first, so that a file which is replaced during the load counts as changed the next time.
+        let digest_of_files = files::digest(directory, settings);
         let authorities = Authorities::load(directory, settings)?;
         let load = |identity| OwnCertificate::load(directory, identity, &authorities, now);
         let as_server = load(&settings.identity)?;
@@ -167,7 +183,17 @@ impl TlsConfigs {
         }
         let certificates = [as_server].into_iter().chain(other).collect();
         let accept_timeout = stream::HANDSHAKE_TIMEOUT;
-        Ok(TlsConfigs { server, mutual, client, pinned, accept_timeout, certificates, warnings })
+        Ok(TlsConfigs {
+            server,
+            mutual,
+            client,
+            pinned,
+            accept_timeout,
+            certificates,
+            warnings,
+            settings: settings.clone(),
+            digest_of_files,
+        })
     }
 
     /// The server's side of a client's connection. It judges certificates as at `now`, in seconds since 1970.
