@@ -67,12 +67,14 @@ pub struct TlsSettings {
     pub client_certificates: ClientCertificates,
     /// Whether this host opens TLS connections itself. If it does, a CA must be configured.
     pub dials: bool,
-    /// `TLSv1.2`, `TLSv1.3` or both, separated by spaces; empty: both.
+    /// `TLSv1.2`, `TLSv1.3` or both, separated by spaces; empty: those of them that the system allows.
     pub protocols: String,
-    /// TLS 1.2 suites as a cipher list of OpenSSL; empty: AES-GCM and ChaCha20.
+    /// TLS 1.2 suites as a cipher list of OpenSSL; empty: the system's.
     pub ciphers: String,
-    /// The names of TLS 1.3 suites, separated by colons; empty: OpenSSL's default.
+    /// The names of TLS 1.3 suites, separated by colons; empty: the system's.
     pub cipher_suites: String,
+    /// The groups for the exchange of keys, separated by colons; empty: the system's.
+    pub groups: String,
     /// Whether this host's order of suites wins over the client's.
     pub prefer_own_order: bool,
     /// Limits of the session cache; `None` turns it off.

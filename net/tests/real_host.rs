@@ -289,6 +289,7 @@ fn tls_settings(directory: &Path) -> TlsSettings {
         protocols: String::new(),
         ciphers: String::new(),
         cipher_suites: String::new(),
+        groups: String::new(),
         prefer_own_order: false,
         session_cache: None,
     }

@@ -671,12 +671,14 @@ parameters! {
     tls_replication: bool = false, "tls-replication", YesNo;
     /// Use TLS on the cluster bus. On by default if the server has only `tls-port`.
     tls_cluster: bool = false, "tls-cluster", YesNo;
-    /// Allowed versions, of `TLSv1.2` and `TLSv1.3`; empty for both.
+    /// Allowed versions, of `TLSv1.2` and `TLSv1.3`; empty for those that the system's OpenSSL allows.
     tls_protocols: String = String::new(), "tls-protocols", Text;
-    /// Allowed cipher suites of TLS 1.2, as a cipher list of OpenSSL; empty for AES-GCM and ChaCha20.
+    /// Allowed cipher suites of TLS 1.2, as a cipher list of OpenSSL; empty for the system's. Only those with ECDHE count.
     tls_ciphers: String = String::new(), "tls-ciphers", Text;
-    /// Allowed cipher suites of TLS 1.3; empty for OpenSSL's default.
+    /// Allowed cipher suites of TLS 1.3; empty for the system's.
     tls_ciphersuites: String = String::new(), "tls-ciphersuites", Text;
+    /// Allowed groups for the exchange of keys, such as `X25519:prime256v1`; empty for the system's.
+    tls_groups: String = String::new(), "tls-groups", Text;
     /// Choose the cipher suite by the server's order instead of the client's.
     tls_prefer_server_ciphers: bool = false, "tls-prefer-server-ciphers", YesNo;
     /// Let clients resume TLS sessions.

@@ -103,6 +103,7 @@ pub fn tls_settings(config: &Config) -> TlsSettings {
         protocols: config.tls_protocols.clone(),
         ciphers: config.tls_ciphers.clone(),
         cipher_suites: config.tls_ciphersuites.clone(),
+        groups: config.tls_groups.clone(),
         prefer_own_order: config.tls_prefer_server_ciphers,
         session_cache: has_session_cache.then_some(SessionCache {
             sessions_max: config.tls_session_cache_size as usize,

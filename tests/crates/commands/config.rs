@@ -126,6 +126,9 @@ const VALKEYS: [(&str, &str); 52] = [
     ("slot-migration-max-failover-repl-bytes", "65536"),
 ];
 
+/// Parameters that have come with Redis 8.12 and Valkey 9.2.
+const NEWEST: [(&str, &str); 1] = [("tls-groups", "")];
+
 /// The parameters of the modules of Redis 8.10.
 const MODULES: &str = include_str!("facts/config-modules-8.10.txt");
 
@@ -172,6 +175,7 @@ fn parameters_and_defaults_equal_those_of_redis() {
     facts.extend(changed);
     facts.extend(OWN);
     facts.extend(VALKEYS);
+    facts.extend(NEWEST);
     facts.sort_unstable();
     ours.sort_unstable();
     let ours: Vec<(&str, &str)> = ours.iter().map(|(name, value)| (*name, value.as_str())).collect();

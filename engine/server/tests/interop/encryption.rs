@@ -293,6 +293,7 @@ fn what_cannot_be_used_is_named() {
         ("tls-ciphers", "aNULL:@SECLEVEL=0", "aNULL"),
         ("tls-ciphers", "ALL\0", "ALL"),
         ("tls-ciphersuites", "TLS_NONE", "TLS_NONE"),
+        ("tls-groups", "square", "square"),
     ];
     let mut client = server.client();
     for (name, value, named) in wrong {

@@ -72,4 +72,5 @@ mod status;
 mod tls_crowds;
 mod tls_expiry;
 mod tls_like_redis;
+mod tls_policy;
 mod tls_refusals;

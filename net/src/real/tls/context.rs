@@ -1,6 +1,8 @@
 //! Turns the settings into OpenSSL's contexts, from which sessions take their protocols, ciphers and certificates.
+//!
+//! A new context has the settings of the system's `openssl.cnf`. What no parameter names is only made stricter.
 
-use std::ffi::{c_long, c_void};
+use std::ffi::{CStr, c_char, c_int, c_long, c_void};
 use std::io;
 
 use openssl::error::ErrorStack;
@@ -16,9 +18,6 @@ use crate::{ClientCertificates, TlsSettings};
 
 /// At this level OpenSSL refuses SHA-1 in signatures, and RSA below 2048 bits. Some of its builds begin with a lower one.
 const SECURITY_LEVEL_MIN: u32 = 2;
-
-/// The ciphers of TLS 1.2 if `tls-ciphers` is empty.
-const DEFAULT_CIPHERS: &str = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
 /// Appended to every list of ciphers, so that a broad one such as `ALL` leaves only those that authenticate the server,
 /// encrypt, and exchange keys over elliptic curves. A stolen key then opens no recorded traffic.
@@ -106,14 +105,25 @@ fn with_certificates(
 
 fn with_algorithms(settings: &TlsSettings) -> io::Result<SslContextBuilder> {
     let mut context = SslContext::builder(SslMethod::tls())?;
-    let (oldest, newest) = versions(&settings.protocols)?;
-    context.set_min_proto_version(Some(oldest))?;
-    context.set_max_proto_version(Some(newest))?;
-    if oldest == SslVersion::TLS1_2 {
-        let list = if settings.ciphers.trim().is_empty() { DEFAULT_CIPHERS } else { &settings.ciphers };
-        choose("cipher", list, || context.set_cipher_list(&format!("{list}:{EXCLUDED_CIPHERS}")))?;
+    if let Some((oldest, newest)) = versions(&settings.protocols)? {
+        context.set_min_proto_version(Some(oldest))?;
+        context.set_max_proto_version(Some(newest))?;
     }
-    if newest == SslVersion::TLS1_3 && !settings.cipher_suites.trim().is_empty() {
+    if context.min_proto_version() != Some(SslVersion::TLS1_3) {
+        context.set_min_proto_version(Some(SslVersion::TLS1_2))?;
+        let list = match settings.ciphers.trim() {
+            "" => enabled_ciphers(&context).join(":"),
+            _ => settings.ciphers.clone(),
+        };
+        choose("cipher", &list, || context.set_cipher_list(&format!("{list}:{EXCLUDED_CIPHERS}")))?;
+    }
+    let groups = settings.groups.trim();
+    if !groups.is_empty() && (groups.contains('\0') || context.set_groups_list(groups).is_err()) {
+        return Err(invalid_setting(format!(
+            "OpenSSL refuses the groups '{groups}'; see SSL_CTX_set1_groups_list(3)"
+        )));
+    }
+    if context.max_proto_version() != Some(SslVersion::TLS1_2) && !settings.cipher_suites.trim().is_empty() {
         let list = settings.cipher_suites.replace([',', ';', ' '], ":").to_ascii_uppercase();
         choose("cipher suite", &settings.cipher_suites, || context.set_ciphersuites(&list))?;
     }
@@ -128,8 +138,9 @@ fn choose(what: &str, list: &str, set: impl FnOnce() -> Result<(), ErrorStack>) 
     Ok(())
 }
 
-/// The oldest and the newest version that `tls-protocols` allows. As in Redis, it may also name outdated ones.
-fn versions(protocols: &str) -> io::Result<(SslVersion, SslVersion)> {
+/// The oldest and the newest version that `tls-protocols` allows, unless it is empty. As in Redis, it may also name
+/// outdated ones.
+fn versions(protocols: &str) -> io::Result<Option<(SslVersion, SslVersion)>> {
     let unavailable = |word: &str| {
         let known = "TLSv1.2 and TLSv1.3 are what this server has";
         invalid_setting(format!("the protocol '{word}' is not available: {known}"))
@@ -147,8 +158,9 @@ fn versions(protocols: &str) -> io::Result<(SslVersion, SslVersion)> {
     }
     match (versions.first(), outdated) {
         (None, Some(word)) => Err(unavailable(word)),
-        (Some(&only), _) if versions.iter().all(|version| *version == only) => Ok((only, only)),
-        _ => Ok((SslVersion::TLS1_2, SslVersion::TLS1_3)),
+        (Some(&only), _) if versions.iter().all(|version| *version == only) => Ok(Some((only, only))),
+        (Some(_), _) => Ok(Some((SslVersion::TLS1_2, SslVersion::TLS1_3))),
+        (None, None) => Ok(None),
     }
 }
 
@@ -173,4 +185,22 @@ fn set_session_lifetime(context: &mut SslContextBuilder, seconds: i32) {
     }
     // SAFETY: the pointer is that of a live context, which nobody else uses yet. The call only stores the number.
     unsafe { SSL_CTX_set_timeout(context.as_ptr().cast(), seconds.into()) };
+}
+
+/// The names of the context's ciphers, in its order.
+#[allow(unsafe_code, reason = "the crate `openssl` has no binding of these functions")]
+fn enabled_ciphers(context: &SslContextBuilder) -> Vec<String> {
+    unsafe extern "C" {
+        fn SSL_CTX_get_ciphers(context: *const c_void) -> *const c_void;
+        fn OPENSSL_sk_num(stack: *const c_void) -> c_int;
+        fn OPENSSL_sk_value(stack: *const c_void, index: c_int) -> *const c_void;
+        fn SSL_CIPHER_get_name(cipher: *const c_void) -> *const c_char;
+    }
+    // SAFETY: the live context owns the stack, and the indexes are within it. A missing stack has the length -1. The name
+    // of a cipher is a static C string.
+    unsafe {
+        let ciphers = SSL_CTX_get_ciphers(context.as_ptr().cast());
+        let name = |index| CStr::from_ptr(SSL_CIPHER_get_name(OPENSSL_sk_value(ciphers, index)));
+        (0..OPENSSL_sk_num(ciphers)).map(|index| name(index).to_string_lossy().into_owned()).collect()
+    }
 }
