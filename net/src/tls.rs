@@ -67,6 +67,12 @@ pub struct TlsSettings {
     pub client_certificates: ClientCertificates,
     /// Whether this host opens TLS connections itself. If it does, a CA must be configured.
     pub dials: bool,
+    /// Names with spaces between them. Servers that this host dials, and those that connect to a port for servers, have to
+    /// show one of them. If it is empty, a server that is dialled by name has to show that name or this host's own subject.
+    pub expected_peer_names: String,
+    /// Whether a dialled server with this host's own subject needs none of `expected_peer_names`. It is for a tool that
+    /// asks the server whose settings these are.
+    pub asks_own_server: bool,
     /// `TLSv1.2`, `TLSv1.3` or both, separated by spaces; empty: those of them that the system allows.
     pub protocols: String,
     /// TLS 1.2 suites as a cipher list of OpenSSL; empty: the system's.

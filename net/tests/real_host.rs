@@ -286,6 +286,8 @@ fn tls_settings(directory: &Path) -> TlsSettings {
         authorities_directory: String::new(),
         client_certificates: ClientCertificates::Required,
         dials: true,
+        expected_peer_names: String::new(),
+        asks_own_server: false,
         protocols: String::new(),
         ciphers: String::new(),
         cipher_suites: String::new(),

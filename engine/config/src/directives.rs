@@ -90,11 +90,6 @@ pub static REFUSED: &[RefusedDirectives] = &[
         why: "the Gopher protocol is not supported",
     },
     RefusedDirectives {
-        names: &["tls-expected-peer-name"],
-        accepted_value: Some(""),
-        why: "the names in certificates of other nodes are not checked",
-    },
-    RefusedDirectives {
         names: &["cluster-bus-port-protected-mode"],
         accepted_value: Some("no"),
         why: "the bus listens wherever bind says",

@@ -665,6 +665,8 @@ parameters! {
     tls_auth_clients: TlsAuthClients = TlsAuthClients::Yes, "tls-auth-clients", OneOf;
     /// Field of a client's certificate that names the ACL user to log it in as; `off` for none.
     tls_auth_clients_user: CertificateUser = CertificateUser::Off, "tls-auth-clients-user", OneOf;
+    /// Names, of which the certificate of another server has to have one. If it is empty, a server that is dialled by name needs that name, or this server's subject.
+    tls_expected_peer_name: String = String::new(), "tls-expected-peer-name", Text;
     /// Seconds between checks for changed certificates and keys, which are then reloaded; 0 for never.
     tls_auto_reload_interval_seconds: u64 = 0, "tls-auto-reload-interval", COUNT;
     /// Use TLS for connections to the primary, to members of a group and to other sites. On by default if the server has only `tls-port`.

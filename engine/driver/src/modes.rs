@@ -60,7 +60,7 @@ const APPLIED_BY_SENTINEL: &str = "\
     tls-port tls-replication tls-cert-file tls-key-file tls-key-file-pass \
     tls-client-cert-file tls-client-key-file tls-client-key-file-pass tls-ca-cert-file tls-ca-cert-dir \
     tls-auth-clients tls-auto-reload-interval tls-protocols tls-ciphers tls-ciphersuites tls-prefer-server-ciphers \
-    tls-groups tls-session-caching tls-session-cache-size tls-session-cache-timeout";
+    tls-expected-peer-name tls-groups tls-session-caching tls-session-cache-size tls-session-cache-timeout";
 
 /// These are refused unless they have their default, which demands nothing.
 const REFUSED_BY_SENTINEL: &[Reason] = &[(

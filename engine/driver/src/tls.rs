@@ -100,6 +100,8 @@ pub fn tls_settings(config: &Config) -> TlsSettings {
             TlsAuthClients::Yes => ClientCertificates::Required,
         },
         dials: config.expects_tls_links(),
+        expected_peer_names: config.tls_expected_peer_name.clone(),
+        asks_own_server: false,
         protocols: config.tls_protocols.clone(),
         ciphers: config.tls_ciphers.clone(),
         cipher_suites: config.tls_ciphersuites.clone(),

@@ -72,5 +72,6 @@ mod status;
 mod tls_crowds;
 mod tls_expiry;
 mod tls_like_redis;
+mod tls_names;
 mod tls_policy;
 mod tls_refusals;

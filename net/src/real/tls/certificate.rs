@@ -2,7 +2,7 @@
 
 use openssl::asn1::{Asn1Time, Asn1TimeRef};
 use openssl::nid::Nid;
-use openssl::x509::{X509NameRef, X509Ref, X509StoreContextRef};
+use openssl::x509::{GeneralNameRef, X509NameRef, X509Ref, X509StoreContextRef};
 
 use crate::CertifiedNames;
 
@@ -22,6 +22,22 @@ pub(super) fn certified_names(certificate: &X509Ref) -> CertifiedNames {
         common_name: common_name.and_then(|entry| entry.data().to_string().ok()),
         uris: alternatives.iter().flatten().filter_map(|name| name.uri()).map(str::to_owned).collect(),
     }
+}
+
+/// Whether both certificates were issued to the same party.
+///
+/// Many CAs, cert-manager among them, leave the subject empty, which then says nothing. The first alternative name of `own`
+/// stands for it, so that the names behind it can change in a renewal.
+pub(super) fn has_subject_of(shown: &X509Ref, own: &X509Ref) -> bool {
+    if own.subject_name().entries().next().is_some() {
+        return own.subject_name().try_cmp(shown.subject_name()).is_ok_and(|order| order.is_eq());
+    }
+    let name = |name: &GeneralNameRef| {
+        let (host, uri) = (name.dnsname().map(str::to_ascii_lowercase), name.uri().map(str::to_owned));
+        Some((host, uri, name.ipaddress().map(<[u8]>::to_vec))).filter(|it| *it != (None, None, None))
+    };
+    let names = |of: &X509Ref| Vec::from_iter(of.subject_alt_names().iter().flatten().filter_map(name));
+    names(own).first().is_some_and(|first| names(shown).contains(first))
 }
 
 /// Says which certificate of a chain OpenSSL has refused, and why.

@@ -10,6 +10,7 @@ use openssl::ssl::{
     SslContext, SslContextBuilder, SslMethod, SslMode, SslOptions, SslSessionCacheMode, SslVerifyMode,
     SslVersion,
 };
+use openssl::x509::verify::X509CheckFlags;
 
 use super::authorities::Authorities;
 use super::files::{OwnCertificate, file_error};
@@ -27,13 +28,32 @@ const EXCLUDED_CIPHERS: &str = "!aNULL:!eNULL:!kRSA:!kDHE:!PSK:!SRP";
 /// bits, and needs some room for the signature algorithms.
 const AUTHORITY_NAMES_BYTES_MAX: usize = 64_000;
 
-/// The context of accepted connections.
-pub(super) fn server(
+/// The context of connections that clients have opened.
+pub(super) fn for_clients(
+    settings: &TlsSettings,
+    own: &OwnCertificate,
+    authorities: &Authorities,
+) -> io::Result<SslContext> {
+    Ok(accepting(settings, settings.client_certificates, own, authorities)?.build())
+}
+
+/// The context of connections to a port that is only for other servers.
+pub(super) fn for_servers(
+    settings: &TlsSettings,
+    own: &OwnCertificate,
+    authorities: &Authorities,
+) -> io::Result<SslContext> {
+    let mut context = accepting(settings, ClientCertificates::Required, own, authorities)?;
+    expect_names(&mut context, &settings.expected_peer_names)?;
+    Ok(context.build())
+}
+
+fn accepting(
     settings: &TlsSettings,
     clients: ClientCertificates,
     own: &OwnCertificate,
     authorities: &Authorities,
-) -> io::Result<SslContext> {
+) -> io::Result<SslContextBuilder> {
     let mut context = with_certificates(settings, own, authorities)?;
     context.set_verify(match clients {
         ClientCertificates::Ignored => SslVerifyMode::NONE,
@@ -64,7 +84,7 @@ pub(super) fn server(
             context.set_num_tickets(0)?;
         }
     }
-    Ok(context.build())
+    Ok(context)
 }
 
 /// The context of connections to other servers.
@@ -75,6 +95,7 @@ pub(super) fn client(
 ) -> io::Result<SslContext> {
     let mut context = with_certificates(settings, own, authorities)?;
     context.set_verify(SslVerifyMode::PEER);
+    expect_names(&mut context, &settings.expected_peer_names)?;
     Ok(context.build())
 }
 
@@ -203,4 +224,34 @@ fn enabled_ciphers(context: &SslContextBuilder) -> Vec<String> {
         let name = |index| CStr::from_ptr(SSL_CIPHER_get_name(OPENSSL_sk_value(ciphers, index)));
         (0..OPENSSL_sk_num(ciphers)).map(|index| name(index).to_string_lossy().into_owned()).collect()
     }
+}
+
+/// Lets OpenSSL refuse a certificate that has none of `names`, unless that is empty.
+#[allow(unsafe_code, reason = "the crate `openssl` can set only one name")]
+fn expect_names(context: &mut SslContextBuilder, names: &str) -> io::Result<()> {
+    unsafe extern "C" {
+        fn SSL_CTX_get0_param(context: *mut c_void) -> *mut c_void;
+        fn X509_VERIFY_PARAM_add1_host(parameters: *mut c_void, name: *const c_char, length: usize) -> c_int;
+    }
+    let invalid = || invalid_setting(format!("'{}' is no list of names of peers", names.escape_debug()));
+    // Such a value must not turn the check off unnoticed.
+    if names.contains('\0') || !names.is_empty() && names.trim_ascii().is_empty() {
+        return Err(invalid());
+    }
+    context.verify_param_mut().set_hostflags(X509CheckFlags::NO_PARTIAL_WILDCARDS);
+    for name in names.split_ascii_whitespace() {
+        // SAFETY: the pointer is that of a live context, which nobody else uses yet. OpenSSL copies the name, whose length
+        // is not zero.
+        let is_added = unsafe {
+            X509_VERIFY_PARAM_add1_host(
+                SSL_CTX_get0_param(context.as_ptr().cast()),
+                name.as_ptr().cast(),
+                name.len(),
+            ) == 1
+        };
+        if !is_added {
+            return Err(invalid());
+        }
+    }
+    Ok(())
 }

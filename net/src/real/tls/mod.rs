@@ -3,8 +3,9 @@
 //! without any I/O, so the simulator uses it too, and [`stream`] joins it to a socket. [`handshakes`] has the threads
 //! that compute handshakes.
 //!
-//! As in Redis, a server's name is not compared with its certificate: servers are reached at addresses that change.
-//! The certificate must come from a configured CA.
+//! The certificate of another server must come from a configured CA, and have a name that the settings expect. Without such
+//! names, a server that is dialled by name has to show that name, or this host's own subject, since the servers of one
+//! deployment often share a certificate. An IP address is not compared, because addresses change.
 
 mod authorities;
 mod certificate;
@@ -31,6 +32,7 @@ pub use certificate::unix_seconds;
 use files::OwnCertificate;
 pub use files::{read_certificates, read_private_key};
 use handshakes::{Handshakes, Urgency};
+use session::PeerRules;
 pub use session::Session;
 pub(super) use stream::TlsSocket;
 
@@ -138,7 +140,7 @@ impl SharedTlsConfigs {
         let session = {
             let prepared = self.current();
             let prepared = prepared.as_ref().ok_or_else(not_configured)?;
-            Session::connect(&prepared.client, host, prepared.pinned.clone())?
+            Session::connect(&prepared.client, host, prepared.rules_for_dialled())?
         };
         let threads = self.handshakes.clone();
         let mut socket = TlsSocket::new(session, stream, stream::HANDSHAKE_TIMEOUT, threads, Urgency::Urgent);
@@ -168,9 +170,9 @@ impl TlsConfigs {
         let as_client = other.as_ref().unwrap_or(&as_server);
 
         // Each has its own session cache: a client without a certificate must not resume its session as a server.
-        let accepting = |clients| context::server(settings, clients, &as_server, &authorities);
-        let server = accepting(settings.client_certificates)?;
-        let mutual = pinned.is_none().then(|| accepting(ClientCertificates::Required)).transpose()?;
+        let server = context::for_clients(settings, &as_server, &authorities)?;
+        let mutual =
+            pinned.is_none().then(|| context::for_servers(settings, &as_server, &authorities)).transpose()?;
         let client = context::client(settings, as_client, &authorities)?;
 
         let mut warnings: Vec<String> = authorities.ignored().map(str::to_owned).collect();
@@ -194,6 +196,13 @@ impl TlsConfigs {
             settings: settings.clone(),
             digest_of_files,
         })
+    }
+
+    fn rules_for_dialled(&self) -> PeerRules {
+        let needs_dialled_name = self.settings.expected_peer_names.is_empty();
+        let own = self.certificates.iter().filter(|_| needs_dialled_name || self.settings.asks_own_server);
+        let own_certificates = own.map(|own| own.certificate.clone()).collect();
+        PeerRules { needs_dialled_name, own_certificates, pinned: self.pinned.clone() }
     }
 
     /// The server's side of a client's connection. It judges certificates as at `now`, in seconds since 1970.

@@ -2,13 +2,13 @@
 //! session has for the peer.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::IpAddr;
+use std::net::Ipv4Addr;
 use std::sync::{Arc, OnceLock};
 
 use bytes::{Buf, BytesMut};
 use openssl::error::ErrorStack;
 use openssl::ssl::{self, ErrorCode, Ssl, SslContext, SslStream};
-use openssl::x509::X509;
+use openssl::x509::{X509, X509Ref};
 use tokio::io::ReadBuf;
 
 use super::{certificate, reason};
@@ -25,6 +25,20 @@ const FIRST_BYTES: [u8; 2] = [22, 21];
 
 /// A record with the fatal alert `unexpected_message` (RFC 8446, section 6).
 const UNEXPECTED_MESSAGE: [u8; 7] = [21, 3, 3, 0, 2, 2, 10];
+
+/// `X509_V_ERR_HOSTNAME_MISMATCH`, for which the crate `openssl` has no constant.
+const HOSTNAME_MISMATCH: i32 = 62;
+
+/// What a client asks of a server's certificate, beyond or instead of what its context says.
+#[derive(Default)]
+pub(super) struct PeerRules {
+    /// Whether it needs the name by which the server was dialled.
+    pub needs_dialled_name: bool,
+    /// With the subject of one of these, it needs no name.
+    pub own_certificates: Vec<X509>,
+    /// This very certificate needs no CA.
+    pub pinned: Option<X509>,
+}
 
 /// One side of an encrypted connection.
 pub struct Session {
@@ -65,29 +79,37 @@ impl Session {
         if let Some(now) = now {
             ssl.param_mut().set_time(now);
         }
-        Session::new(ssl, None)
+        Session::new(ssl, PeerRules::default())
     }
 
-    /// The client's side. A server that shows the certificate `pinned` needs no CA.
-    pub(super) fn connect(context: &SslContext, host: &str, pinned: Option<X509>) -> io::Result<Session> {
+    /// The client's side.
+    pub(super) fn connect(context: &SslContext, host: &str, rules: PeerRules) -> io::Result<Session> {
         let mut ssl = Ssl::new(context)?;
         ssl.set_connect_state();
         // A proxy may choose the server by this name. RFC 6066 does not allow an address in its place.
-        if host.parse::<IpAddr>().is_err() {
-            ssl.set_hostname(host)?;
+        if host.parse::<Ipv4Addr>().is_err() && !host.contains(':') {
+            // No certificate has the dot with which a resolver is told that a name is complete.
+            let name = host.strip_suffix('.').unwrap_or(host);
+            ssl.set_hostname(name)?;
+            if rules.needs_dialled_name {
+                ssl.param_mut().set_host(name)?;
+            }
         }
-        Session::new(ssl, pinned)
+        Session::new(ssl, rules)
     }
 
-    fn new(mut ssl: Ssl, pinned: Option<X509>) -> io::Result<Session> {
+    fn new(mut ssl: Ssl, rules: PeerRules) -> io::Result<Session> {
         let refusal = Arc::new(OnceLock::new());
         let noted = Arc::clone(&refusal);
         let mode = ssl.verify_mode();
         ssl.set_verify_callback(mode, move |is_valid, verification| {
             let shown = verification.chain().and_then(|chain| chain.get(0));
-            let is_accepted = is_valid || pinned.as_deref().is_some_and(|pinned| Some(pinned) == shown);
+            // OpenSSL calls this for each fault, so an excused name excuses no other.
+            let lacks_name = verification.error().as_raw() == HOSTNAME_MISMATCH;
+            let is_accepted = is_valid || shown.is_some_and(|shown| rules.excuse(shown, lacks_name));
             if !is_accepted {
-                noted.get_or_init(|| certificate::refusal(verification));
+                let advice = if lacks_name { rules.advice() } else { "" };
+                noted.get_or_init(|| certificate::refusal(verification) + advice);
             }
             is_accepted
         });
@@ -202,6 +224,24 @@ impl Session {
         };
         self.state = State::Failed(kind, text.clone());
         io::Error::new(kind, text)
+    }
+}
+
+impl PeerRules {
+    /// Whether a fault that OpenSSL has found in the certificate does not count.
+    fn excuse(&self, shown: &X509Ref, lacks_name: bool) -> bool {
+        self.pinned.as_deref() == Some(shown)
+            || lacks_name && self.own_certificates.iter().any(|own| certificate::has_subject_of(shown, own))
+    }
+
+    /// What the log adds if a certificate lacks a name.
+    fn advice(&self) -> &'static str {
+        match self.needs_dialled_name {
+            true => {
+                "; it needs the name that was dialled or this server's subject, unless tls-expected-peer-name lists its name"
+            }
+            false => "; it needs a name of tls-expected-peer-name",
+        }
     }
 }
 

@@ -93,7 +93,8 @@ pub fn of_running(arguments: &[String], is_sentinel: bool) -> Result<Config, Str
 
 /// How to reach the server that has this configuration, or the one at `named`.
 pub fn of_config(config: &Config, named: Option<Address>) -> ServerAddress {
-    let tls = |address| Route::Tls(address, Box::new(squall_driver::tls_settings(config)));
+    let settings = || TlsSettings { asks_own_server: true, ..squall_driver::tls_settings(config) };
+    let tls = |address| Route::Tls(address, Box::new(settings()));
     let here = |port| Address { host: own_host(&config.bind), port };
     let route = match named {
         Some(address) if address.port == config.tls_port => tls(address),
