@@ -165,6 +165,7 @@ impl<S: Stream> Connection<S> {
         self.lingering = entry.exchange.lingering;
         self.is_forwarding = entry.is_forwarding;
         self.closes |= entry.exchange.closes;
+        self.reported_unsent = entry.exchange.unsent;
         if entry.output.is_empty() {
             return Ok(());
         }

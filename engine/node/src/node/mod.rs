@@ -382,8 +382,8 @@ impl Node {
 
     /// Handles the input and the output of a client in one call, for connections that other threads serve.
     ///
-    /// Output that may leave is moved to `output`, and counts as sent. If the driver cannot send all of it,
-    /// it passes the number of remaining bytes as `unsent` in its next call. `None` means that it has no
+    /// Output that may leave is moved to `output`. If the driver then holds another number of bytes than
+    /// [`Exchange::unsent`], it passes that number as `unsent` in its next call. `None` means that it has no
     /// news.
     pub fn exchange(
         &mut self,

@@ -3,7 +3,7 @@
 
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
-use squall_commands::{Client, ClientId, Engine, Session, shards};
+use squall_commands::{BlockedOn, Client, ClientId, Engine, Session, shards};
 
 use super::subsystems::Subsystems;
 use crate::effect::Effect;
@@ -101,6 +101,15 @@ pub(super) fn close_for_unread_output(engine: &mut Engine, subsystems: &mut Subs
     subsystems.effects.push(Effect::CloseClient(session.id));
 }
 
+/// Applies `maxmemory-clients` after replies have been added. It walks the clients only if the limit may be exceeded.
+#[inline]
+pub(super) fn evict_if_over_limit(engine: &mut Engine, subsystems: &mut Subsystems) {
+    let limit = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes);
+    if limit.is_some_and(|limit| engine.clients.approximate_memory_bytes() > limit) {
+        evict_clients(engine, subsystems);
+    }
+}
+
 /// Closes the clients with the largest buffers until `maxmemory-clients` is met. Replicas, primaries, links
 /// of proxies and clients with `CLIENT NO-EVICT ON` are exempt.
 pub(crate) fn evict_clients(engine: &mut Engine, subsystems: &mut Subsystems) {
@@ -134,4 +143,12 @@ pub(super) fn evict_client(engine: &mut Engine, subsystems: &mut Subsystems, id:
     engine.stats.evicted_clients += 1;
     subsystems.effects.warning(format!("Evicting client id={} for maxmemory-clients ({bytes} bytes)", id.0));
     subsystems.effects.close_client(engine, id);
+    // The connection ends only in a later turn. Until then its replies would cost other clients, or keys. A suspended
+    // script is still writing its reply, and may take a part of it back.
+    if let Some(client) = engine.clients.get_mut(id)
+        && client.session.blocked != Some(BlockedOn::Script)
+    {
+        client.discard_output();
+    }
+    engine.clients.update_memory(id);
 }

@@ -10,8 +10,8 @@ use squall_commands::{
 use squall_resp::{Args, Limits, Output, OutputBatch, Parsed};
 
 use super::output_limits::{
-    self, SHORT_OUTPUT_BYTES_MAX, close_for_unread_output, close_if_over_limit, evict_client, evict_clients,
-    may_be_evicted,
+    self, SHORT_OUTPUT_BYTES_MAX, close_for_unread_output, close_if_over_limit, evict_client,
+    evict_if_over_limit, may_be_evicted,
 };
 use super::subsystems::Subsystems;
 use super::turn::Phase;
@@ -36,6 +36,10 @@ const UNAUTHENTICATED_BATCH_BYTES_MAX: usize = 16 * 1024;
 /// buffers hold. Without a limit, a bulk load would fill the server's memory during a failover.
 const PROXY_READ_AHEAD_BYTES_MAX: usize = 16 << 20;
 
+/// The most output that another thread gets at a time while the memory of clients is limited. The rest stays here, where
+/// closing the client frees it at once.
+const MOVED_BYTES_MAX: usize = 256 << 10;
+
 const DRAINED: &str = "CLUSTERDOWN This node is drained: connect to another one";
 
 /// What has become of a client's input and output, and what its connection does next.
@@ -52,6 +56,9 @@ pub struct Exchange {
     pub reads_ahead: bool,
     /// How many more bytes the incomplete request needs, as far as that is known.
     pub bytes_wanted: usize,
+    /// How many of the bytes that were moved still count as the client's. The driver reports when it holds another number,
+    /// and gets more output only after it has reported zero.
+    pub unsent: usize,
     /// The connection ends when all output has been sent.
     pub closes: bool,
     /// The client has become a replica. Its output has to be taken with `output_slices`.
@@ -182,8 +189,8 @@ pub(crate) fn data(
     {
         // The requests alone exceed `maxmemory-clients`. As in Redis, they have been executed all the same.
         evict_client(engine, subsystems, id, consumed);
-    } else if limit.is_some_and(|limit| engine.clients.approximate_memory_bytes() > limit) {
-        evict_clients(engine, subsystems);
+    } else {
+        evict_if_over_limit(engine, subsystems);
     }
     // The keys of a slot migration bypass the admission of commands, which would evict for them. So the node
     // makes room afterwards.
@@ -224,6 +231,7 @@ pub(crate) fn exchange(
     (input_len, taken): (usize, Taken),
     output: &mut OutputBatch,
 ) -> Exchange {
+    let is_limited = counts_client_memory(engine);
     let Some(client) = engine.clients.get_mut(id) else {
         return Exchange { consumed: input_len, ..Exchange::default() };
     };
@@ -239,15 +247,20 @@ pub(crate) fn exchange(
     }
     let count = subsystems.effects.gate.output_limit(client).unwrap_or(client.output.buffered_len());
     if count > 0 && !client.output.has_unsent() && !is_replica {
+        let count = if is_limited { count.min(MOVED_BYTES_MAX) } else { count };
         client.output.move_first_to(count, output);
+        // If long output counted as sent, every client of a batch could take the whole limit before a worker reports.
+        if is_limited && count > SHORT_OUTPUT_BYTES_MAX {
+            client.output.set_unsent(count);
+        }
         client.segments.advance(count);
         client.session.output_bytes += count as u64;
         engine.stats.output_bytes += count as u64;
         engine.stats.writes_processed += 1;
         engine.stats.io_thread_mut(client.session.io_thread).writes += 1;
-        if counts_client_memory(engine) {
-            engine.clients.update_memory(id);
-        }
+    }
+    if is_limited {
+        engine.clients.update_memory(id);
     }
     let client = engine.clients.get(id).expect("looked for above");
     let is_incomplete = taken.consumed < input_len && !taken.has_to_wait;
@@ -257,6 +270,7 @@ pub(crate) fn exchange(
         wants_input: may_execute(engine, subsystems, client),
         reads_ahead: is_read_ahead(engine, subsystems, client),
         bytes_wanted: if is_incomplete { client.bytes_wanted() } else { 0 },
+        unsent: client.output.len() - client.output.buffered_len(),
         closes: client.session.close_after_reply && client.output.is_empty(),
         is_replica,
         lingering: half_close::lingering(engine, subsystems, client),
@@ -426,6 +440,7 @@ impl Subsystems {
         self.effects.push(Effect::WakeClient(id));
         close_if_over_limit(engine, self, &mut client);
         engine.clients.put_back(client);
+        evict_if_over_limit(engine, self);
     }
 
     /// Closes the clients whose replies wait for an append-only file that keeps failing. An error would claim

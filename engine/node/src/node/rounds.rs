@@ -40,6 +40,7 @@ impl Node {
                 subsystems.release_output(engine, Some(&mut client.session), has_written);
                 engine.clients.put_back(client);
             }
+            super::output_limits::evict_if_over_limit(engine, subsystems);
         });
     }
 

@@ -129,6 +129,39 @@ fn a_limit_closes_a_client_within_its_pipeline() {
     }
 }
 
+/// Lets so many clients send `requests` at the same moment. None of them reads yet.
+fn send_at_once(server: &Server, count: usize, requests: &str) -> Vec<Client> {
+    let mut clients: Vec<Client> = (0..count).map(|_| server.client()).collect();
+    assert!(clients.iter_mut().all(Client::pings));
+    server.signal("STOP");
+    clients.iter_mut().for_each(|client| assert!(client.send(requests.as_bytes())));
+    server.signal("CONT");
+    clients
+}
+
+fn count_of(server: &Server, field: &str) -> usize {
+    server.info(field).parse().expect("a number")
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_limit_holds_for_the_pipelines_of_many_clients_with_any_number_of_threads() {
+    // The requests run in rounds, unless the second number is too high for that.
+    for (threads, heavy_us) in [("1", "10"), ("3", "10"), ("3", "1000000")] {
+        let server = with_events(&[
+            "--maxmemory-clients",
+            "8mb",
+            "--io-threads",
+            threads,
+            "--heavy-request-min-us",
+            heavy_us,
+        ]);
+        let _clients = send_at_once(&server, 40, &"LRANGE events 0 -1\r\n".repeat(7));
+        eventually("most clients are closed", || count_of(&server, "evicted_clients") >= 35);
+        assert_within_the_rule(&server);
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_replica_that_stands_still_is_given_up_within_the_rule() {

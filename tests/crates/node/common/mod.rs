@@ -324,7 +324,12 @@ impl World {
 
     fn exchange(&mut self, id: ClientId, input: &[u8]) -> Exchange {
         let mut batch = OutputBatch::default();
-        let exchange = self.node.exchange(id, Some(0), input, &mut batch, self.now);
+        let mut exchange = self.node.exchange(id, Some(0), input, &mut batch, self.now);
+        // Long output comes in pieces, each when the last one has been sent.
+        while exchange.unsent > 0 {
+            let Exchange { unsent, closes, .. } = self.node.exchange(id, Some(0), &[], &mut batch, self.now);
+            exchange = Exchange { unsent, closes, ..exchange };
+        }
         let mut output = Output::new();
         batch.move_to(&(OutputPosition::default()..batch.end()), &mut output);
         let mut bytes = Vec::new();
