@@ -1,5 +1,5 @@
-//! The sizes of buffers for other servers. By default they follow `maxmemory`, so that a server whose replica stands
-//! still stays within the sizing rule.
+//! The sizes of buffers for other servers and for clients. By default they follow `maxmemory`, so that a server whose
+//! replica or clients stand still stays within the sizing rule.
 
 use crate::kinds::Kind;
 use crate::values::OutputLimitClasses;
@@ -11,8 +11,18 @@ const PEER_BYTES_MAX: u64 = 256 << 20;
 const PEER_BYTES_MIN: u64 = 32 << 20;
 const SOFT_BYTES_MAX: u64 = 64 << 20;
 const SOFT_SECONDS_MAX: u64 = 60;
+/// With less, a few clients that pause while they read would be disconnected.
+const UNREAD_BYTES_MIN: u64 = 4 << 20;
 
 impl Config {
+    /// How many bytes of replies clients may leave unread if `maxmemory-clients` sets no limit: a quarter of a node's share
+    /// of `maxmemory`.
+    pub fn unread_replies_bytes_max(&self) -> Option<u64> {
+        let is_unset = self.maxmemory_clients.bytes_of(self.maxmemory_bytes).is_none();
+        let applies = is_unset && self.maxmemory_bytes != 0 && self.imitated.is_none();
+        applies.then(|| (self.maxmemory_bytes / u64::from(self.shards) / 4).max(UNREAD_BYTES_MIN))
+    }
+
     /// How many bytes may wait for another server by default: half of a node's share of `maxmemory`.
     pub fn peer_buffer_bytes_max(&self) -> u64 {
         // An imitation of Redis or Valkey has their default.

@@ -205,7 +205,7 @@ parameters! {
     unixsocketgroup: String = String::new(), "unixsocketgroup", Text, Immutable;
     /// Most clients that may be connected; further ones get an error.
     maxclients: u32 = 10000, "maxclients", Integer::within(1, u32::MAX as i64);
-    /// Bytes, or percent of `maxmemory`, for all clients' buffers; beyond it clients are evicted. 0 for no limit.
+    /// Bytes, or percent of `maxmemory`, for all clients' buffers; beyond it clients are evicted. With 0, only unread replies are limited, to a quarter of `maxmemory`.
     maxmemory_clients: MemoryShare = MemoryShare::Bytes(0), "maxmemory-clients", MemoryOrPercent;
     /// Most bytes of unprocessed requests of one client; beyond it the client is disconnected.
     client_query_buffer_bytes_max: u64 = 1 << 30, "client-query-buffer-limit", Memory::from(1 << 20);

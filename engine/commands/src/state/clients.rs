@@ -147,7 +147,7 @@ impl Clients {
 
     /// Buffered bytes, without those of replication and those about evicted keys: evicting more keys would
     /// add to both.
-    pub(crate) fn buffer_bytes(&self) -> u64 {
+    pub fn buffer_bytes(&self) -> u64 {
         self.total_memory.buffer_bytes.saturating_sub(self.eviction_message_bytes)
     }
 

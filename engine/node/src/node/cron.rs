@@ -82,6 +82,7 @@ impl Subsystems {
         self.proxy.check_deadlines(engine, &mut self.effects);
         self.certificates.renew_if_due(engine, &mut self.effects);
         output_limits::evict_clients(engine, self);
+        super::unread_replies::review_periodically(engine, self);
         self.start_due_copies(engine);
     }
 

@@ -67,6 +67,7 @@ mod site_invariants;
 mod subsystems;
 mod timers;
 mod turn;
+mod unread_replies;
 
 use std::io::{self, IoSlice};
 

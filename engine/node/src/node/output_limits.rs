@@ -1,11 +1,13 @@
 //! What happens to clients that do not read their replies: `client-output-buffer-limit` and `maxmemory-clients` close
-//! them, and without those limits they have to read before they are served again.
+//! them, and without those limits they have to read before they are served again. [`unread_replies`] has the default of
+//! `maxmemory-clients`.
 
 use squall_commands::config::OutputLimit;
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, Client, ClientId, Engine, Session, shards};
 
 use super::subsystems::Subsystems;
+use super::unread_replies;
 use crate::effect::Effect;
 
 /// Shorter output is checked only at the end of a batch, and never makes a client wait.
@@ -104,9 +106,10 @@ pub(super) fn close_for_unread_output(engine: &mut Engine, subsystems: &mut Subs
 /// Applies `maxmemory-clients` after replies have been added. It walks the clients only if the limit may be exceeded.
 #[inline]
 pub(super) fn evict_if_over_limit(engine: &mut Engine, subsystems: &mut Subsystems) {
-    let limit = engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes);
-    if limit.is_some_and(|limit| engine.clients.approximate_memory_bytes() > limit) {
-        evict_clients(engine, subsystems);
+    match engine.config.maxmemory_clients.bytes_of(engine.config.maxmemory_bytes) {
+        Some(limit) if engine.clients.approximate_memory_bytes() > limit => evict_clients(engine, subsystems),
+        Some(_) => {}
+        None => unread_replies::review_if_grown(engine, subsystems),
     }
 }
 

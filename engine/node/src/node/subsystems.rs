@@ -103,6 +103,7 @@ pub(crate) struct Subsystems {
     pub memcached_command: squall_resp::OwnedArgs,
     pub slow_script: SlowScript,
     pub member_reserve: MemberReserve,
+    pub unread_replies: super::unread_replies::UnreadReplies,
     pub refused: Refused,
     /// The clients whose next request is postponed by a hold.
     pub waiters: Waiters,
@@ -160,6 +161,7 @@ impl Subsystems {
             memcached_command: Default::default(),
             slow_script: SlowScript::default(),
             member_reserve: MemberReserve::default(),
+            unread_replies: Default::default(),
             refused: Refused::default(),
             waiters: Waiters::default(),
             was_serving_proxies: false,

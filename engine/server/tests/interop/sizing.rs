@@ -162,6 +162,69 @@ fn a_limit_holds_for_the_pipelines_of_many_clients_with_any_number_of_threads() 
     }
 }
 
+/// Waits until the buffers that are left have cost what they will, which takes two windows of a burst.
+#[track_caller]
+fn assert_keeps_a_third_of_its_keys(server: &Server) {
+    std::thread::sleep(std::time::Duration::from_millis(4_500));
+    let evicted = count_of(server, "evicted_keys");
+    assert!(evicted < 2_000, "{evicted} of 3,000 keys are gone");
+    assert_within_the_rule(server);
+}
+
+#[test]
+#[ignore = "slow"]
+fn by_default_clients_that_do_not_read_are_closed_before_they_cost_all_keys() {
+    for threads in ["1", "3"] {
+        let server = with_events(&["--io-threads", threads]);
+        // The kernel takes the first megabytes of each connection.
+        let _clients = send_at_once(&server, 200, &"LRANGE events 0 -1\r\n".repeat(8));
+        eventually("most clients are closed", || count_of(&server, "evicted_clients") >= 150);
+        assert_keeps_a_third_of_its_keys(&server);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn by_default_stalled_subscribers_are_closed_but_not_one_that_reads() {
+    for threads in ["1", "3"] {
+        let server = with_events(&["--io-threads", threads]);
+        let mut subscribers: Vec<Client> = (0..21).map(|_| server.client()).collect();
+        subscribers.iter_mut().for_each(|client| drop(client.done(&["SUBSCRIBE", "news"])));
+        let mut publisher = server.client();
+        for _ in 0..120 {
+            pipeline(&mut publisher, &format!("PUBLISH news {}", "n".repeat(1_000)), 100);
+            (0..100).for_each(|_| assert!(matches!(subscribers[20].read(), Value::Array(_))));
+        }
+        eventually("most are closed", || count_of(&server, "evicted_clients") >= 15);
+        assert_keeps_a_third_of_its_keys(&server);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn by_default_large_values_and_bursts_of_readers_close_no_client() {
+    for threads in ["1", "3"] {
+        let server = with_events(&["--io-threads", threads]);
+        for mut client in send_at_once(&server, 30, "LRANGE events 0 -1\r\n") {
+            assert!(matches!(client.read(), Value::Array(events) if events.len() == 1_000));
+        }
+        let mut client = server.client();
+        client.done(&["FLUSHALL"]);
+        client.done(&["SET", "large", &"v".repeat(20 << 20)]);
+        let sharing = send_at_once(&server, 5, "GET large\r\n");
+        let copying = send_at_once(&server, 1, "EVAL 'return string.rep(\"x\", 25e6)' 0\r\n");
+        // These clients pause for longer than several others could.
+        std::thread::sleep(std::time::Duration::from_millis(2_000));
+        for mut client in sharing {
+            assert!(matches!(client.read(), Value::Bulk(value) if value.len() == 20 << 20));
+        }
+        for mut client in copying {
+            assert!(matches!(client.read(), Value::Bulk(value) if value.len() == 25_000_000));
+        }
+        assert_eq!(server.info("evicted_clients"), "0");
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn a_replica_that_stands_still_is_given_up_within_the_rule() {
