@@ -1,7 +1,7 @@
 //! The values of `rdbcompression` and `repl-compression`. Since 9.2, Valkey can compress whole snapshots and the
 //! replication stream. This server compresses only single strings in snapshots, with LZF, which every release reads.
 
-use crate::kinds::{Kind, Text, Words, YesNo};
+use crate::kinds::{Integer, Kind, Text, Words, YesNo};
 
 const STREAM_CODECS: [&str; 2] = ["lz4", "zstd"];
 
@@ -31,12 +31,13 @@ impl Kind<bool> for SnapshotCompression {
     }
 }
 
-/// `yes`, `no`, or the name of a codec.
+/// `yes`, `no` or the name of a codec, as in Valkey, or a level of zstd, as in Redis.
 pub(crate) struct StreamCompression;
 
 impl Kind<String> for StreamCompression {
     fn parse(&self, words: Words<'_>) -> Result<String, String> {
-        if !is_stream_codec(words) && YesNo.parse(words).is_err() {
+        let is_level = Kind::<u32>::parse(&Integer::within(0, 22), words).is_ok();
+        if !is_level && !is_stream_codec(words) && YesNo.parse(words).is_err() {
             return Err(format!(
                 "argument(s) must be one of the following: no, yes, {}",
                 STREAM_CODECS.join(", ")

@@ -34,6 +34,21 @@ pub static IGNORED: &[IgnoredDirectives] = &[
         "I/O threads always read as well as write, gather what comes together, and sleep without work",
         &["events-per-io-thread"],
     ),
+    ignored("I/O threads always serve clients, and never replication", &["io-threads-client-types"]),
+    ignored("the replication stream is not compressed", &["repl-compression-max-latency"]),
+    ignored("there are no such statistics", &["stream-stats"]),
+    ignored("a bitmap is always a string", &["bitmap-default-roaring"]),
+    ignored("the server never forks", &["forkless-infrastructure-enabled", "forkless-policy"]),
+    ignored("the replicas of a cluster have no priorities", &["cluster-replica-priority"]),
+    ignored("scripts have fixed limits of their own", &["maxmemory-scripts"]),
+    ignored(
+        "hot keys are tracked only on request, with HOTKEYS START",
+        &["hotkeys-top-k", "hotkeys-sampling-percentage", "hotkeys-window-seconds"],
+    ),
+    ignored(
+        "no client has priority because of its address",
+        &["maxclients-reserved", "priority-subnets", "priority-preemptive-poll-interval-us"],
+    ),
     ignored("Multipath TCP and RDMA are not supported", &["rdma-*"]),
     ignored("scripts are always replicated by their effects", &["lua-replicate-commands"]),
     ignored("replaced by list-max-listpack-size", &["list-max-ziplist-entries", "list-max-ziplist-value"]),
@@ -88,6 +103,16 @@ pub static REFUSED: &[RefusedDirectives] = &[
         names: &["gopher-enabled"],
         accepted_value: Some("no"),
         why: "the Gopher protocol is not supported",
+    },
+    RefusedDirectives {
+        names: &["role"],
+        accepted_value: None,
+        why: "ACLs have no roles; give the rules to each user",
+    },
+    RefusedDirectives {
+        names: &["tls-alt-cert-file", "tls-alt-key-file", "tls-alt-key-file-pass"],
+        accepted_value: Some(""),
+        why: "the server shows the certificate of tls-cert-file to all clients",
     },
     RefusedDirectives {
         names: &["cluster-bus-port-protected-mode"],

@@ -110,6 +110,9 @@ stored_parameters! {
     "the replication stream is not compressed" {
         "repl-compression": String = "no".into(), StreamCompression;
     }
+    "repl-throttle-writes decides whether writes wait for a slow replica" {
+        "repl-throttling-enabled": bool = false, YesNo;
+    }
     "a write that cannot be applied or logged is never ignored" {
         "replica-ignore-disk-write-errors": bool = false, YesNo;
         "propagation-error-behavior": PropagationError = PropagationError::Ignore, OneOf;
@@ -151,6 +154,7 @@ stored_parameters! {
     }
     "there are no such statistics" {
         "key-memory-histograms": bool = false, YesNo;
+        "off-cpu-tracking": bool = true, YesNo;
     }
     "an array has one form in memory" {
         "array-slice-size": u32 = 4096, Integer::within(256, 65_536);

@@ -127,7 +127,8 @@ const VALKEYS: [(&str, &str); 52] = [
 ];
 
 /// Parameters that have come with Redis 8.12 and Valkey 9.2.
-const NEWEST: [(&str, &str); 1] = [("tls-groups", "")];
+const NEWEST: [(&str, &str); 3] =
+    [("off-cpu-tracking", "yes"), ("repl-throttling-enabled", "no"), ("tls-groups", "")];
 
 /// The parameters of the modules of Redis 8.10.
 const MODULES: &str = include_str!("facts/config-modules-8.10.txt");
@@ -626,6 +627,42 @@ fn all_directives_of_other_releases_are_read() {
         };
         CONFIG_READER.text("redis.conf", text.as_bytes()).unwrap_or_else(|error| panic!("{error}"));
     }
+}
+
+/// The directives that the sample files of Redis 8.12.2 and Valkey 9.2.2 have added, with the values that they show.
+#[test]
+fn the_directives_of_the_newest_sample_files_are_read() {
+    let remarks = |text: &str| {
+        let config = CONFIG_READER.text("redis.conf", text.as_bytes());
+        config.unwrap_or_else(|error| panic!("{error}")).ignored_lines
+    };
+    // These lines are in force there, so they ask for nothing.
+    assert_eq!(remarks("off-cpu-tracking yes\nrepl-throttling-enabled no\nrepl-compression no"), [""; 0]);
+    for line in [
+        "repl-compression 3",
+        "repl-compression-max-latency 100",
+        "io-threads-client-types \"normal replication-compressed\"",
+        "stream-stats no",
+        "bitmap-default-roaring no",
+        "forkless-infrastructure-enabled no",
+        "forkless-policy require-fork",
+        "cluster-replica-priority 0",
+        "maxmemory-scripts 5%",
+        "hotkeys-top-k 0",
+        "hotkeys-sampling-percentage 1",
+        "hotkeys-window-seconds 1",
+        "priority-preemptive-poll-interval-us 2000",
+        "maxclients-reserved 128",
+        "priority-subnets \"192.168.1.0/24 10.0.0.0/8\"",
+        "tls-alt-cert-file \"\"",
+    ] {
+        let name = line.split(' ').next().expect("a name");
+        assert!(remarks(line).concat().contains(name), "the log does not name {name}");
+    }
+    // Clients that need the second certificate could not connect.
+    assert!(CONFIG_READER.text("valkey.conf", b"tls-alt-cert-file rsa.crt").is_err());
+    let error = CONFIG_READER.text("valkey.conf", b"role reader ~app:* +@read").expect_err("refused");
+    assert!(error.to_string().contains("no roles"), "{error}");
 }
 
 #[test]
