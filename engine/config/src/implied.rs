@@ -27,9 +27,9 @@ const LINKS: [Implied; 2] = [
 ];
 
 fn needs_log(config: &Config) -> bool {
-    // An imitation of Redis or Valkey has their default.
-    let is_undecided = !config.names("save") && config.imitated.is_none();
-    is_undecided || is_in_group(config) || !config.site_id.is_empty()
+    // A save point asks for more persistence, never for less. An imitation of Redis or Valkey has their default.
+    let keeps_data = !config.save.is_empty() && config.imitated.is_none();
+    keeps_data || is_in_group(config) || !config.site_id.is_empty()
 }
 
 fn is_in_group(config: &Config) -> bool {
@@ -72,6 +72,11 @@ impl Config {
     pub(crate) fn implies_value_of(&self, parameter: &Parameter) -> bool {
         match AT_THE_START.iter().chain(&LINKS).find(|implied| implied.name == parameter.name) {
             Some(_) if self.names(parameter.name) => false,
+            // CONFIG SET may have renamed the snapshot. The next start would then leave the log to the former name,
+            // unless the file asks for it.
+            Some(implied) if implied.name == "appendonly" && self.appendonly && self.names("dbfilename") => {
+                false
+            }
             Some(implied) if (implied.applies_to)(self) => parameter.show(self) == implied.value,
             _ if parameter.name == "client-output-buffer-limit" => {
                 self.client_output_buffer_limit == OutputLimits::DEFAULT

@@ -370,7 +370,7 @@ parameters! {
     rdb_key_save_delay_us: i32 = 0, "rdb-key-save-delay", Integer::within(i32::MIN as i64, i32::MAX as i64);
     /// For tests: microseconds of delay for each key that is loaded; -N means 1/N.
     key_load_delay_us: i32 = 0, "key-load-delay", Integer::within(i32::MIN as i64, i32::MAX as i64);
-    /// Log every write to the append-only file (AOF), and load that at startup. It is on by default, unless the configuration names `save`. Groups and sites have it even then.
+    /// Log every write to the append-only file (AOF), and load that at startup. It is on by default, unless the configuration has `save ""`. Groups and sites have it even then.
     appendonly: bool = false, "appendonly", YesNo;
     /// Prefix of the names of the AOF's parts and manifest.
     appendfilename: String = "appendonly.aof".into(), "appendfilename", APPEND_FILE_NAME, Immutable;

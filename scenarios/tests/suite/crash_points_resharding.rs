@@ -16,7 +16,7 @@ use squall_sim::{
 
 const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../engine/server/tests/interop/earlier-shards");
 const LOG: &str = "appendonly yes\nappendfsync always";
-const SNAPSHOT: &str = "save 3600 1";
+const SNAPSHOT: &str = "appendonly no\nsave 3600 1";
 /// Each of up to three shards has some.
 const KEYS: &str = "a b c d e f";
 const STEP: Nanos = Nanos::from_millis(5);

@@ -202,9 +202,11 @@ fn a_server_keeps_a_log_unless_its_user_has_chosen_otherwise() {
         ("", "yes everysec"),
         ("appendonly no", "no everysec"),
         ("save \"\"", "no everysec"),
-        ("save 60 1", "no everysec"),
+        ("save 60 1", "yes everysec"),
+        ("save \"\"\nsave 60 1", "yes everysec"),
+        ("save 60 1\nappendonly no", "no everysec"),
         ("imitate redis-8.10", "no everysec"),
-        ("save 60 1\nsite-id fra", "yes everysec"),
+        ("save \"\"\nsite-id fra", "yes everysec"),
         (&format!("{group}\nsave \"\""), "yes always"),
         (cluster, "yes always"),
         (&format!("appendfsync everysec\n{group}"), "yes everysec"),
@@ -240,6 +242,8 @@ fn config_rewrite_keeps_what_other_lines_would_imply_differently() {
     for (text, name, value) in [
         ("", "appendonly", "no"),
         ("", "save", "60 1"),
+        ("", "save", ""),
+        ("save \"\"\n", "save", "60 1"),
         ("", "tls-port", "7000"),
         ("group-members a:1 b:1 c:1\n", "appendfsync", "everysec"),
     ] {

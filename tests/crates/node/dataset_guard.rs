@@ -155,7 +155,7 @@ fn room_is_made_only_for_a_dataset_that_is_welcome() {
 /// B was promoted and has taken a write. Then all restart with the roles of their command lines.
 #[test]
 fn a_primary_catches_up_from_a_replica_that_had_replaced_it() {
-    for persistence in [["--appendonly", "yes"], ["--save", "3600 1"]] {
+    for persistence in [["--appendonly", "yes", "--save", ""], ["--appendonly", "no", "--save", "3600 1"]] {
         let mut mesh = pair(&[&persistence[..], &["--remember-role", "no"]].concat());
         mesh.call(A, &["SAVE"]);
         mesh.call(B, &["REPLICAOF", "NO", "ONE"]);

@@ -73,7 +73,7 @@ fn a_handover_survives_the_restart_of_both_servers() {
 fn a_crash_at_any_step_of_a_handover_leaves_no_second_primary() {
     for crashing in [A, B] {
         for steps in 0..8 {
-            let mut mesh = configured_pair(&["--save", "3600 1"]);
+            let mut mesh = configured_pair(&["--appendonly", "no", "--save", "3600 1"]);
             mesh.servers[crashing].hold_disk = true;
             mesh.call(A, &["FAILOVER"]);
             mesh.run(seconds(1));
@@ -249,7 +249,7 @@ fn a_replica_that_has_taken_another_dataset_does_so_again_after_a_crash() {
 #[test]
 fn a_primary_does_not_lead_with_writes_that_it_has_rewound() {
     for (save_points, has_saved) in [("", false), ("", true), ("3600 1", false), ("3600 1", true)] {
-        let mut mesh = pair(&["--save", save_points]);
+        let mut mesh = pair(&["--appendonly", "no", "--save", save_points]);
         mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
         mesh.call(A, &["SET", "lost", "1"]);
         mesh.call(A, &["SAVE"]);

@@ -4,7 +4,7 @@ use crate::mesh::{A, B, C, Mesh, assert_in_step, pair, port, seconds};
 
 pub const LOG: &[&str] = &["--appendonly", "yes"];
 pub const LOG_OF_COMMANDS: &[&str] = &["--appendonly", "yes", "--aof-use-rdb-preamble", "no"];
-pub const SNAPSHOTS: &[&str] = &["--save", "3600 1"];
+pub const SNAPSHOTS: &[&str] = &["--appendonly", "no", "--save", "3600 1"];
 pub const OF_A: &[&str] = &["--replicaof", "primary", "7000"];
 
 /// B follows A because its command line says so.
@@ -261,7 +261,7 @@ fn an_empty_replica_is_a_candidate_only_if_it_keeps_no_dataset() {
 
 #[test]
 fn a_sync_is_complete_only_when_it_is_saved() {
-    let slow_saves = ["--save", "3600 1", "--rdb-key-save-delay", "5000000"];
+    let slow_saves = ["--appendonly", "no", "--save", "3600 1", "--rdb-key-save-delay", "5000000"];
     let mut mesh = Mesh::of(2, SNAPSHOTS);
     for key in ["one", "two", "three"] {
         mesh.call(A, &["SET", key, "1"]);

@@ -7,13 +7,13 @@ use crate::mesh::{A, B, C, Mesh, port, seconds};
 
 /// The slot of the key `b`.
 const SLOT: &str = "3300";
-const SNAPSHOTS: [&str; 2] = ["--save", "3600 1"];
-const LOG: [&str; 2] = ["--appendonly", "yes"];
+const SNAPSHOTS: &[&str] = &["--appendonly", "no", "--save", "3600 1"];
+const LOG: &[&str] = &["--appendonly", "yes"];
 
 /// A has the key `b` and all slots but one. B has that slot, and C replicates B. All have saved. Also returns the ids of A
 /// and B.
-fn cluster(persistence: [&str; 2]) -> (Mesh, [String; 2]) {
-    let mut mesh = Mesh::of(3, &[&["--cluster-enabled", "yes"], &persistence[..]].concat());
+fn cluster(persistence: &[&str]) -> (Mesh, [String; 2]) {
+    let mut mesh = Mesh::of(3, &[&["--cluster-enabled", "yes"], persistence].concat());
     mesh.call(A, &["CLUSTER", "ADDSLOTSRANGE", "1", "16383"]);
     mesh.call(B, &["CLUSTER", "ADDSLOTS", "0"]);
     [B, C].into_iter().for_each(|at| drop(mesh.call(A, &["CLUSTER", "MEET", "10.0.0.1", &port(at)])));
@@ -50,7 +50,7 @@ fn value_in(mesh: &Mesh, at: usize, snapshot: &str) -> Value {
 
 #[test]
 fn a_target_with_snapshots_logs_what_it_imports_and_later_saves_it() {
-    for persistence in [SNAPSHOTS, ["--save", ""]] {
+    for persistence in [SNAPSHOTS, &["--save", ""]] {
         let (mut mesh, [_, b]) = cluster(persistence);
         move_slot(&mut mesh, &b);
         assert_eq!(mesh.text(A, &["DBSIZE"]), "0");

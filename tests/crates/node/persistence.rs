@@ -43,7 +43,7 @@ fn flushall_ends_a_running_snapshot() {
 /// A restart does not bring back data that FLUSHALL has deleted.
 #[test]
 fn flushall_is_followed_by_a_snapshot_where_save_points_are_set() {
-    let mut world = World::new(&["--save", "900", "1"]);
+    let mut world = World::new(&["--appendonly", "no", "--save", "900", "1"]);
     let client = world.connect();
     world.call(client, &["SET", "k", "value"]);
     assert_eq!(world.call(client, &["SAVE"]), ok());
@@ -51,7 +51,7 @@ fn flushall_is_followed_by_a_snapshot_where_save_points_are_set() {
     world.advance(Nanos::from_millis(500));
     let Value::Bulk(info) = world.call(client, &["INFO", "persistence"]) else { panic!("a text") };
     assert!(String::from_utf8_lossy(&info).contains("rdb_changes_since_last_save:0\r\n"));
-    let mut again = World::on(&["--save", "900", "1"], world.disk, world.now);
+    let mut again = World::on(&["--appendonly", "no", "--save", "900", "1"], world.disk, world.now);
     let client = again.connect();
     assert_eq!(again.call(client, &["DBSIZE"]), Value::Integer(0));
 }
@@ -92,7 +92,7 @@ fn a_failure_anywhere_leaves_the_old_file_and_is_told() {
 
 #[test]
 fn a_failed_save_refuses_writes_until_one_succeeds() {
-    let mut world = World::new(&["--save", "3600", "1"]);
+    let mut world = World::new(&["--appendonly", "no", "--save", "3600", "1"]);
     let client = world.connect();
     world.disk.fail_at = Some(world.disk.log.len());
     world.call(client, &["SAVE"]);
@@ -106,7 +106,7 @@ fn a_failed_save_refuses_writes_until_one_succeeds() {
 
 #[test]
 fn a_failed_save_that_stops_writes_is_repeated_without_any_change() {
-    let mut world = World::new(&["--save", "3600", "1"]);
+    let mut world = World::new(&["--appendonly", "no", "--save", "3600", "1"]);
     let client = world.connect();
     world.disk.fail_at = Some(world.disk.log.len());
     assert_ne!(world.call(client, &["SAVE"]), ok());
@@ -116,7 +116,7 @@ fn a_failed_save_that_stops_writes_is_repeated_without_any_change() {
 
 #[test]
 fn a_save_point_saves_by_itself() {
-    let mut world = World::new(&["--save", "5", "2"]);
+    let mut world = World::new(&["--appendonly", "no", "--save", "5", "2"]);
     let client = world.connect();
     world.call(client, &["SET", "a", "1"]);
     world.advance(Nanos::from_secs(20));
@@ -206,8 +206,18 @@ fn a_save_in_the_background_can_be_cancelled() {
 /// `shutdown-on-sigterm` and `shutdown-on-sigint` say what their signals do.
 #[test]
 fn each_signal_ends_the_server_as_it_is_configured() {
-    let settings =
-        ["--save", "3600", "1", "--shutdown-on-sigterm", "nosave", "now", "--shutdown-on-sigint", "save"];
+    let settings = [
+        "--appendonly",
+        "no",
+        "--save",
+        "3600",
+        "1",
+        "--shutdown-on-sigterm",
+        "nosave",
+        "now",
+        "--shutdown-on-sigint",
+        "save",
+    ];
     for (interrupts, saved) in [(false, false), (true, true)] {
         let mut world = World::new(&settings);
         let client = world.connect();
@@ -259,7 +269,7 @@ fn a_broken_file_stops_the_start_and_stays() {
 #[test]
 fn terminate_saves_where_save_points_are_set() {
     for (save, saved) in [("3600 1", true), ("", false)] {
-        let words: Vec<&str> = std::iter::once("--save").chain(save.split(' ')).collect();
+        let words: Vec<&str> = ["--appendonly", "no", "--save"].into_iter().chain(save.split(' ')).collect();
         let mut world = World::new(&words);
         let client = world.connect();
         world.call(client, &["SET", "k", "v"]);
@@ -273,7 +283,7 @@ fn terminate_saves_where_save_points_are_set() {
 /// Supervisors may send a signal twice.
 #[test]
 fn a_second_signal_does_not_begin_the_save_anew() {
-    let mut world = World::new(&["--save", "3600", "1"]);
+    let mut world = World::new(&["--appendonly", "no", "--save", "3600", "1"]);
     let client = world.connect();
     world.call(client, &["SET", "k", "v"]);
     world.hold_disk = true;
@@ -290,7 +300,7 @@ fn a_second_signal_does_not_begin_the_save_anew() {
 
 #[test]
 fn shutdown_that_cannot_save_is_refused() {
-    let mut world = World::new(&["--save", "3600", "1"]);
+    let mut world = World::new(&["--appendonly", "no", "--save", "3600", "1"]);
     let client = world.connect();
     world.call(client, &["SET", "k", "v"]);
     world.disk.fail_at = Some(world.disk.log.len());

@@ -268,7 +268,7 @@ fn a_replica_resumes_its_stream_before_any_client_can_begin_the_next_script() {
 
 #[test]
 fn a_save_point_is_kept_between_scripts_that_follow_each_other() {
-    let mut world = World::new(&["--save", "1 1"]);
+    let mut world = World::new(&["--appendonly", "no", "--save", "1 1"]);
     let client = world.connect();
     world.advance(Nanos::from_secs(3));
     world.send(client, format!("EVAL \"{SLOW}\" 0\r\n").repeat(100).as_bytes());

@@ -27,7 +27,7 @@ fn several_servers_have_their_own_data_and_stop_when_dropped() {
 
 #[test]
 fn data_outlasts_a_server_that_has_a_directory() {
-    for persistence in [["--appendonly", "yes"], ["--save", "3600 1"]] {
+    for persistence in [["--appendonly", "yes"], ["--appendonly", "no"]] {
         let directory = tempfile::tempdir().unwrap();
         let options = [["--dir", directory.path().to_str().unwrap()], persistence].concat();
         call(&Embedded::start_with(options.clone()).unwrap(), "SET k v");

@@ -7,7 +7,7 @@ use crate::dataset::digest;
 use crate::harness::{Program, Server, eventually};
 use crate::load::WriteLoad;
 
-const SAVE_POINTS: [&str; 2] = ["--save", "3600 1"];
+const SAVE_POINTS: [&str; 4] = ["--appendonly", "no", "--save", "3600 1"];
 
 #[test]
 #[ignore = "slow"]

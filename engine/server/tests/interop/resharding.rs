@@ -13,7 +13,7 @@ use crate::harness::{Program, Server, copy_folder, eventually, free_port, path_t
 const SQUALL: &str = env!("CARGO_BIN_EXE_squall-server");
 const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/earlier-shards");
 /// Each folder of `EARLIER`, with the options under which it was written.
-const FORMS: [(&str, &str); 2] = [("log", "--appendonly yes"), ("snapshot", "--save 3600 1")];
+const FORMS: [(&str, &str); 2] = [("log", "--appendonly yes"), ("snapshot", "--appendonly no --save 3600 1")];
 
 fn directory() -> Arc<TempDir> {
     Arc::new(tempfile::tempdir().unwrap())
