@@ -130,9 +130,45 @@ fn a_log_that_is_loaded_without_appendonly_stays_as_it_is() {
     let increment =
         world.disk.files.get_mut("appendonlydir/appendonly.aof.1.incr.aof").expect("an increment");
     increment.truncate(increment.len() - 5);
-    let mut next = restart(&world, &["--appendonly", "no", "--save", ""]);
+    let mut next = restart(&world, SNAPSHOTS);
     assert_eq!(value(&mut next), bulk("whole"));
-    assert_eq!(next.disk.files, world.disk.files);
+    assert!(world.disk.files.iter().all(|(name, content)| next.disk.files[name] == *content));
+}
+
+#[test]
+fn a_server_that_keeps_nothing_neither_loads_nor_changes_a_log() {
+    let mut world = World::new(LOG);
+    run(&mut world, &["SET k logged"]);
+    for settings in [&["--save", ""][..], &["--appendonly", "no", "--save", ""]] {
+        let mut cache = restart(&world, settings);
+        assert_eq!(value(&mut cache), Value::Null);
+        assert!(cache.logs.iter().any(|line| line.contains("keeps nothing")), "{:?}", cache.logs);
+        run(&mut cache, &["SET k cached", "FLUSHALL"]);
+        assert_eq!(cache.disk.files, world.disk.files);
+    }
+}
+
+#[test]
+fn the_files_that_a_cache_is_told_to_write_leave_those_of_an_earlier_log() {
+    for order in ["SAVE", "BGREWRITEAOF", "CONFIG SET appendonly yes"] {
+        let mut world = World::new(LOG);
+        run(&mut world, &["SET k logged"]);
+        let mut cache = restart(&world, &["--save", ""]);
+        run(&mut cache, &["SET k cached", order]);
+        let mut next = restart(&cache, LOG);
+        assert_eq!(value(&mut next), bulk("cached"), "{order}");
+        let kept = next.disk.files[set_aside(&next)[0]].clone();
+        next.disk.files.insert(MANIFEST.to_owned(), kept);
+        next.disk.files.remove("dump.rdb");
+        assert_eq!(value(&mut restart(&next, LOG)), bulk("logged"), "{order}");
+    }
+}
+
+#[test]
+fn save_points_leave_the_log_on() {
+    let mut world = World::new(&["--save", "60", "1"]);
+    run(&mut world, &["SET k v"]);
+    assert_eq!(value(&mut restart(&world, &["--save", "60", "1"])), bulk("v"));
 }
 
 #[test]
@@ -357,18 +393,4 @@ fn a_save_keeps_the_snapshot_of_another_user_that_was_loaded() {
     run(&mut world, &["SET k own", "SAVE", "SAVE"]);
     let [name] = set_aside(&world)[..] else { panic!("{:?}", world.disk.files.keys()) };
     assert_eq!(world.disk.files[name], snapshot);
-}
-
-#[test]
-fn a_server_with_another_snapshot_does_not_take_the_log_unasked() {
-    let mut world = World::new(&[]);
-    run(&mut world, &["SET k v", "SAVE"]);
-    let refused = restart(&world, &["--dbfilename", "other.rdb"]);
-    assert_eq!(refused.exit, Some(1));
-    assert!(refused.logs.iter().any(|line| line.contains("'appenddirname'")), "{:?}", refused.logs);
-    assert_eq!(
-        value(&mut restart(&world, &["--dbfilename", "other.rdb", "--appendonly", "no"])),
-        Value::Null
-    );
-    assert_eq!(value(&mut restart(&world, &["--dbfilename", "other.rdb", "--appendonly", "yes"])), bulk("v"));
 }

@@ -73,8 +73,6 @@ pub(super) struct FoundLog {
     pub first_sequence: u64,
     pub end: LogEnd,
     pub last_save: Option<LastSave>,
-    /// The snapshot in this directory that the log's server saves, if that is not `dbfilename`.
-    pub other_snapshot: Option<String>,
     /// A server has left the note for backups that it runs without this log.
     pub is_noted_as_unused: bool,
 }

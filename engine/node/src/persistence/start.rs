@@ -68,17 +68,15 @@ fn choose(found: &Findings, config: &Config, effects: &mut Effects) -> Result<Ne
         Some((folder, _)) if folder == "." => &config.appendfilename,
         _ => &config.appenddirname,
     };
-    // Servers with their own `dbfilename` can share a directory. One that has not asked for the log must not take another's.
-    if let Some(other) = found.log.as_ref().and_then(|log| log.other_snapshot.as_ref()) {
-        if !config.appendonly {
-            return Ok(Newest::Snapshot);
-        }
-        if !config.names("appendonly") {
-            return Err(format!(
-                "The append-only file '{log}' belongs to the server that saves '{other}'. Give this server its own \
-                 'appenddirname', or set 'appendonly yes' if it is the same server. Exiting."
+    // A server that keeps nothing cannot record a deletion, so the log would bring flushed keys back at each start.
+    if !config.appendonly && config.save.is_empty() {
+        if found.log.is_some() || found.log_fault.is_some() {
+            effects.warning(format!(
+                "The append-only file '{log}' is neither loaded nor changed, because this server keeps nothing. To \
+                 load it, start with 'appendonly yes'"
             ));
         }
+        return Ok(Newest::Snapshot);
     }
     let newest = match (&found.snapshot, &found.log, &found.log_fault) {
         (_, None, Some(fault)) if !config.appendonly => {

@@ -221,14 +221,8 @@ impl Survey {
                 let first_sequence = first.sequence;
                 let last = manifest.increments.last();
                 let end = LogEnd { sequence: last.map_or(0, |file| file.sequence), bytes: 0 };
-                found.log = Some(FoundLog {
-                    base,
-                    first_sequence,
-                    end,
-                    last_save: None,
-                    other_snapshot: None,
-                    is_noted_as_unused: false,
-                });
+                found.log =
+                    Some(FoundLog { base, first_sequence, end, last_save: None, is_noted_as_unused: false });
                 Some(match last {
                     Some(file) => (Subject::LastIncrement, format!("{}/{}", config.appenddirname, file.name)),
                     None => (Subject::LastSave, LastSave::path(config)),
@@ -239,12 +233,9 @@ impl Survey {
                 Some((Subject::LastSave, LastSave::path(config)))
             }
             (Subject::LastSave, content) => {
-                let log = found.log.as_mut()?;
-                match content.as_ref().and_then(|(text, _)| LastSave::parse(text)) {
-                    Some((note, name)) if name == config.dbfilename => log.last_save = Some(note),
-                    Some((_, name)) => log.other_snapshot = self.names.iter().find(|it| *it == name).cloned(),
-                    None => {}
-                }
+                let note = content.as_ref().and_then(|(text, _)| LastSave::parse(text));
+                found.log.as_mut()?.last_save =
+                    note.filter(|(_, name)| *name == config.dbfilename).map(|(note, _)| note);
                 Some((
                     Subject::UnusedNote,
                     format!("{}/{}.unused", config.appenddirname, config.appendfilename),

@@ -326,7 +326,8 @@ fn a_start_that_fails_leaves_no_note() {
     assert!(!server.file(UNUSED_NOTE).exists());
 
     fs::write(server.file("appendonlydir/appendonly.aof.manifest"), "damaged").expect("a file");
-    assert!(!Server::fail_to_start(&server.directory(), Program::Squall, &[]).0.success());
+    let snapshots = ["--appendonly", "no", "--save", "3600 1"];
+    assert!(!Server::fail_to_start(&server.directory(), Program::Squall, &snapshots).0.success());
     assert!(!server.file(UNUSED_NOTE).exists());
 }
 

@@ -14,7 +14,11 @@ fn the_newer_file_is_loaded_whatever_the_configuration_says() {
             let directory = Arc::new(tempfile::tempdir().expect("a directory"));
             let copied = run("cp", &["-R", path_text(&kept.join(folder)), path_text(directory.path())], b"");
             assert!(copied.status.success(), "{copied:?}");
-            let server = Server::start_in(&directory, Program::Squall, &["--appendonly", appendonly]);
+            let server = Server::start_in(
+                &directory,
+                Program::Squall,
+                &["--appendonly", appendonly, "--save", "3600 1"],
+            );
             let found = server.client().integer(&["EXISTS", "first", "second"]);
             assert_eq!(found, 2, "{folder} with appendonly {appendonly}");
         }
