@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 
+use squall_backup::ownership::Place;
 use squall_clock::Nanos;
 use squall_driver::{CONFIG_READER, Config, LogLevel, Mode, ProcessInfo, RunningServer};
 use squall_net::Host;
@@ -82,8 +83,8 @@ impl Embedded {
         if let Some(complaint) = squall_backup::unfinished_restore(config.dir.as_ref()) {
             return Err(io::Error::other(complaint));
         }
-        let lock =
-            startup::prepare(&mut config, |line| tracing::info!("{line}")).map_err(io::Error::other)?;
+        let lock = startup::prepare(&mut config, Place::Chosen, |line| tracing::info!("{line}"))
+            .map_err(io::Error::other)?;
         let thread = thread::Builder::new()
             .name(format!("squall-{}", config.port))
             .stack_size(8 << 20)

@@ -10,7 +10,6 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use squall_net::real::platform;
 use squall_node::Config;
 use squall_node::check::Manifest;
 
@@ -99,10 +98,6 @@ fn lock_if_abandoned(path: &Path) -> Option<File> {
     let metadata = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?;
     let age = metadata.modified().ok()?.elapsed().unwrap_or_default();
     if metadata.len() == 0 && age < EMPTY_AGE_MIN {
-        return None;
-    }
-    // Redis takes no lock.
-    if platform::process_with_file(path).is_some() {
         return None;
     }
     // NFS locks only files that are open for writing.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use squall_backup::ownership::{Ownership, ProcessesIn, claim_files, record_ownership};
+use squall_backup::ownership::{Ownership, Place, claim_files, record_ownership};
 use squall_clock::Nanos;
 use squall_driver::{
     Config, Launcher, LogLevel, LogLine, Node, ProcessInfo, RunningServer, ServerOptions, start_shards,
@@ -20,10 +20,10 @@ pub fn cores() -> usize {
 }
 
 /// Fits `config` to this machine, and takes its files over. The caller keeps the returned locks while the server runs.
-pub fn prepare(config: &mut Config, notice: impl Fn(&str)) -> Result<Ownership, String> {
+pub fn prepare(config: &mut Config, place: Place, notice: impl Fn(&str)) -> Result<Ownership, String> {
     // The locks depend on the number of shards, which may follow the cores.
     config.set_cores(cores());
-    let ownership = claim(config)?;
+    let ownership = claim(config, place)?;
     ownership.notices.iter().for_each(|line| notice(line));
     leftovers::remove(config).iter().for_each(|line| notice(line));
     if let Some(line) = memory_limit::apply(config) {
@@ -36,20 +36,16 @@ pub fn prepare(config: &mut Config, notice: impl Fn(&str)) -> Result<Ownership, 
     clippy::disallowed_methods,
     reason = "the program that embeds a server may call this within its own event loop"
 )]
-fn claim(config: &mut Config) -> Result<Ownership, String> {
+fn claim(config: &mut Config, place: Place) -> Result<Ownership, String> {
     let directory = PathBuf::from(&config.dir);
-    let run = || {
-        RealHost::run(directory.clone(), async |host| {
-            claim_files(&host, config, &ProcessesIn(&directory)).await
-        })
-    };
+    let run = || RealHost::run(directory, async |host| claim_files(&host, config, place).await);
     let claimed = std::thread::scope(|scope| scope.spawn(run).join());
     let claimed = claimed.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     claimed.map_err(|error| format!("the event loop cannot be set up: {error}"))?
 }
 
 /// Writes the server's records into its lock files, once it has its ports.
-async fn reserve_names(
+async fn write_records(
     host: RealHost,
     running: RunningServer<RealHost>,
     config: Config,
@@ -85,7 +81,7 @@ pub async fn start_nodes(
     };
     let running = start_shards(host.clone(), config.clone(), cores(), &log, start).await?;
     shard_directory::remove_empty_folders(config);
-    host.spawn(reserve_names(host.clone(), running.clone(), config.clone(), log.clone()));
+    host.spawn(write_records(host.clone(), running.clone(), config.clone(), log.clone()));
     host.spawn(backup_notes::keep(host.clone(), running.clone(), config.clone(), log));
     Ok(running)
 }

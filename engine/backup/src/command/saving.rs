@@ -1,7 +1,5 @@
 //! Has a running server without a log save a snapshot before its backup. Its last one may be an hour old.
 
-use std::path::Path;
-
 use squall_clock::Nanos;
 use squall_net::real::RealHost;
 
@@ -10,14 +8,14 @@ use super::options::Server;
 use crate::cluster::Link;
 use crate::error::{BackupError, Result};
 use crate::host::DynHost;
-use crate::ownership::{Owner, ProcessesIn, lock_file_of, other_program_with_snapshot};
+use crate::ownership::{Owner, lock_file_of};
 use crate::source::Source;
 
 const POLL: Nanos = Nanos::from_millis(50);
 /// How long the server may be loading, or busy with another snapshot.
 const BUSY_MAX: Nanos = Nanos::from_secs(600);
 
-/// Does nothing if the server has stopped, or if its log has all writes.
+/// Does nothing if no server holds the snapshot's lock, or if its log has all writes.
 pub(super) async fn save_if_needed(
     host: &RealHost,
     source: &Source,
@@ -30,30 +28,22 @@ pub(super) async fn save_if_needed(
     }
     let disk = host.disk();
     let lock_file = source.path_of(&lock_file_of(&source.snapshot));
+    if !disk.is_locked(&lock_file).await.unwrap_or(false) {
+        return Ok(());
+    }
     let mut words = server.words.clone();
-    let mut process = None;
-    if disk.is_locked(&lock_file).await.unwrap_or(false) {
-        let names_place = ["port", "tls-port", "unixsocket"].iter().any(|name| server.config.names(name));
-        let port = Owner::read(disk, &lock_file).await.and_then(|owner| owner.label.parse::<u16>().ok());
-        match port {
-            _ if names_place => {}
-            Some(port) => words.extend(["--port".to_owned(), port.to_string()]),
-            None => return Err(unsaved(source, "its port is unknown")),
-        }
-    } else {
-        process = other_program_with_snapshot(&ProcessesIn(Path::new(&source.directory)), &source.snapshot);
-        if process.is_none() {
-            return Ok(());
-        }
+    let names_place = ["port", "tls-port", "unixsocket"].iter().any(|name| server.config.names(name));
+    let port = Owner::read(disk, &lock_file)
+        .await
+        .and_then(|owner| owner.visitor.unwrap_or(owner.label).parse::<u16>().ok());
+    match port {
+        _ if names_place => {}
+        Some(port) => words.extend(["--port".to_owned(), port.to_string()]),
+        None => return Err(unsaved(source, "its port is unknown")),
     }
     let saved = async {
         let dialer = dialer_for(host, &words).map_err(BackupError::Failed)?;
         let mut link = Link::open(&*dialer, None).await?;
-        if let Some(process) = process
-            && link.info().await?.get("process_id") != process.to_string()
-        {
-            return Err(link.failed("it is another server"));
-        }
         let path = source.path_of(&source.snapshot);
         let before = disk.identify(&path).await.ok();
         save(host, &mut link).await?;

@@ -31,9 +31,14 @@ impl Named {
         self.parameters().iter().any(|parameter| config.names(parameter))
     }
 
+    /// A line that repeats the default, as the sample files of Redis have, changes nothing.
+    pub fn has_default_name(self, config: &Config) -> bool {
+        self.lock_file(config) == self.lock_file(&Config::default())
+    }
+
     /// Whether the server may give the file another name than the configured one.
     pub fn may_have_label(self, config: &Config) -> bool {
-        !self.is_used(config) || !self.is_named_by_user(config)
+        !self.is_used(config) || self.has_default_name(config)
     }
 
     /// Whether the configuration makes the server keep something there.
@@ -71,18 +76,6 @@ impl Named {
         }
     }
 
-    /// Its files, as [`super::OtherPrograms::writer_of`] takes them.
-    pub fn paths(self, config: &Config) -> Vec<String> {
-        match self {
-            // Redis 6 has a single file in `dir`.
-            Named::Log => vec![
-                format!("{}/{}.", config.appenddirname, config.appendfilename),
-                config.appendfilename.clone(),
-            ],
-            _ => vec![self.name(config).to_owned()],
-        }
-    }
-
     /// The configuration in which this file has a label in its name, as `dump-6380.rdb` has.
     pub fn with_label(self, config: &Config, label: &str) -> Config {
         let mut config = config.clone();
@@ -100,6 +93,13 @@ impl Named {
         }
         config
     }
+}
+
+/// The configuration in which the log is named after the snapshot: `appendonlydir-jobs` for `jobs.rdb`, and
+/// `appendonlydir-6380` for `dump-6380.rdb`.
+pub(super) fn with_log_of_snapshot(config: &Config) -> Config {
+    let stem = config.dbfilename.strip_suffix(".rdb").unwrap_or(&config.dbfilename);
+    Named::Log.with_label(config, stem.strip_prefix("dump-").unwrap_or(stem))
 }
 
 /// Whether the server needs anything in its directory at the next start.

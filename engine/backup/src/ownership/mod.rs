@@ -1,19 +1,13 @@
-//! Decides whose the files in a directory are. **A server neither loads nor changes the files of another one.**
+//! Decides whose the files in a directory are. **A server neither loads nor changes the files of another one that runs.**
 //!
 //! Before it touches a file, a server locks `NAME.lock` beside it. If another server has the name, it does one of two things:
 //!
-//! - It does not start, if it keeps data there and the user has chosen the place, with `dir` or the file's own parameter.
+//! - It does not start, if it keeps data there and the user has chosen the place, with a `dir` other than the working
+//!   directory or with another name than the default one.
 //! - Otherwise it puts its *label*, which is its port, into the name, and prefers that name from then on.
 //!
-//! The files of a stopped server are not locked, but must not simply be taken over:
-//!
-//! 1. A keeps its data in dump.rdb, and stops.
-//! 2. B starts on another port, finds dump.rdb unlocked, and takes it over.
-//! 3. A returns, and has to begin empty under another name.
-//!
-//! So a server also *reserves* its names, with a record in the lock files. That binds the servers which have chosen no
-//! place. One that cannot need the file puts its label into the name. Any other does not start, since it may just as
-//! well be A on a new port, which must not begin empty either.
+//! The files of a stopped server go to the next one that starts with the same `dbfilename`, whatever its port is. A server
+//! with another `dbfilename` has other data, so it gets a log that is named after its snapshot.
 //!
 //! `files` lists the files and their names. `record` is the content of a lock file, which also tells a backup where the
 //! server listens and keeps its users.
@@ -22,10 +16,9 @@ mod files;
 mod record;
 
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Component, Path};
 
 use squall_clock::Nanos;
-use squall_net::real::platform;
 use squall_net::{FileLock, LockFile, OpenMode};
 use squall_node::check::{GROUP_CONF, GROUP_ENDED, resume_membership, stay_out_of_group};
 use squall_node::resharding::Layout;
@@ -35,7 +28,7 @@ use crate::error::{About, Result};
 use crate::host::{DynDisk, DynHost};
 use crate::source::read_small_file;
 pub(crate) use files::lock_file_of;
-use files::{LOCK_EXTENSION, Named, keeps_data, with_fixed_names};
+use files::{LOCK_EXTENSION, Named, keeps_data, with_fixed_names, with_log_of_snapshot};
 pub(crate) use record::Owner;
 use record::label_of;
 
@@ -56,37 +49,20 @@ pub struct Ownership {
     pub notices: Vec<String>,
 }
 
-/// Finds servers that take no locks, such as Redis and Squall 0.5. Each answer is a process id.
-pub trait OtherPrograms {
-    /// Who writes this file of `dir`. A path that ends with a dot stands for all that begin with it.
-    fn writer_of(&self, path: &str) -> Option<u32>;
-    /// A server whose working directory is `dir`.
-    fn server_in_directory(&self) -> Option<u32>;
+/// How a server has come by its directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Place {
+    /// It is wherever the server was started, so other servers may be there by chance.
+    WorkingDirectory,
+    /// The user expects this server's data there, so it must not begin empty under other names.
+    Chosen,
 }
 
-/// A machine on which all servers take locks, as a simulated one is.
-pub struct NoOtherPrograms;
-
-impl OtherPrograms for NoOtherPrograms {
-    fn writer_of(&self, _path: &str) -> Option<u32> {
-        None
-    }
-
-    fn server_in_directory(&self) -> Option<u32> {
-        None
-    }
-}
-
-/// The processes of this machine that use a directory.
-pub struct ProcessesIn<'a>(pub &'a Path);
-
-impl OtherPrograms for ProcessesIn<'_> {
-    fn writer_of(&self, path: &str) -> Option<u32> {
-        platform::process_writing(&self.0.join(path))
-    }
-
-    fn server_in_directory(&self) -> Option<u32> {
-        platform::server_without_locks_in(self.0)
+impl Place {
+    /// `config.dir` has to be as the user has written it.
+    pub fn of(config: &Config) -> Place {
+        let stays_here = Path::new(&config.dir).components().all(|part| part == Component::CurDir);
+        if stays_here { Place::WorkingDirectory } else { Place::Chosen }
     }
 }
 
@@ -101,8 +77,8 @@ struct Taken {
 /// A start that is taking its locks.
 struct Claim<'a> {
     host: &'a dyn DynHost,
-    others: &'a dyn OtherPrograms,
-    /// The names in `dir`.
+    place: Place,
+    /// The names in `dir`, before this start has locked any.
     entries: Vec<String>,
     ownership: Ownership,
 }
@@ -112,11 +88,11 @@ struct Claim<'a> {
 pub async fn claim_files(
     host: &dyn DynHost,
     config: &mut Config,
-    others: &dyn OtherPrograms,
+    place: Place,
 ) -> std::result::Result<Ownership, String> {
     // The node reports a directory that cannot be read.
     let entries = host.disk().list(".").await.unwrap_or_default();
-    let mut claim = Claim { host, others, entries, ownership: Ownership::default() };
+    let mut claim = Claim { host, place, entries, ownership: Ownership::default() };
     let has_shards = config.shards > 1 || claim.has(Layout::FILE) || claim.has(Layout::JOURNAL);
     if has_shards {
         claim.whole_directory(config).await?;
@@ -130,11 +106,7 @@ pub async fn claim_files(
     claim.follow_group_files(config).await;
     // The group would discard what a member has written alone. A server with other file names is not that member.
     let is_member = !config.group_members.is_empty() || config.cluster_groups;
-    if !is_member
-        && claim.has(GROUP_CONF)
-        && config.dbfilename == first_snapshot
-        && !config.names("dbfilename")
-    {
+    if !is_member && claim.has(GROUP_CONF) && Named::Snapshot.has_default_name(config) {
         return Err(format!(
             "The directory has {GROUP_CONF}, so its data belongs to a member of a group. Set 'group-members' or \
              'cluster-groups' again, or delete that file to use the data without the group"
@@ -149,25 +121,30 @@ pub async fn claim_files(
 }
 
 /// For a server that has claimed its files and listens: writes its records. A start that fails, as beside another server
-/// on the same port, must not reserve anything.
+/// on the same port, must not pass for the owner of the files.
 pub async fn record_ownership(disk: &dyn DynDisk, config: &Config) -> Result<()> {
+    let mut written = Vec::new();
     for file in Named::ALL.into_iter().filter(|file| file.is_locked(config)) {
         let path = file.lock_file(config);
         let earlier = Owner::read(disk, &path).await;
-        let owner = Owner::of(config, is_reserved(config, earlier.as_ref()));
+        let owner = Owner::after(earlier.as_ref(), config);
         if earlier.as_ref() == Some(&owner) {
             continue;
         }
         let record = match disk.open(&path, OpenMode::Truncate).await {
             // A cache needs no directory that it can write.
-            Err(_) if !owner.reserves_name => continue,
+            Err(_) if !keeps_data(config) => continue,
             opened => opened.about(&path)?,
         };
         record.append(owner.to_string().into()).await.about(&path)?;
-        if owner.reserves_name {
+        written.push((path, record));
+    }
+    // The syncs come last, so that a server which is killed right after its start leaves all of its records.
+    if keeps_data(config) && !written.is_empty() {
+        for (path, record) in written {
             record.sync().await.about(&path)?;
-            disk.sync_dir(".").await.about(&path)?;
         }
+        disk.sync_dir(".").await.about(".")?;
     }
     Ok(())
 }
@@ -175,28 +152,28 @@ pub async fn record_ownership(disk: &dyn DynDisk, config: &Config) -> Result<()>
 /// The names under which the server with this configuration has its files, for a tool that takes no locks.
 pub(crate) async fn with_names_in_use(disk: &dyn DynDisk, mut config: Config) -> Config {
     let entries = disk.list(&config.dir).await.unwrap_or_default();
+    let has = |name: &str| entries.iter().any(|entry| entry == name);
+    let owner_of = async |file: Named, config: &Config| {
+        Owner::read(disk, &format!("{}/{}", config.dir, file.lock_file(config))).await
+    };
     for file in Named::ALL {
-        let labelled = file.with_label(&config, &label_of(&config));
-        let exists = |config: &Config| entries.iter().any(|entry| entry == file.name(config));
-        let lock_file = format!("{}/{}", config.dir, file.lock_file(&labelled));
-        let has_label =
-            Owner::read(disk, &lock_file).await.is_some() || (exists(&labelled) && !exists(&config));
-        if has_label && file.may_have_label(&config) {
-            config = labelled;
+        let mut candidates = vec![file.with_label(&config, &label_of(&config))];
+        if file == Named::Log {
+            candidates.insert(0, with_log_of_snapshot(&config));
+        }
+        let is_own = owner_of(file, &config).await.is_some_and(|owner| owner.is(&config));
+        if is_own || !file.may_have_label(&config) {
+            continue;
+        }
+        for labelled in candidates {
+            let has_record = owner_of(file, &labelled).await.is_some();
+            if has_record || (has(file.name(&labelled)) && !has(file.name(&config))) {
+                config = labelled;
+                break;
+            }
         }
     }
     config
-}
-
-/// The process without locks that may save a snapshot under this name. It has the file open only during a save, and
-/// its configuration is unknown, so it is taken to have the default name.
-pub(crate) fn other_program_with_snapshot(others: &dyn OtherPrograms, snapshot: &str) -> Option<u32> {
-    (snapshot == "dump.rdb").then(|| others.server_in_directory()).flatten()
-}
-
-/// One start without persistence does not give up the data that the server has kept before.
-fn is_reserved(config: &Config, earlier: Option<&Owner>) -> bool {
-    keeps_data(config) || earlier.is_some_and(|owner| owner.reserves_name)
 }
 
 impl Claim<'_> {
@@ -253,16 +230,23 @@ impl Claim<'_> {
     ) -> std::result::Result<(), String> {
         let is_used = file.is_used(config);
         let may_have_label = !has_shards && file.may_have_label(config);
-        let may_give_way = may_have_label && (!is_used || !config.names("dir"));
+        let may_give_way = may_have_label && (!is_used || self.place == Place::WorkingDirectory);
         let label = label_of(config);
         let mut labelled = file.with_label(config, &label);
         let is_own = self.owner_in(&file.lock_file(config)).await.is_some_and(|owner| owner.label == label);
-        let had_label = may_have_label && self.had_label(file, config, &labelled, is_own).await?;
+        let had_label = may_have_label && !is_own && self.had_label(file, config, &labelled).await?;
+        // A record of 0.6 does not say for which snapshot the log has got its label.
+        let keeps_label =
+            had_label && (Named::Snapshot.has_default_name(config) || !self.has(&file.lock_file(&labelled)));
+        let depends_on_snapshot = file == Named::Log && may_have_label && !follows_snapshot && !keeps_label;
+        if depends_on_snapshot && self.log_beside_snapshot(config).await? {
+            return Ok(());
+        }
         let takes_label = had_label || (may_give_way && follows_snapshot && !is_own);
         let mut cause = None;
         if !takes_label {
-            match self.take(file, config, may_give_way).await {
-                Ok(()) => return self.check_reservation(file, config).await,
+            match self.take(file, config).await {
+                Ok(()) => return Ok(()),
                 // With another name, a server that is started again too early would be empty from then on.
                 Err(taken) if !may_give_way || (is_used && taken.is_by_predecessor) => {
                     return Err(refusal(file, config, &taken));
@@ -271,7 +255,7 @@ impl Claim<'_> {
             }
         }
         let mut number = 1;
-        while let Err(taken) = self.take(file, &labelled, false).await {
+        while let Err(taken) = self.take(file, &labelled).await {
             if is_used {
                 return Err(refusal(file, &labelled, &taken));
             }
@@ -279,31 +263,77 @@ impl Claim<'_> {
             number += 1;
             labelled = file.with_label(config, &format!("{label}-{number}"));
         }
-        let (usual, own, parameter) = (file.name(config), file.name(&labelled), file.parameters()[0]);
         if file.is_locked(config) {
-            let reason = cause.unwrap_or_else(|| "may belong to another server".to_owned());
-            self.ownership.notices.push(format!(
-                "{usual} {reason}, so this server uses {own}. To take the former over, start with '{parameter} {usual}'"
-            ));
+            self.note_other_name(
+                file,
+                config,
+                &labelled,
+                cause.as_deref().unwrap_or("may belong to another server"),
+            );
         }
         *config = labelled;
         Ok(())
     }
 
-    /// Whether an earlier process has kept the file under its `labelled` name. `is_own` says that the record of the usual
-    /// name is this server's.
+    fn note_other_name(&mut self, file: Named, usual: &Config, own: &Config, reason: &str) {
+        let (usual, own) = (file.name(usual), file.name(own));
+        self.ownership.notices.push(format!(
+            "{usual} {reason}, so this server uses {own}. To take the former over, move all that begins with {own} away"
+        ));
+    }
+
+    /// Settles the log's name if it depends on `dbfilename`, and returns whether the log is locked now.
+    ///
+    /// The first snapshot in a directory goes with the usual log, where Redis and backup scripts look for it. A server
+    /// with another snapshot must not load that log: it would show the other's keys, and not those of a backup that it
+    /// was told to open.
+    async fn log_beside_snapshot(&mut self, config: &mut Config) -> std::result::Result<bool, String> {
+        let usual_owner = self.owner_in(&Named::Log.lock_file(config)).await;
+        if usual_owner.as_ref().is_some_and(|owner| owner.snapshot.as_ref() == Some(&config.dbfilename)) {
+            return Ok(false);
+        }
+        let own = with_log_of_snapshot(config);
+        if !self.has(&Named::Log.lock_file(&own)) && !self.has(&own.appenddirname) {
+            if self.has_kept_snapshot(config).await {
+                return Ok(false);
+            }
+            // As in Redis, whoever asks for the log gets it, also after renaming the snapshot.
+            let is_asked_for = config.appendonly && config.names("appendonly");
+            if is_asked_for || usual_owner.is_none_or(|owner| !owner.has_data) {
+                match self.take(Named::Log, config).await {
+                    Ok(()) => return Ok(true),
+                    Err(taken) if taken.is_by_predecessor && config.appendonly => {
+                        return Err(refusal(Named::Log, config, &taken));
+                    }
+                    Err(_) => {}
+                }
+            }
+        }
+        self.take(Named::Log, &own).await.map_err(|taken| refusal(Named::Log, &own, &taken))?;
+        self.note_other_name(Named::Log, config, &own, "goes with another snapshot");
+        *config = own;
+        Ok(true)
+    }
+
+    /// Whether a server that keeps data has run in this directory with this `dbfilename`. Its lock file has stayed.
+    async fn has_kept_snapshot(&self, config: &Config) -> bool {
+        let lock_file = Named::Snapshot.lock_file(config);
+        self.has(&lock_file) && self.owner_in(&lock_file).await.is_none_or(|owner| owner.has_data)
+    }
+
+    /// Whether an earlier process has kept the file under its `labelled` name.
     async fn had_label(
         &self,
         file: Named,
         config: &Config,
         labelled: &Config,
-        is_own: bool,
     ) -> std::result::Result<bool, String> {
-        if self.owner_in(&file.lock_file(labelled)).await.is_some_and(|owner| owner.reserves_name) {
-            return Ok(true);
+        if let Some(owner) = self.owner_in(&file.lock_file(labelled)).await.filter(|owner| owner.has_data) {
+            // The log of an earlier server with this port and another snapshot has other data.
+            return Ok(file != Named::Log || owner.is(config));
         }
         let (usual, own) = (file.name(config), file.name(labelled));
-        if is_own || !self.has(own) || !file.is_locked(config) || file.is_named_by_user(config) {
+        if !self.has(own) || !file.is_locked(config) || file.is_named_by_user(config) {
             return Ok(false);
         }
         // Either somebody has removed the lock files, or the file is a copy that happens to have this name.
@@ -318,62 +348,16 @@ impl Claim<'_> {
     }
 
     /// Locks a file under the name that it has in `config`.
-    async fn take(
-        &mut self,
-        file: Named,
-        config: &Config,
-        may_give_way: bool,
-    ) -> std::result::Result<(), Taken> {
+    async fn take(&mut self, file: Named, config: &Config) -> std::result::Result<(), Taken> {
         if !file.is_locked(config) {
             return Ok(());
         }
-        let by_other = |reason| Taken { reason, is_by_predecessor: false };
+        let is_by_predecessor = self.wait_for_predecessor(file, config).await;
         let lock_file = file.lock_file(config);
         let owner = self.owner_in(&lock_file).await;
-        let is_own = owner.as_ref().is_some_and(|owner| owner.label == label_of(config));
-        // A server with a snapshot of its own is not the owner on a new port.
-        let of_snapshot = self.owner_in(&Named::Snapshot.lock_file(config)).await;
-        let has_own_snapshot =
-            config.names("dbfilename") || of_snapshot.is_some_and(|owner| owner.label == label_of(config));
-        let is_needless = !keeps_data(config) || (!file.is_used(config) && has_own_snapshot);
-        if may_give_way
-            && is_needless
-            && let Some(owner) = self.reserver_of(file, config).await
-        {
-            return Err(by_other(format!("belongs to the server at {}", owner.label)));
-        }
-        self.wait_for_predecessor(file, config).await;
-        let mut process = file.paths(config).iter().find_map(|path| self.others.writer_of(path));
-        // A Redis that was merely started from this directory must not keep a server from its own snapshot.
-        if file == Named::Snapshot && !is_own {
-            process = process.or_else(|| other_program_with_snapshot(self.others, &config.dbfilename));
-        }
-        if let Some(process) = process {
-            return Err(Taken { reason: format!("{IN_USE} (process {process})"), is_by_predecessor: is_own });
-        }
         let afterwards =
-            if is_reserved(config, owner.as_ref()) { LockFile::Stays } else { LockFile::IsRemoved };
-        self.lock(&lock_file, afterwards).await.map_err(|reason| Taken { reason, is_by_predecessor: is_own })
-    }
-
-    /// The other server that has reserved this name, unless the user has chosen the place.
-    async fn reserver_of(&self, file: Named, config: &Config) -> Option<Owner> {
-        let has_chosen_place = config.names("dir") || file.is_named_by_user(config);
-        let owner = self.owner_in(&file.lock_file(config)).await;
-        owner.filter(|owner| owner.reserves_name && owner.label != label_of(config) && !has_chosen_place)
-    }
-
-    /// Refuses a file that a stopped server has left under a name which this one has just locked.
-    async fn check_reservation(&self, file: Named, config: &Config) -> std::result::Result<(), String> {
-        let name = file.name(config);
-        match self.reserver_of(file, config).await {
-            Some(owner) if file.is_locked(config) && self.has(name) => Err(format!(
-                "{name} belongs to the server at {}, which is stopped. If this is that server on a new port, start it \
-                 once with '--dir .'. Otherwise give it a 'dir' of its own",
-                owner.label
-            )),
-            _ => Ok(()),
-        }
+            if Owner::after(owner.as_ref(), config).has_data { LockFile::Stays } else { LockFile::IsRemoved };
+        self.lock(&lock_file, afterwards).await.map_err(|reason| Taken { reason, is_by_predecessor })
     }
 
     /// Refuses to begin a log beside one that this server may have written under another `appendfilename`. The node looks
@@ -392,8 +376,7 @@ impl Claim<'_> {
                 Some(owner) => owner.label == label_of(config),
                 None => config.appendonly,
             };
-            let is_in_use = self.host.disk().is_locked(&lock_file).await.unwrap_or(false)
-                || Named::Log.paths(&former).iter().any(|path| self.others.writer_of(path).is_some());
+            let is_in_use = self.host.disk().is_locked(&lock_file).await.unwrap_or(false);
             if may_be_own && !is_in_use {
                 return Err(format!(
                     "'{}' has an append-only file named '{stem}', but none named '{}'. To load it, set 'appendfilename \
@@ -405,16 +388,19 @@ impl Claim<'_> {
         Ok(())
     }
 
-    async fn wait_for_predecessor(&self, file: Named, config: &Config) {
+    /// Returns whether the record is still that of an earlier process of this server. Another server that has just taken
+    /// the file over replaces the record meanwhile.
+    async fn wait_for_predecessor(&self, file: Named, config: &Config) -> bool {
         let lock_file = file.lock_file(config);
-        if self.owner_in(&lock_file).await.is_none_or(|owner| owner.label != label_of(config)) {
-            return;
-        }
         let deadline = self.host.now().mono + PREDECESSOR_WAIT;
-        while self.host.now().mono < deadline && self.host.disk().is_locked(&lock_file).await.unwrap_or(false)
-        {
+        while self.owner_in(&lock_file).await.is_some_and(|owner| owner.label == label_of(config)) {
+            let is_held = self.host.disk().is_locked(&lock_file).await.unwrap_or(false);
+            if !is_held || self.host.now().mono >= deadline {
+                return true;
+            }
             self.host.sleep_until(self.host.now().mono + PREDECESSOR_POLL).await;
         }
+        false
     }
 
     /// The error continues a sentence that begins with the name.

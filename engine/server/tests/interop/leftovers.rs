@@ -75,17 +75,10 @@ fn the_files_of_a_running_server_stay() {
         let file = host.disk().open("temp-7.rdb", OpenMode::Truncate).await?;
         file.append("REDIS0011".into()).await?;
         drop(file);
-        // A server in another container cannot see who has a file open, and has only the lock to go by.
         assert!(File::open(&path)?.try_lock().is_err());
         drop(start(&directory));
         host.disk().rename("temp-7.rdb", "finished").await
     });
     written.expect("a runtime").expect("the file was still there");
     File::open(directory.path().join("finished")).expect("renamed").try_lock().expect("the lock has ended");
-
-    // Redis takes no lock.
-    fs::write(&path, "REDIS0011").expect("written");
-    let _open = File::open(&path).expect("a file");
-    let _server = start(&directory);
-    assert_eq!(path.exists(), cfg!(target_os = "linux"));
 }

@@ -2,58 +2,14 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-
-use squall_resp::Value;
 
 use crate::client::Client;
 use crate::harness::{Program, Server, eventually, free_port, path_text, run};
+use crate::in_folder::InFolder;
 
 const SNAPSHOTS: [&str; 4] = ["--save", "3600 1", "--appendonly", "no"];
 const LOG: [&str; 2] = ["--appendonly", "yes"];
-
-/// A server that names no `dir`. Dropping it kills it.
-struct InFolder {
-    process: Child,
-    port: u16,
-}
-
-impl InFolder {
-    fn spawn(folder: &Path, port: u16, options: &[&str]) -> InFolder {
-        let mut command = Command::new(Program::Squall.path());
-        command.args(["--bind", "127.0.0.1", "--port", &port.to_string()]).args(options);
-        let process = command.current_dir(folder).stdout(Stdio::null()).spawn().expect("a server");
-        InFolder { process, port }
-    }
-
-    fn start(folder: &Path, port: u16, options: &[&str]) -> InFolder {
-        let server = InFolder::spawn(folder, port, options);
-        eventually("the server has loaded", || {
-            let reply = Client::try_connect(port).and_then(|mut client| client.try_ask(&["DBSIZE"]));
-            matches!(reply, Some(Value::Integer(_)))
-        });
-        server
-    }
-
-    fn store(&self, value: &str) {
-        let mut client = Client::connect(self.port);
-        client.done(&["SET", "whose", value]);
-        client.done(&["SAVE"]);
-    }
-
-    fn value(&self) -> Option<String> {
-        Client::connect(self.port).text(&["GET", "whose"])
-    }
-}
-
-impl Drop for InFolder {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
 
 /// The exit status and the output of a tool.
 fn tool(arguments: &[&str]) -> (Option<i32>, String) {
@@ -87,26 +43,39 @@ fn servers_without_a_dir_find_their_own_data_in_any_order() {
 }
 
 #[test]
-fn the_files_of_a_stopped_server_are_taken_over_only_on_request() {
-    for options in [&LOG[..], &SNAPSHOTS] {
-        let (folder, old_port, new_port) =
-            (tempfile::tempdir().expect("a directory"), free_port(), free_port());
-        InFolder::start(folder.path(), old_port, options).store("first");
-        let cache = InFolder::start(folder.path(), free_port(), &["--save", ""]);
-        assert_eq!(cache.value(), None);
-        assert!(
-            !InFolder::spawn(folder.path(), new_port, options).process.wait().expect("it ends").success()
-        );
-        assert_eq!(InFolder::start(folder.path(), old_port, options).value().as_deref(), Some("first"));
-        let moved = InFolder::start(folder.path(), new_port, &[options, &["--dir", "."]].concat());
-        assert_eq!(moved.value().as_deref(), Some("first"));
-        eventually("it has reserved its names", || {
-            let record = fs::read_to_string(folder.path().join("shared-settings.dat.lock"));
-            record.is_ok_and(|record| record.starts_with(&format!("server {new_port}\n")))
+fn a_server_does_not_begin_empty_while_a_cache_has_its_files() {
+    let (folder, port) = (tempfile::tempdir().expect("a directory"), free_port());
+    InFolder::start(folder.path(), port, &LOG).store("first");
+    let cache = InFolder::start(folder.path(), free_port(), &["--save", ""]);
+    assert!(!InFolder::spawn(folder.path(), port, &LOG).process.wait().expect("it ends").success());
+    drop(cache);
+    assert_eq!(InFolder::start(folder.path(), port, &LOG).value().as_deref(), Some("first"));
+}
+
+/// The lock files of 0.6.0 do not name the snapshot, and its logs were never named after one.
+#[test]
+fn the_logs_of_the_previous_release_are_found() {
+    let (folder, ports) = (tempfile::tempdir().expect("a directory"), [free_port(), free_port()]);
+    let labelled = [format!("appendonlydir-{}", ports[1]), format!("appendonly-{}.aof", ports[1])];
+    let first = ["--dbfilename", "first.rdb"];
+    let second = ["--dbfilename", "second.rdb"];
+    let named = [&second[..], &["--appenddirname", &labelled[0], "--appendfilename", &labelled[1]]].concat();
+    for (port, options, value) in [(ports[0], &first[..], "first"), (ports[1], &named[..], "second")] {
+        let server = InFolder::start(folder.path(), port, options);
+        Client::connect(server.port).done(&["SET", "whose", value]);
+        let lock_file = folder.path().join(if value == "first" {
+            "appendonlydir.lock".to_owned()
+        } else {
+            format!("{}.lock", labelled.join("."))
         });
-        drop(moved);
-        assert_eq!(InFolder::start(folder.path(), new_port, options).value().as_deref(), Some("first"));
+        eventually("it has a record", || fs::metadata(&lock_file).is_ok_and(|file| file.len() > 0));
+        drop(server);
+        let record =
+            format!("server {port}\nreserved yes\naclfile \nshared-settings-file shared-settings.dat\n");
+        fs::write(lock_file, record).expect("written");
     }
+    assert_eq!(InFolder::start(folder.path(), ports[1], &second).value().as_deref(), Some("second"));
+    assert_eq!(InFolder::start(folder.path(), ports[0], &first).value().as_deref(), Some("first"));
 }
 
 #[test]
@@ -179,23 +148,6 @@ fn a_cache_leaves_nothing_behind() {
         Vec::from_iter(entries.map(|entry| entry.path())),
         [cache.file(&format!("{}.log", cache.port()))]
     );
-}
-
-#[test]
-#[ignore = "needs redis-server"]
-fn the_files_of_a_running_redis_are_left_alone() {
-    for options in [&LOG[..], &SNAPSHOTS] {
-        let redis = Server::start(Program::Redis, options);
-        redis.client().done(&["SET", "whose", "redis"]);
-        redis.client().done(&["SAVE"]);
-        let saved = fs::read(redis.file("dump.rdb")).expect("a snapshot");
-        let (status, said) = Server::fail_to_start(&redis.directory(), Program::Squall, options);
-        assert!(!status.success() && said.contains(&format!("process {}", redis.process_id())), "{said}");
-        let beside = InFolder::start(redis.directory().path(), free_port(), options);
-        assert_eq!(beside.value(), None);
-        beside.store("squall");
-        assert_eq!(fs::read(redis.file("dump.rdb")).expect("a snapshot"), saved);
-    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::task::Poll;
 
 use send_wrapper::SendWrapper;
 use squall_analysis::node_config::parsed_config;
-use squall_backup::ownership::{NoOtherPrograms, claim_files};
+use squall_backup::ownership::{Place, claim_files};
 use squall_clock::Nanos;
 use squall_driver::{
     Config, Launcher, LogLevel, LogLine, Node, Probes, ProcessInfo, RunningServer, ServerOptions,
@@ -224,7 +224,7 @@ pub(crate) fn server_program(
                 Err(complaint) => return process.refuse_start(&complaint),
             };
             config.set_cores(CORES);
-            let _ownership = match claim_files(&host, &mut config, &NoOtherPrograms).await {
+            let _ownership = match claim_files(&host, &mut config, Place::WorkingDirectory).await {
                 Ok(ownership) => ownership,
                 Err(complaint) => return process.refuse_start(&complaint),
             };

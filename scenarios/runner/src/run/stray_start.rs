@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use squall_backup::ownership::{NoOtherPrograms, claim_files};
+use squall_backup::ownership::{Place, claim_files};
 use squall_clock::Nanos;
 use squall_driver::{CONFIG_READER, Launcher, LogLine, ProcessInfo, ServerOptions};
 use squall_net::Host;
@@ -31,7 +31,7 @@ pub(crate) async fn start_stray_server(
     let (sender, receiver) = oneshot::channel();
     let machine = host.clone();
     host.spawn(async move {
-        let Ok(_ownership) = claim_files(&machine, &mut config, &NoOtherPrograms).await else {
+        let Ok(_ownership) = claim_files(&machine, &mut config, Place::WorkingDirectory).await else {
             let _ = sender.send(Some(1));
             return;
         };

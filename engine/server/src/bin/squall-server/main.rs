@@ -27,6 +27,7 @@ mod system_log;
 use std::path::Path;
 use std::process::ExitCode;
 
+use squall_backup::ownership::Place;
 use squall_clock::Nanos;
 use squall_driver::{Mode, RunningServer};
 use squall_net::Host;
@@ -133,6 +134,7 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     {
         return Ok(status);
     }
+    let place = Place::of(config);
     enter_directory(config)?;
     log::open(config)?;
     log::say(LogLevel::Notice, &format!("Squall is starting: {}", command_line::version()));
@@ -146,7 +148,7 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     if let Some(warning) = open_files::raise_limit(config) {
         log::say(LogLevel::Warning, &warning);
     }
-    let _ownership = startup::prepare(config, |line| log::say(LogLevel::Notice, line))
+    let _ownership = startup::prepare(config, place, |line| log::say(LogLevel::Notice, line))
         .inspect_err(|complaint| log::say(LogLevel::Warning, complaint))?;
     let _pidfile = daemon::write_pidfile(config);
     loop {
