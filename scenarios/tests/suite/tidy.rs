@@ -155,8 +155,9 @@ fn no_unfinished_notes_remain() {
 
 /// The crates that may have `unsafe` anywhere, and the files that may have it in the others.
 const UNSAFE_CRATES: [&str; 2] = ["engine/lua/", "engine/store/"];
-const UNSAFE_FILES: [&str; 4] = [
+const UNSAFE_FILES: [&str; 5] = [
     "engine/server/src/bin/squall-server/allocator.rs",
+    "net/src/real/platform/cpu_time.rs",
     "net/src/real/tls/context.rs",
     "scenarios/runner/src/tls/fixed_randomness.rs",
     "sim/guest/src/linux/sys.rs",

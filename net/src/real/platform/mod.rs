@@ -3,10 +3,12 @@
 
 #[cfg(target_os = "linux")]
 mod cgroup;
+mod cpu_time;
 #[cfg(target_os = "linux")]
 mod linux;
 pub mod portable;
 
+pub use cpu_time::cpu_times_us;
 #[cfg(target_os = "linux")]
 pub use linux::*;
 #[cfg(not(target_os = "linux"))]
@@ -27,37 +29,27 @@ mod tests {
         assert_eq!([portable::boot_id, boot_id][0](), None);
         assert_eq!([portable::total_memory_bytes, total_memory_bytes][0](), None);
         assert_eq!([portable::memory_limit_bytes, memory_limit_bytes][0](), None);
-        assert_eq!([portable::process_with_file, process_with_file][0](".".as_ref()), None);
         assert!([portable::abstract_socket_address, abstract_socket_address][0](b"name").is_err());
         assert_eq!([portable::resident_bytes, resident_bytes][0](), None);
         assert_eq!([portable::command_line_of_init, command_line_of_init][0](), None);
-        assert_eq!([portable::process_writing, process_writing][0](".".as_ref()), None);
-        assert_eq!([portable::server_without_locks_in, server_without_locks_in][0](".".as_ref()), None);
-        assert!(![portable::clock_is_tsc, clock_is_tsc][0]());
         let _ = [portable::drop_cached_pages, drop_cached_pages];
     }
 
     #[test]
-    fn the_fallback_counts_all_cpu_time() {
-        let (user, system) = cpu_times_us();
-        assert!(portable::cpu_times_us().0 >= (user + system).max(1));
+    fn user_and_system_time_add_up_to_the_time_of_the_process() {
+        let total_us = || {
+            let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+            time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1_000
+        };
+        let (before, (user, system), after) = (total_us(), cpu_times_us(), total_us());
+        // The kernel may count other threads only up to its last tick.
+        assert!((before.saturating_sub(50_000).max(1)..=after + 50_000).contains(&(user + system)));
     }
 
     #[test]
     fn reading_the_umask_leaves_it_as_it_was() {
         let mask = file_creation_mask();
         assert_eq!([portable::file_creation_mask(), file_creation_mask()], [mask; 2]);
-    }
-
-    #[test]
-    fn only_a_directory_is_writable() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        for check in [portable::unwritable, unwritable] {
-            let paths = [folder.path(), &folder.path().join("missing"), file.path()];
-            let errors = paths.map(|path| check(path).map(|error| error.kind()));
-            assert_eq!(errors, [None, Some(ErrorKind::NotFound), Some(ErrorKind::NotADirectory)]);
-        }
     }
 
     #[test]

@@ -3,14 +3,12 @@
 use std::io::{self, PipeWriter, Write};
 use std::num::NonZeroU64;
 use std::os::fd::BorrowedFd;
-use std::path::Path;
 use std::pin::Pin;
 use std::sync::OnceLock;
 use std::task::{Context, Poll};
 
-use rustix::fs::{Access, Mode, access};
+use rustix::fs::Mode;
 use rustix::process::umask;
-use rustix::time::{ClockId, clock_gettime};
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
@@ -39,29 +37,7 @@ pub fn resident_bytes() -> Option<u64> {
     None
 }
 
-/// All of it counts as user time.
-pub fn cpu_times_us() -> (u64, u64) {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    (time.tv_sec as u64 * 1_000_000 + time.tv_nsec as u64 / 1_000, 0)
-}
-
-pub fn clock_is_tsc() -> bool {
-    false
-}
-
 pub fn command_line_of_init() -> Option<Vec<u8>> {
-    None
-}
-
-pub fn process_writing(_file: &Path) -> Option<u32> {
-    None
-}
-
-pub fn server_without_locks_in(_directory: &Path) -> Option<u32> {
-    None
-}
-
-pub fn process_with_file(_file: &Path) -> Option<u32> {
     None
 }
 
@@ -74,11 +50,6 @@ pub fn file_creation_mask() -> u32 {
         umask(mask);
         mask.bits().into()
     })
-}
-
-/// Judges by the permissions.
-pub fn unwritable(directory: &Path) -> Option<io::Error> {
-    access(directory.join("."), Access::WRITE_OK | Access::EXEC_OK).err().map(io::Error::from)
 }
 
 pub fn drop_cached_pages(_file: BorrowedFd<'_>, _offset: u64, _len: NonZeroU64) {}

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use squall_driver::Mode;
 use squall_driver::sentinel::sentinel_users;
-use squall_net::real::{RealHost, platform};
+use squall_net::real::RealHost;
 use squall_net::{Address, Endpoint, Host};
 use squall_node::{CONFIG_READER, Config, ListenAddress, check_users, listen_requests};
 use squall_resp::Value;
@@ -84,7 +84,7 @@ fn of_files(mode: Mode, config: &Config) -> Vec<String> {
         let error = match path.is_file() && name == "logfile" {
             true => std::fs::OpenOptions::new().append(true).open(&path).err(),
             false if path == directory => None,
-            false => platform::unwritable(folder),
+            false => directories::unwritable(folder),
         };
         faults.extend(error.map(|error| format!("{name}: can't write '{}': {error}", shown(&path))));
     }

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use squall_net::real::platform;
+use rustix::fs::{Access, access};
 use squall_node::Config;
 use squall_node::resharding::Layout;
 
@@ -31,7 +31,7 @@ pub fn faults(config: &Config, base: &Path) -> Vec<String> {
         directories.extend(logs.filter(|path| path.exists()));
     }
     let complaint = |path: &std::path::PathBuf| {
-        let error = platform::unwritable(path)?;
+        let error = unwritable(path)?;
         Some(format!(
             "can't write to '{}' as user {}: {error}. The data is kept there. {}",
             path.display(),
@@ -42,8 +42,13 @@ pub fn faults(config: &Config, base: &Path) -> Vec<String> {
     directories.iter().filter_map(complaint).collect()
 }
 
+/// Why this process cannot create files in a directory. A full disk is no reason, since it can be emptied.
+pub fn unwritable(directory: &Path) -> Option<std::io::Error> {
+    access(directory.join("."), Access::WRITE_OK | Access::EXEC_OK).err().map(Into::into)
+}
+
 fn remedy() -> String {
-    let owner = "Make that user the owner of the directory, choose another one with 'dir', or keep nothing with \
+    let owner = "Make that user the owner of the directory and its files, choose another one with 'dir', or keep nothing with \
                  \"save ''\" and 'appendonly no'";
     match command_line::is_container_image() {
         true => format!(

@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quanta::Clock;
-use rustix::time::{ClockId, clock_gettime};
 use squall_clock::Mono;
 use squall_net::real::platform;
 use squall_node::{Config, ProcessInfo};
@@ -103,19 +102,12 @@ impl Observer {
 }
 
 /// The clock that measures commands. The kernel's clock takes two and a half times as long as the processor's counter,
-/// which makes a short command a tenth longer. The counter is used if the kernel itself uses it, because the kernel
-/// keeps comparing it with other clocks.
+/// which makes a short command a tenth longer. `quanta` reads the counter where it runs at a constant rate.
 fn stopwatch() -> fn() -> Mono {
     static COUNTER: LazyLock<Clock> = LazyLock::new(Clock::new);
-    if platform::clock_is_tsc() {
-        // Calibrates the counter before the first command.
-        LazyLock::force(&COUNTER);
-        return || Mono(COUNTER.delta_as_nanos(0, COUNTER.raw()));
-    }
-    || {
-        let time = clock_gettime(ClockId::Monotonic);
-        Mono(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
-    }
+    // Calibrates the counter before the first command.
+    LazyLock::force(&COUNTER);
+    || Mono(COUNTER.delta_as_nanos(0, COUNTER.raw()))
 }
 
 /// `jemalloc-` and the release, as in Redis.

@@ -65,8 +65,12 @@ pub fn read() -> Result<Launch, String> {
                 .map_err(|error| format!("can't read standard input: {error}"))?;
             launch.standard_input = Some(text);
         }
-        // Where a program can't be started, the server works all the same.
-        let _ = command(&launch).and_then(|command| succeed(command, &launch));
+        command(&launch).and_then(|command| succeed(command, &launch)).map_err(|error| {
+            format!(
+                "can't hide the passwords among the arguments from other users: {error}. Put them into a \
+                 configuration file"
+            )
+        })?;
     }
     Ok(launch)
 }
