@@ -298,9 +298,14 @@ pub trait DiskFile: Clone + 'static {
     /// Reads `len` bytes from `offset`; fewer at the end of the file, none past it.
     fn read(&self, offset: u64, len: usize) -> impl Future<Output = io::Result<Bytes>> + 'static;
 
-    /// Appends all of `data`, or fails; a failed append may have written a part. On a real machine this is one
-    /// `write(2)` into the page cache, on the first poll.
+    /// Appends all of `data`, or fails; a failed append may have written a part.
     fn append(&self, data: Bytes) -> impl Future<Output = io::Result<()>> + 'static;
+
+    /// The same for a short append that replies wait for. On a real machine this is one `write(2)` into the page cache, on
+    /// the first poll. That spares the way through another thread, but a disk that hangs stops the caller's thread.
+    fn append_at_once(&self, data: Bytes) -> impl Future<Output = io::Result<()>> + 'static {
+        self.append(data)
+    }
 
     /// Cuts the file to `len` bytes.
     fn truncate(&self, len: u64) -> impl Future<Output = io::Result<()>> + 'static;

@@ -63,8 +63,8 @@ impl<H: Host> DiskQueues<H> {
         queue.notify.notify();
     }
 
-    pub async fn execute(&self, host: &H, DiskRequest { ticket, op, .. }: DiskRequest) -> DiskDone {
-        done(ticket, perform(host, self, ticket.owner, op).await)
+    pub async fn execute(&self, host: &H, DiskRequest { ticket, queue, op }: DiskRequest) -> DiskDone {
+        done(ticket, perform(host, self, ticket.owner, queue, op).await)
     }
 
     fn file(&self, id: FileId) -> io::Result<File<H>> {
@@ -141,6 +141,7 @@ async fn perform<H: Host>(
     host: &H,
     disk_queues: &DiskQueues<H>,
     owner: DiskOwner,
+    queue: DiskQueue,
     op: DiskOp,
 ) -> io::Result<DiskResult> {
     let (disk, folder) = (host.disk(), &disk_queues.folder);
@@ -164,6 +165,11 @@ async fn perform<H: Host>(
         DiskOp::Len { file } => return Ok(DiskResult::Len(disk_queues.file(file)?.len().await?)),
         DiskOp::Read { file, offset, len } => {
             return Ok(DiskResult::Bytes(disk_queues.file(file)?.read(offset, len).await?));
+        }
+        // Replies wait for the log, and a member's note of its position has to keep up with the log. Nothing waits for any
+        // other file, so a volume that is frozen during a snapshot must not stop the clients.
+        DiskOp::Append { file, data } if matches!(queue, DiskQueue::Log | DiskQueue::Load) => {
+            disk_queues.file(file)?.append_at_once(data).await?;
         }
         DiskOp::Append { file, data } => disk_queues.file(file)?.append(data).await?,
         DiskOp::Truncate { file, len } => disk_queues.file(file)?.truncate(len).await?,

@@ -1,11 +1,10 @@
-//! Files on a real disk. Operations that may wait for the device run on the runtime's blocking threads. An append is
-//! a plain `write(2)` on the main thread, because the page cache takes it. The caller orders the operations on one
-//! file: it awaits each one before it starts the next.
+//! Files on a real disk. Operations that may wait for the device run on the runtime's blocking threads. Only
+//! `append_at_once` is a plain `write(2)` on the main thread. The caller orders the operations on one file: it awaits each
+//! one before it starts the next.
 //!
-//! Other users cannot read a new file. A file that replaces another one gets its permissions. While it is written under a
-//! temporary name, only its owner can read it, because it may hold passwords.
-//! It is also locked for as long as it has that name, so that a server which starts in the same directory can tell it from
-//! the files of a killed one.
+//! While a file is written under a temporary name, only its owner can read it, because it may hold passwords. Afterwards
+//! it gets its `permissions`. It is also locked for as long as it has that name, so that a server which starts in the same
+//! directory can tell it from the files of a killed one.
 #![allow(clippy::disallowed_methods, reason = "this is where real files are reached")]
 
 use std::collections::BTreeMap;
@@ -242,6 +241,11 @@ impl DiskFile for RealFile {
     }
 
     fn append(&self, data: Bytes) -> impl Future<Output = io::Result<()>> + 'static {
+        let file = self.file.clone();
+        blocking(move || (&*file).write_all(&data))
+    }
+
+    fn append_at_once(&self, data: Bytes) -> impl Future<Output = io::Result<()>> + 'static {
         let file = self.file.clone();
         async move { (&*file).write_all(&data) }
     }
