@@ -1,7 +1,7 @@
 //! Tests of the real host: addresses and modes of listeners, streams in both directions, clocks, and files.
 #![allow(clippy::disallowed_methods, reason = "the tests check the host against the operating system")]
 
-use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -180,6 +180,58 @@ fn a_file_that_replaces_another_has_its_permissions() {
         disk.rename("temp-1.rdb", "dump.rdb").await.expect("renamed");
         disk.open("other", OpenMode::Append).await.expect("opened");
         assert_eq!(mode_of("dump.rdb"), mode_of("other"));
+    });
+}
+
+#[test]
+fn a_file_that_replaces_another_has_its_group() {
+    in_host(async |host, directory| {
+        let path = directory.join("dump.rdb");
+        std::fs::write(&path, "old").expect("written");
+        // The administrator can choose any group, and another user one of their own.
+        let own = rustix::process::getgroups().expect("the groups").into_iter().map(|group| group.as_raw());
+        let usual = std::fs::metadata(&path).expect("it is there").gid();
+        let mut others = own.chain([12_345]).filter(|group| *group != usual);
+        let group = others.find(|group| std::os::unix::fs::chown(&path, None, Some(*group)).is_ok());
+        host.disk().open("temp-1.rdb", OpenMode::Truncate).await.expect("created");
+        host.disk().rename("temp-1.rdb", "dump.rdb").await.expect("renamed");
+        assert_eq!(std::fs::metadata(&path).expect("it is there").gid(), group.unwrap_or(usual));
+    });
+}
+
+#[test]
+fn the_group_may_write_new_files_only_in_a_directory_that_is_shared_with_it() {
+    for (mode, is_shared) in [(0o755, false), (0o770, true), (0o777, true), (0o1777, false)] {
+        in_host(async |host, directory| {
+            std::fs::set_permissions(directory, PermissionsExt::from_mode(mode)).expect("set");
+            let disk = host.disk();
+            disk.create_dir("log").await.expect("created");
+            disk.open("log/increment", OpenMode::Append).await.expect("created");
+            disk.open("temp-1.rdb", OpenMode::Truncate).await.expect("created");
+            disk.rename("temp-1.rdb", "dump.rdb").await.expect("renamed");
+            for name in ["log", "log/increment", "dump.rdb"] {
+                let found = std::fs::metadata(directory.join(name)).expect("it is there").mode();
+                // The umask may hide files from the group.
+                let expected = if is_shared && found & 0o040 != 0 { 0o020 } else { 0 };
+                assert_eq!(found & 0o027, expected, "{name} in {mode:o}");
+            }
+        });
+    }
+}
+
+/// On an SMB share, a shared lock forbids its own holder to write.
+#[test]
+fn the_lock_of_a_temporary_file_is_exclusive_and_ends_with_its_name() {
+    in_host(async |host, directory| {
+        let disk = host.disk();
+        let file = disk.open("temp-1.rdb", OpenMode::Truncate).await.expect("created");
+        file.append("data".into()).await.expect("written");
+        let other = std::fs::File::open(directory.join("temp-1.rdb")).expect("it is there");
+        assert!(other.try_lock_shared().is_err());
+        let reader = disk.open("temp-1.rdb", OpenMode::Read).await.expect("opened");
+        assert_eq!(reader.read(0, 10).await.expect("read"), "data");
+        disk.rename("temp-1.rdb", "dump.rdb").await.expect("renamed");
+        other.try_lock().expect("the lock has ended");
     });
 }
 

@@ -8,11 +8,11 @@
 #![allow(clippy::disallowed_methods, reason = "this is where real files are reached")]
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::future::Future;
 use std::io::{self, Write};
 use std::num::NonZeroU64;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -20,10 +20,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{Mode, OFlags, fstat, open};
-use rustix::io::Errno;
 
 use super::lock;
-use super::platform::{drop_cached_pages, file_creation_mask};
+use super::permissions::{
+    NEW_DIRECTORY_MODE, NEW_FILE_MODE, PRIVATE_MODE, prepare_to_replace, share_like_directory,
+};
+use super::platform::drop_cached_pages;
 use crate::{Disk, DiskFile, FileIdentity, FileLock, LockFile, OpenMode};
 
 /// Bytes of page cache that are freed in one step, which takes some hundredths of a millisecond.
@@ -31,12 +33,6 @@ const CACHE_DROP_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(512 * 1024).expect("m
 
 /// The kernel drops only whole units of its cache, and none is larger than this.
 const COMPARED_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(2 << 20).expect("more than nothing");
-
-/// Of a file that only its owner can read.
-const PRIVATE_MODE: u32 = 0o600;
-/// Of any other new file, less the bits of the umask. The group may read it, so that another user can make backups.
-const NEW_FILE_MODE: u32 = 0o640;
-const NEW_DIRECTORY_MODE: u32 = 0o750;
 
 /// The file system as seen from one directory.
 #[derive(Clone)]
@@ -47,18 +43,32 @@ pub struct RealDisk {
 
 /// The temporary files by their paths. They are kept open, since a lock ends when its file is closed.
 #[derive(Clone, Default)]
-struct TemporaryFiles(Arc<Mutex<BTreeMap<PathBuf, Arc<File>>>>);
+struct TemporaryFiles(Arc<Mutex<BTreeMap<PathBuf, Locked>>>);
+
+/// The lock lasts until this is dropped. On an SMB share it binds every other descriptor, and a shared lock would forbid
+/// even its holder to write. So it is exclusive, and readers use the same descriptor.
+struct Locked(Arc<File>);
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
+}
 
 impl TemporaryFiles {
     fn lock(&self, path: PathBuf, file: &Arc<File>) {
+        drop(self.take(&path));
         // Some file systems have no locks. Then no other server gets one either, and it removes nothing.
-        if file.try_lock_shared().is_ok() {
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(path, Arc::clone(file));
+        if file.try_lock().is_ok() {
+            self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(path, Locked(Arc::clone(file)));
         }
     }
 
-    /// The lock lasts until the result is dropped.
-    fn take(&self, path: &Path) -> Option<Arc<File>> {
+    fn get(&self, path: &Path) -> Option<Arc<File>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(path).map(|locked| Arc::clone(&locked.0))
+    }
+
+    fn take(&self, path: &Path) -> Option<Locked> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(path)
     }
 }
@@ -96,6 +106,12 @@ impl Disk for RealDisk {
         let path = self.resolve(path);
         let temporaries = self.temporaries.clone();
         blocking(move || {
+            if mode == OpenMode::Read
+                && let Some(file) = temporaries.get(&path)
+            {
+                return Ok(RealFile { file });
+            }
+            let is_new = mode != OpenMode::Read && !path.exists();
             let is_new_temporary = mode == OpenMode::Truncate && is_temporary(&path);
             let mut options = OpenOptions::new();
             options.read(true);
@@ -106,6 +122,8 @@ impl Disk for RealDisk {
             let file = Arc::new(options.open(&path)?);
             if is_new_temporary {
                 temporaries.lock(path, &file);
+            } else if is_new {
+                share_like_directory(&path);
             }
             if mode == OpenMode::Truncate {
                 file.set_len(0)?;
@@ -121,8 +139,7 @@ impl Disk for RealDisk {
             let _lock = temporaries.take(&from);
             let replaced = keep_open(&to);
             if is_temporary(&from) {
-                // Some network file systems do not allow it. The file then stays its owner's.
-                let _ = fs::set_permissions(&from, permissions_of(&to));
+                prepare_to_replace(&from, &to);
             }
             fs::rename(from, to)?;
             drop_page_cache(replaced);
@@ -147,7 +164,7 @@ impl Disk for RealDisk {
         let path = self.resolve(path);
         blocking(move || match DirBuilder::new().mode(NEW_DIRECTORY_MODE).create(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
-            outcome => outcome,
+            outcome => outcome.inspect(|()| share_like_directory(&path)),
         })
     }
 
@@ -193,16 +210,7 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let path = self.resolve(path);
-        blocking(move || match File::open(path)?.sync_all() {
-            // The shared folders of virtual machines and some network file systems cannot sync a directory.
-            Err(error)
-                if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported) =>
-            {
-                Ok(())
-            }
-            Err(error) if Errno::from_io_error(&error) == Some(Errno::BADF) => Ok(()),
-            synced => synced,
-        })
+        blocking(move || File::open(path)?.sync_all())
     }
 
     fn lock(&self, path: &str, afterwards: LockFile) -> impl Future<Output = io::Result<FileLock>> + 'static {
@@ -283,14 +291,6 @@ impl DiskFile for RealFile {
 fn is_temporary(path: &Path) -> bool {
     let name = path.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
     name.starts_with("temp-") || name.ends_with(".tmp") || name.ends_with(".part")
-}
-
-/// The permissions of a file, or those of a new one.
-fn permissions_of(path: &Path) -> Permissions {
-    fs::metadata(path).map_or_else(
-        |_| Permissions::from_mode(NEW_FILE_MODE & !file_creation_mask()),
-        |found| found.permissions(),
-    )
 }
 
 /// Opens a file that is about to lose its last name, so that its data is not freed at once. `None` if there is no

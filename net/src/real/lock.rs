@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use super::permissions::share_like_directory;
 use crate::{FileLock, LockFile};
 
 /// The server of another user has to open the file to see that it is locked.
@@ -33,6 +34,7 @@ pub(super) fn lock(path: PathBuf, afterwards: LockFile) -> io::Result<FileLock> 
         let file = File::options().write(true).create(true).truncate(false).mode(LOCK_FILE_MODE).open(&path);
         let file = file.or_else(|error| File::open(&path).map_err(|_| error))?;
         file.try_lock()?;
+        share_like_directory(&path);
         // The last holder may have removed the file since it was opened here. Nobody else would see this lock.
         if has_name(&file, &path) {
             return Ok(FileLock::new(Held { file, path, afterwards }));

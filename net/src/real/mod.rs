@@ -5,6 +5,7 @@
 mod disk;
 mod lock;
 mod network;
+mod permissions;
 // For `squall-server`. It is no stable interface.
 #[doc(hidden)]
 pub mod platform;
