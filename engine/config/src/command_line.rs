@@ -44,6 +44,17 @@ pub(super) fn lines(arguments: &[String]) -> Result<Vec<Line>, (String, &'static
     Ok(lines)
 }
 
+/// The arguments in one text, with the quotes of a configuration file. None if its quotes are unbalanced.
+pub fn split_arguments(text: &str) -> Option<Vec<String>> {
+    let (buffer, ranges) = split_words(text.as_bytes())?;
+    Some(
+        words_of(&buffer, &ranges)
+            .into_iter()
+            .map(|word| String::from_utf8_lossy(word).into_owned())
+            .collect(),
+    )
+}
+
 /// What stands in the place of a password.
 pub const HIDDEN: &str = "***";
 

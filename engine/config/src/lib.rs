@@ -45,7 +45,7 @@ pub use choices::{
     LogLevel, LogTimestampFormat, PreferredEndpoint, Protection, SearchOnTimeout, SearchScorer,
     SeriesEncoding, TlsAuthClients,
 };
-pub use command_line::{HIDDEN, shown_arguments};
+pub use command_line::{HIDDEN, shown_arguments, split_arguments};
 pub use events::{EventClass, EventClasses};
 pub use file::{CommandChecks, ConfigError, ConfigReader};
 pub use kinds::{MemoryShare, Words};

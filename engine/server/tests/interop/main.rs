@@ -29,6 +29,7 @@ mod cluster_backup;
 mod cluster_clients;
 mod cluster_tools;
 mod connections;
+mod container;
 mod directives;
 mod earlier_directories;
 mod embedded;

@@ -13,7 +13,7 @@ use crate::check::Task;
 use crate::health::Expected;
 use crate::relaunch::Launch;
 use crate::server_address::{self, ServerAddress};
-use crate::{help, log, sentinel};
+use crate::{container, help, log, sentinel};
 
 /// Set in the container image, so that a server there listens on all addresses, whatever starts it.
 const IN_CONTAINER: &str = "SQUALL_CONTAINER";
@@ -90,8 +90,12 @@ pub fn read(launch: &mut Launch) -> Result<Invocation, String> {
     if is_sentinel {
         return Ok(Invocation::Sentinel(arguments));
     }
+    let arguments =
+        if is_container { container::with_arguments_of_environment(&arguments)? } else { arguments };
     let mut config = configuration(&arguments, &mut launch.standard_input)?;
-    if arguments.is_empty() && !is_container {
+    if is_container {
+        container::take_password_of_environment(&mut config)?;
+    } else if arguments.is_empty() {
         // Without a configuration the server listens on this machine only.
         config.bind = vec!["127.0.0.1".to_owned(), "-::1".to_owned()];
     }
@@ -141,6 +145,11 @@ pub fn is_container_image() -> bool {
     std::env::var_os(IN_CONTAINER).is_some()
 }
 
+/// Whether this process behaves as the server of a container.
+pub fn is_container(launch: &Launch) -> bool {
+    Words::of(&launch.arguments).is_container
+}
+
 /// Whether a word, such as a path, is a name of this program.
 pub fn is_program(word: &str) -> bool {
     let name = word.rsplit('/').next().unwrap_or_default();
@@ -149,8 +158,15 @@ pub fn is_program(word: &str) -> bool {
 
 /// The configuration of a server or Sentinel that was started with these arguments.
 pub fn configuration_of_server(arguments: &[String]) -> Result<Config, String> {
-    let Words { arguments, is_sentinel, .. } = Words::of(arguments);
-    server_address::of_running(&arguments, is_sentinel)
+    let Words { arguments, is_sentinel, is_container } = Words::of(arguments);
+    if is_sentinel || !is_container {
+        return server_address::of_running(&arguments, is_sentinel);
+    }
+    // The tools in a container have the environment of its server.
+    let mut config =
+        server_address::of_running(&container::with_arguments_of_environment(&arguments)?, false)?;
+    container::take_password_of_environment(&mut config)?;
+    Ok(config)
 }
 
 /// Reads the configuration of a server that runs already. Its files may have been edited since it started, and a wrong

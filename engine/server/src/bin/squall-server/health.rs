@@ -4,14 +4,20 @@
 //! A server that replies is alive, whatever it replies: one that loads its dataset, executes a long script or has as many
 //! clients as it may have must not be restarted. Whether it is ready, the server itself says in its reply to READY,
 //! which needs no password. A Sentinel or Redis is ready if it answers PING.
+//!
+//! In the container image, both checks also fail if protected mode refuses all clients outside the container. The checks
+//! come from inside, and would otherwise call a server healthy that nobody can use.
 
 use std::io::{self, ErrorKind};
 
 use squall_net::real::RealHost;
+use squall_node::Config;
+use squall_node::config::Parameter;
 use squall_resp::Value;
 
 use crate::client::Client;
 use crate::server_address::ServerAddress;
+use crate::{command_line, container};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Expected {
@@ -33,15 +39,37 @@ pub fn check(server: &ServerAddress, expected: Expected) -> Result<(), String> {
 
 async fn ask(host: &RealHost, server: &ServerAddress, expected: Expected) -> io::Result<Value> {
     let mut client = Client::connect(host, server).await?;
-    if expected == Expected::Life {
-        return client.ask(&["PING"]).await;
-    }
-    match client.ask(&["READY"]).await? {
-        Value::Error(error) if error.starts_with("ERR unknown command") || error.starts_with("NOAUTH") => {
-            Client::open(host, server).await?.ask(&["PING"]).await
+    let reply = match client.ask(&[if expected == Expected::Life { "PING" } else { "READY" }]).await? {
+        Value::Error(error)
+            if expected == Expected::Readiness
+                && (error.starts_with("ERR unknown command") || error.starts_with("NOAUTH")) =>
+        {
+            return Client::open(host, server).await?.ask(&["PING"]).await;
         }
-        reply => Ok(reply),
+        reply => reply,
+    };
+    if command_line::is_container_image()
+        && matches!(reply, Value::Simple(_))
+        && serves_nobody(&mut client).await
+    {
+        return Err(io::Error::other(container::SERVES_NOBODY));
     }
+    Ok(reply)
+}
+
+/// Asks the server itself, since CONFIG SET may have opened it. `client` has not logged in, so a server with a password
+/// does not tell.
+async fn serves_nobody(client: &mut Client) -> bool {
+    let request = ["CONFIG", "GET", "protected-mode", "bind", "port", "tls-port"];
+    let Ok(Value::Array(words)) = client.ask(&request).await else { return false };
+    let mut config = Config::default();
+    let is_understood = words.chunks(2).all(|pair| match pair {
+        [Value::Bulk(name), Value::Bulk(value)] => {
+            Parameter::by_name(name).is_some_and(|parameter| parameter.set_value(&mut config, value).is_ok())
+        }
+        _ => false,
+    });
+    is_understood && config.names("protected-mode") && container::refuses_whom_it_listens_for(&config)
 }
 
 fn judge(expected: Expected, reply: io::Result<Value>) -> Result<(), String> {

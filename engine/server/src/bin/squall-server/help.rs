@@ -53,7 +53,8 @@ Usage: squall-server [FILE | -] [--PARAMETER VALUE ...]
                        for a pod's preStop hook: waits so long, and drains a cluster's node if its StatefulSet shrinks,
                        for at most SQUALL_DRAIN_TIMEOUT seconds (3600)
   --container ...      for the entry point of a container image: passes over a first word 'redis-server', and
-                       listens on all addresses; other machines still need a password, or 'protected-mode no'
+                       listens on all addresses; other machines still need a password, or 'protected-mode no';
+                       takes a password from REDIS_PASSWORD, and more arguments from REDIS_ARGS
 
   -v, --version        the versions, then exit
   -h, --help           this page, then exit

@@ -8,6 +8,7 @@ mod check;
 mod client;
 mod command_line;
 mod config_check;
+mod container;
 mod daemon;
 mod defrag;
 mod directories;
@@ -142,6 +143,14 @@ fn serve(config: &mut Config, launch: &Launch) -> Result<i32, String> {
     if !faults.is_empty() {
         faults.iter().for_each(|fault| log::say(LogLevel::Warning, fault));
         return Err(faults.join("\n"));
+    }
+    let may_have_password =
+        !config.requirepass.is_empty() || !config.users.is_empty() || !config.aclfile.is_empty();
+    if command_line::is_container(launch)
+        && !may_have_password
+        && container::refuses_whom_it_listens_for(config)
+    {
+        log::say(LogLevel::Warning, container::SERVES_NOBODY);
     }
     // Each thread needs open files of its own.
     config.set_cores(startup::cores());
