@@ -42,7 +42,7 @@ fn files(mesh: &Mesh, at: usize, part: &str) -> Vec<String> {
 
 /// What a server that starts with a copy of these files has under the key `b`.
 fn value_in(mesh: &Mesh, at: usize, snapshot: &str) -> Value {
-    let mut reader = Mesh::of(1, &["--dbfilename", snapshot]);
+    let mut reader = Mesh::of(1, &[SNAPSHOTS, &["--dbfilename", snapshot]].concat());
     reader.servers[A].disk.files.clone_from(&mesh.servers[at].disk.files);
     reader.restart(A, &[]);
     reader.call(A, &["GET", "b"])
