@@ -150,7 +150,7 @@ fn a_server_that_keeps_nothing_neither_loads_nor_changes_a_log() {
 
 #[test]
 fn the_files_that_a_cache_is_told_to_write_leave_those_of_an_earlier_log() {
-    for order in ["SAVE", "CONFIG SET appendonly yes"] {
+    for order in ["SAVE", "BGREWRITEAOF", "CONFIG SET appendonly yes"] {
         let mut world = World::new(LOG);
         run(&mut world, &["SET k logged"]);
         let mut cache = restart(&world, &["--save", ""]);

@@ -41,6 +41,8 @@ impl AppendLog {
 
     fn keep_earlier_log(&mut self, manifest: &Manifest, effects: &mut Effects, now: Now) {
         self.names.note(manifest);
+        // A later process may know only the new base, and must not give an increment the name of a kept one.
+        self.names.last_base = self.names.last_base.max(self.names.last_increment);
         // The log's last process may have left a note about its files.
         self.unsynced_note.may_be_there = true;
         let path = format!("{}/{}", self.names.directory, not_loaded_name(now, "manifest"));

@@ -749,6 +749,8 @@ impl FileNames {
         let highest = |files: &mut dyn Iterator<Item = &LogFile>| files.map(|file| file.sequence).max();
         let bases = highest(&mut manifest.base.iter().chain(&manifest.history));
         let increments = highest(&mut manifest.increments.iter().chain(&manifest.history));
+        // A base without increments may have replaced a log that is kept, whose files all have lower numbers.
+        let increments = increments.or(bases.map(|base| base.saturating_sub(1)));
         self.last_base = self.last_base.max(bases.unwrap_or(0));
         self.last_increment = self.last_increment.max(increments.unwrap_or(0));
     }
