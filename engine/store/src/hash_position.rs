@@ -17,9 +17,15 @@ use foldhash::quality::FoldHasher;
 
 use crate::{SLOT_COUNT, Slot, slot_of};
 
-/// One past the last position, for keys in a database and for members in a collection.
+/// One past the last position of a key in a database.
 pub const POSITION_END: u64 = 1 << POSITION_BITS;
 pub(crate) const POSITION_BITS: u32 = 46;
+pub const FINGERPRINT_BITS: u32 = 17;
+
+/// Tells the orders of different hash seeds apart in a cursor. It is never zero, which starts a scan.
+pub fn seed_fingerprint(seed: u64) -> u64 {
+    seed % ((1 << FINGERPRINT_BITS) - 1) + 1
+}
 
 /// How a database divides its keys into partitions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

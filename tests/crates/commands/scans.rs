@@ -102,6 +102,32 @@ fn servers_with_the_same_hash_seed_continue_each_others_scans() {
     }
 }
 
+#[test]
+fn a_scan_of_a_collection_skips_nothing_at_a_server_with_another_hash_seed() {
+    let mut worlds = ["one server", "its successor"].map(|seed| {
+        let mut world = World::with(Config { hash_seed: seed.into(), ..Config::default() });
+        let client = world.connect();
+        fill(&mut world, client, 700);
+        (world, client)
+    });
+    for (scan, name) in [("HSCAN hash", ""), ("SSCAN set", "m"), ("ZSCAN ranked", "m")] {
+        let mut cursor = 0;
+        let mut found = String::new();
+        for turn in 0.. {
+            assert!(turn < 12, "{scan} starts again only once");
+            let (world, client) = &mut worlds[usize::from(turn >= 4)];
+            let reply = world.ask(*client, &format!("{scan} {cursor} COUNT 100"));
+            found += &reply;
+            cursor = page(&reply).0;
+            if cursor == 0 {
+                break;
+            }
+        }
+        let missing = (0..700).filter(|number| !found.contains(&format!("\n{name}{number}\r")));
+        assert_eq!(missing.count(), 0, "{scan}");
+    }
+}
+
 /// A scan deletes expired keys that do not match its pattern, too.
 #[test]
 fn scans_delete_expired_keys_that_do_not_match() {

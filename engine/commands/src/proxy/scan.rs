@@ -8,12 +8,13 @@
 //! the whole database. 53 bits fit into the numbers of JavaScript.
 
 use squall_core_commands::scan::parse_cursor;
-use squall_store::{Cursor, Entry, POSITION_END, SLOT_COUNT, Slot, slot_of};
+use squall_store::{
+    Cursor, Entry, FINGERPRINT_BITS, POSITION_END, SLOT_COUNT, Slot, seed_fingerprint, slot_of,
+};
 
 use crate::Dataset;
 use crate::state::routing::Routing;
 
-const FINGERPRINT_BITS: u32 = 17;
 /// The low bits of a position that a cursor does not have.
 const DROPPED_BITS: u32 = 10;
 const SLOT_SHIFT: u32 = POSITION_END.ilog2() - SLOT_COUNT.ilog2();
@@ -38,7 +39,7 @@ pub(crate) fn scan_for_proxy(
     count: usize,
     mut visit: impl FnMut(&Entry),
 ) -> u64 {
-    let fingerprint = data.keyspace.hash_seed() % ((1 << FINGERPRINT_BITS) - 1) + 1;
+    let fingerprint = seed_fingerprint(data.keyspace.hash_seed());
     let by_slot = routing.filter(|_| data.slot_of_database(db).is_none());
     let start = match position_of(cursor) {
         position if cursor % (1 << FINGERPRINT_BITS) == fingerprint => position,

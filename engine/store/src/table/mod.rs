@@ -11,12 +11,10 @@
 //! **A clone does not change with the original**, and costs one pointer per page of some thousand records:
 //! the two share their chunks until one of them writes to a chunk, which copies only that chunk. Snapshots
 //! use such clones.
-//!
-//! A scan visits the hashes in the order of their reversed bits. In that order each chunk is a range, and
-//! splitting divides the range, so a cursor stays valid.
 
 mod chunk;
 mod prefetch;
+mod scan;
 mod seeded_hasher;
 mod stamps;
 
@@ -32,7 +30,6 @@ use rand_core::Rng;
 
 use crate::allocation::{Buffer, arc_bytes, reserve_to_class, shrink_if_sparse};
 use crate::defrag::Defrag;
-use crate::hash_position::{POSITION_BITS, POSITION_END};
 use crate::sampling::below;
 use chunk::Chunk;
 
@@ -189,30 +186,6 @@ impl Table {
         self.pages.iter().flat_map(|page| page.chunks.iter()).flat_map(|chunk| chunk.iter())
     }
 
-    /// Calls `visit` for `count` records from `cursor` on, and returns the cursor to continue with; zero
-    /// starts and ends a scan. Records with the same position are visited together, so there may be a few
-    /// more. A record that exists during the whole scan is visited once. Cursors are below 2^46, and any
-    /// number is a valid cursor.
-    pub fn scan(&self, cursor: u64, count: usize, mut visit: impl FnMut(Record<'_>)) -> u64 {
-        let (mut position, mut wanted) = (cursor, count.max(1));
-        while position < POSITION_END && wanted > 0 {
-            let number = self.number((position << (u64::BITS - POSITION_BITS)).reverse_bits());
-            // A cursor may point into a chunk.
-            let records = self.chunk(number).iter().map(|record| (self.position(record.key), record));
-            let mut records: Vec<_> = records.filter(|(at, _)| *at >= position).collect();
-            position = (position | (POSITION_END - 1) >> self.bits(number)) + 1;
-            if records.len() > wanted {
-                records.sort_unstable_by_key(|(at, record)| (*at, record.key));
-                let last = records[wanted - 1].0;
-                records.truncate(records.partition_point(|(at, _)| *at <= last));
-                position = last + 1;
-            }
-            wanted = wanted.saturating_sub(records.len());
-            records.into_iter().for_each(|(_, record)| visit(record));
-        }
-        if position < POSITION_END { position } else { 0 }
-    }
-
     /// A random record; all are equally likely.
     pub fn random(&self, rng: &mut impl Rng) -> Option<Record<'_>> {
         if self.chunks == 1 {
@@ -259,11 +232,6 @@ impl Table {
         let floor = self.floor();
         let is_split = number >= floor || number < self.chunks - floor;
         floor.ilog2() + u32::from(is_split)
-    }
-
-    /// The position of a key in a scan.
-    fn position(&self, key: &[u8]) -> u64 {
-        self.hasher.hash(key).reverse_bits() >> (u64::BITS - POSITION_BITS)
     }
 
     /// The largest power of two that does not exceed the number of chunks.

@@ -17,6 +17,10 @@ impl SeededHasher {
         SeededHasher { seed, shared: SharedSeed::from_u64(seed) }
     }
 
+    pub(super) fn seed(&self) -> u64 {
+        self.seed
+    }
+
     #[inline]
     pub fn hash(&self, bytes: &[u8]) -> u64 {
         let mut hasher = FoldHasher::with_seed(self.seed, &self.shared);
