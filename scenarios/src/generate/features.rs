@@ -1,5 +1,5 @@
 //! Features that are added to a swarm's finished scenario, each with what would notice its faults: whole databases,
-//! split transactions, shared parameters, and the commands of Redis 8.12. Each draws from a random stream of its own,
+//! split transactions, shared parameters, scans, and the commands of Redis 8.12. Each draws from a random stream of its own,
 //! so it changes only the seeds that get it.
 
 use std::collections::BTreeMap;
@@ -53,6 +53,21 @@ pub(super) fn add_newest_commands_at_proxy(seed: u64, scenario: &mut Scenario) {
     work.rate = 4.0;
     work.keys = 1;
     scenario.clients.push(unspanned(ClientGroup { name: "members".to_owned(), count: 2, work }));
+}
+
+/// In half of the variants, two clients scan collections at `proxy-port`, in the slots that move if there are any.
+pub(super) fn add_scans(seed: u64, scenario: &mut Scenario, moving_slots: Option<[u16; 2]>) {
+    let rng = &mut seeded_rng(seed, "scans of collections", 0);
+    let Some(mut work) = work_at_proxy(scenario, WorkloadKind::Scans) else { return };
+    // A flipped bit may rename a member, and a limit of the memory was made for the scenario's own keys.
+    let flips_bits = faults(scenario).any(|fault| matches!(fault, Fault::FlipBit { .. }));
+    if flips_bits || scenario.server.contains_key("maxmemory") || !chance(rng, 0.5) {
+        return;
+    }
+    work.rate = 10.0;
+    work.keys = 3;
+    work.slots = moving_slots;
+    scenario.clients.push(unspanned(ClientGroup { name: "scanner".to_owned(), count: 2, work }));
 }
 
 /// The workload `members` compares keys with each other. An eviction or a flipped bit changes one of them alone, and

@@ -27,6 +27,8 @@ pub fn draw(seed: u64) -> Scenario {
     features::add_newest_commands_at_proxy(seed, &mut scenario);
     features::add_shared_parameters(seed, &mut scenario);
     add_closing_clients(&mut scenario);
+    let moving = moving_slots(&scenario);
+    features::add_scans(seed, &mut scenario, moving);
     scenario
 }
 

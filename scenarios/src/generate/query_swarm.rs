@@ -1,6 +1,6 @@
 //! Generates a cluster from each seed whose clients send queries to `proxy-port` while primaries hand over, slots move and
 //! nodes restart one after the other. None of that loses a write. So every result has to be exact, and no query may be
-//! refused: it waits, as other reads do.
+//! refused: it waits, as other reads do. Further clients scan collections in the slots that move.
 
 use std::collections::BTreeMap;
 
@@ -55,7 +55,7 @@ pub fn draw(seed: u64) -> Scenario {
         spec,
         server,
         links,
-        clients: vec![clients(family, "q", 3, None), clients(family, "m", 1, Some(moved))],
+        clients: vec![clients(family, "q", 3, None), clients(family, "m", 1, Some(moved)), scanners(moved)],
         lasting: Span::from_millis(if are_orders_slow { LASTING_WITH_SLOW_ORDERS_MS } else { LASTING_MS }),
         faults: Vec::new(),
         operator,
@@ -72,6 +72,13 @@ fn clients(rng: &mut ChaCha8Rng, name: &str, count: u32, slots: Option<[u16; 2]>
     (work.proxy, work.slots) = (true, slots);
     (work.rate, work.keys) = (*pick(rng, &[10.0, 30.0]), *pick(rng, &[4, 24]));
     ClientGroup { name: name.to_owned(), count, work }
+}
+
+fn scanners(slots: [u16; 2]) -> ClientGroup {
+    let mut work = Workload::on_nodes(WorkloadKind::Scans, Vec::new(), 30_000);
+    work.proxy = true;
+    work.slots = Some(slots);
+    ClientGroup { name: "scanner".to_owned(), count: 2, work }
 }
 
 /// Handovers, and in most seeds either a move of slots or a rolling restart of one shard.

@@ -114,6 +114,7 @@ fn the_proxy_swarm_draws_the_features_of_the_proxy() {
         "acllog-max-len",
         "overtaken-writes",
         "kind = \"members\"",
+        "kind = \"scans\"",
         "name = \"jobs\"",
     ];
     assert_draws(&find_source("proxy-swarm").expect("it is built in"), &features);

@@ -49,6 +49,7 @@ fn every_workload_runs_without_violations() {
                     | WorkloadKind::MergedValues
                     | WorkloadKind::Members
                     | WorkloadKind::Queries
+                    | WorkloadKind::Scans
                     | WorkloadKind::CompareAndSwap
             );
         let reads = if only_writes { "0.0" } else { "0.5" };

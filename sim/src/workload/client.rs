@@ -15,6 +15,7 @@ use super::open_loop::{self, sleep_unless_stopped};
 use super::queries::Queries;
 use super::replies::{interpret, taken_element};
 use super::requests::OperationSpec;
+use super::scans::Scan;
 use super::subscriber::Subscriber;
 use super::values::encode_value;
 use super::{Assignment, Workload, WorkloadKind, WriteConfirmation};
@@ -58,6 +59,8 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     keys: Keys,
     /// For the workload `queries`: what the client has written.
     queries: Option<Queries>,
+    /// For the workload `scans`: the latest scan.
+    scan: Option<Scan>,
     /// For the workload `list-append`: the commands of the current transaction.
     transaction: Vec<ListAccess>,
     /// The receipt of the last claim, and the number of its connection.
@@ -149,6 +152,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
                 .then(|| ItemClient::new(host, &write_to, workload)),
             keys: sibling.map_or_else(|| Keys::new(workload, &assignment), |sibling| sibling.keys.clone()),
             queries: (workload.kind == WorkloadKind::Queries).then(|| Queries::new(host.name())),
+            scan: None,
             transaction: Vec::new(),
             claimed: None,
             host: host.clone(),
@@ -240,6 +244,10 @@ impl<H: TestbedHost> WorkloadClient<H> {
         }
         if let Some(queries) = &mut self.queries {
             key = queries.begin(&mut self.rng, &key);
+        }
+        if self.workload.kind == WorkloadKind::Scans {
+            self.scan.take_if(|scan| scan.has_ended);
+            key = self.scan.get_or_insert_with(|| Scan::begin(&mut self.rng, &key, &self.name)).key.clone();
         }
         let sent = self.host.now().mono;
         let (id, outcome) = self.execute(action, &key, since).await;
@@ -380,6 +388,9 @@ impl<H: TestbedHost> WorkloadClient<H> {
         if let Some(queries) = &self.queries {
             return vec![queries.request(key, id)];
         }
+        if let Some(scan) = &self.scan {
+            return scan.requests(&mut self.rng);
+        }
         if self.workload.kind == WorkloadKind::ListAppend {
             let earlier = self.history.count_transaction(key);
             self.transaction = list_append::draw(&mut self.rng, action, key, id, earlier);
@@ -481,6 +492,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let confirmation = self.pipelined_wait(action).and_then(|_| replies.as_mut().ok()?.pop());
         if kind == WorkloadKind::ListAppend && replies.as_deref().is_ok_and(list_append::ran_without_multi) {
             return AttemptResult::Completed(Outcome::Unknown("the commands ran without MULTI".to_owned()));
+        }
+        if let (Some(scan), Ok(replies)) = (&mut self.scan, &mut replies) {
+            // After an error in either request, the next attempt asks for the same page again.
+            match replies.iter().position(|reply| matches!(reply, Value::Error(_))) {
+                Some(failed) => replies.truncate(failed + 1),
+                None => return AttemptResult::Completed(scan.take_page(&replies[0])),
+            }
         }
         let reply = replies.map(|mut replies| replies.pop().expect("there is a reply to each request"));
         if let (Some(queries), Ok(reply)) = (&self.queries, &reply)

@@ -24,6 +24,7 @@ mod open_loop;
 mod queries;
 mod replies;
 mod requests;
+mod scans;
 mod subscriber;
 mod successors;
 mod user;
@@ -231,6 +232,8 @@ pub enum WorkloadKind {
     CrossSlotTransactions,
     /// Scripts that let members of sets expire, move members of sorted sets and bless keys, and check the results.
     Members,
+    /// SSCAN, HSCAN and ZSCAN of collections that the client changes meanwhile.
+    Scans,
 }
 
 /// A larger table of weights would dominate the memory of a run.
@@ -420,6 +423,9 @@ impl Workload {
         if self.kind == WorkloadKind::Queries && (has_options || self.keys > 10_000) {
             return Err("queries has at most 10000 keys, and no retries, database or wait".to_owned());
         }
+        if self.kind == WorkloadKind::Scans && self.wait.is_some() {
+            return Err("scans needs none of its writes to survive, and has no wait".to_owned());
+        }
         if self.kind == WorkloadKind::ListAppend && self.retries > 0 {
             return Err(
                 "list-append needs unique elements, which a retry would repeat; retries must be 0".to_owned()
@@ -478,6 +484,7 @@ impl WorkloadKind {
         WorkloadKind::Caches,
         WorkloadKind::Sessions,
         WorkloadKind::Queries,
+        WorkloadKind::Scans,
     ];
 
     /// The name in scenario files, and a description of the operations and the checks.
@@ -570,6 +577,10 @@ impl WorkloadKind {
                 "queries",
                 "FT.SEARCH, FT.AGGREGATE and TS.MRANGE over the client's own keys: missing, doubled and old results",
             ),
+            WorkloadKind::Scans => (
+                "scans",
+                "SSCAN, HSCAN and ZSCAN of the client's own collections, which change meanwhile: no member that was there all along is skipped",
+            ),
             WorkloadKind::Caches => (
                 "caches",
                 "scripts add to hashes of each client that live for `lease`: each is whole or missing, and finds room",
@@ -622,6 +633,7 @@ impl WorkloadKind {
             | WorkloadKind::MergedValues
             | WorkloadKind::Members
             | WorkloadKind::Queries
+            | WorkloadKind::Scans
             | WorkloadKind::MixedCommands => Action::Change,
             WorkloadKind::Queues if reads => Action::Pop,
             WorkloadKind::ReliableQueues | WorkloadKind::Streams if reads => Action::Claim,
@@ -680,6 +692,7 @@ impl WorkloadKind {
             WorkloadKind::Successors => "successor",
             WorkloadKind::MergedValues => "merged",
             WorkloadKind::Queries => "query",
+            WorkloadKind::Scans => "scan",
             WorkloadKind::ListAppend => "txn",
         }
     }

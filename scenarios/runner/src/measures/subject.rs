@@ -63,6 +63,7 @@ impl Subject {
                 | WorkloadKind::Namesakes
                 | WorkloadKind::Successors
                 | WorkloadKind::Members
+                | WorkloadKind::Scans
                 | CrossSlotTransactions
         )
     });
