@@ -29,11 +29,14 @@ pub(crate) struct StoredCopy {
 }
 
 /// Why a piece, or one copy of it, cannot be used.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+///
+/// The order is that of how much is left, and a piece has the greatest defect of its copies. A collector may remove one copy
+/// at any time after a backup has sent another. If that other one is only archived, the backup must not be called lost.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Defect {
     Missing,
-    Damaged,
     WrongSize,
+    Damaged,
     Archived,
 }
 
@@ -145,10 +148,8 @@ impl Inventory {
     pub async fn probe(&self, repository: &Repository<'_>, piece: &Piece) -> Result<Option<Defect>> {
         let mut defect = self.defect_of(piece);
         for copy in self.intact_copies(piece) {
-            defect = copy.probe(repository).await?;
-            if defect.is_none() {
-                break;
-            }
+            let Some(of_copy) = copy.probe(repository).await? else { return Ok(None) };
+            defect = defect.max(Some(of_copy));
         }
         Ok(defect)
     }

@@ -33,14 +33,14 @@ impl PieceReader<'_> {
 
     /// The content of a piece, from the first copy that has it.
     async fn read(&self, piece: &Piece) -> Result<Bytes> {
-        let mut last_defect = Defect::Missing;
+        let mut defect = Defect::Missing;
         for copy in self.inventory.intact_copies(piece) {
             match read_copy(self.repository, piece, copy, self.key.as_ref()).await? {
                 Ok(content) => return Ok(content),
-                Err(defect) => last_defect = defect,
+                Err(of_copy) => defect = defect.max(of_copy),
             }
         }
-        Err(last_defect.error(self.backup, piece))
+        Err(defect.error(self.backup, piece))
     }
 }
 
@@ -51,15 +51,15 @@ pub(crate) async fn check_all_copies(
     piece: &Piece,
     key: Option<&Key>,
 ) -> Result<Option<Defect>> {
-    let mut last_defect = inventory.defect_of(piece);
+    let mut defect = inventory.defect_of(piece);
     let mut has_intact_copy = false;
     for copy in inventory.intact_copies(piece) {
         match read_copy(repository, piece, copy, key).await? {
             Ok(_) => has_intact_copy = true,
-            Err(defect) => last_defect = Some(defect),
+            Err(of_copy) => defect = defect.max(Some(of_copy)),
         }
     }
-    Ok(last_defect.filter(|_| !has_intact_copy))
+    Ok(defect.filter(|_| !has_intact_copy))
 }
 
 /// Reads one copy, and marks it if it is damaged. The outer error means that the target cannot be read.

@@ -99,3 +99,31 @@ backup = [{ at = "2s", do = "back-up", node = "a", killed_at = "index" }, { at =
     assert!(violations.contains("a kept backup restores other data"), "{violations}");
     assert_eq!(violations_of(&text.replace("REPL_NONE", "REPL_ALL")), "");
 }
+
+/// The third backup's retention announces a piece, and is slow to remove it. So the fourth backup sends a second copy, which
+/// is then archived. A slow list sees both copies, and finds the first one gone when it probes them.
+#[test]
+fn a_piece_with_an_archived_copy_is_not_called_missing_when_retention_removes_another() {
+    let text = r#"
+node = [{ name = "a" }, { name = "b", replica_of = "a" }]
+server = { appendfsync = "always", appendonly = "yes", save = "" }
+clients = [{ name = "t", work = { kind = "transactions", rate = 0.5, timeout = "500ms" } }]
+fault = [{ at = "4539ms", for = "1266ms", fault = "power-loss", node = "b" }]
+backup = [
+    { at = "495ms", do = "back-up", node = "b" },
+    { at = "1082ms", do = "back-up", node = "a", keep = "1" },
+    { at = "2486ms", do = "back-up", node = "b", keep = "1", stalls_at = "piece-removal" },
+    { at = "2902ms", do = "back-up", node = "a", keep = "1", stalls_at = "index-removal" },
+    { at = "3042ms", do = "archive" },
+    { at = "3241ms", do = "slow-listings", latency = "1400ms", for = "1873ms" },
+    { at = "3316ms", do = "list" },
+]
+faults.duration = "5805ms"
+"#;
+    let scenario = Scenario::read("test.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
+    for seed in (1..=8).chain([70_099]) {
+        let verdict = verdict_of(&scenario, seed);
+        assert_eq!(verdict.violations, [""; 0], "seed {seed}");
+        assert_eq!(verdict.successes, 4, "seed {seed}");
+    }
+}
