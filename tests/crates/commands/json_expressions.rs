@@ -1,6 +1,8 @@
 //! The expressions of JSONPath: filters and projections. Also FPHA and FORMAT.
 
+use squall_commands::readers::{Reader, Verdict};
 use squall_commands::session::Peer;
+use squall_resp::{OwnedArgs, Value};
 
 use crate::world::World;
 
@@ -131,6 +133,46 @@ fn format_chooses_the_kind_of_reply() {
     assert_eq!(world.propagated(), "SELECT 0\nJSON.ARRPOP j $.l 0");
     assert_eq!(ask(&mut world, &["JSON.ARRPOP", "j", "FORMAT", "STRINGS", "$.l"]), "*1 $1 2");
     assert!(ask(&mut world, &["JSON.ARRPOP", "j", "FORMAT", "EXPAND", ".l"]).starts_with('-'));
+}
+
+#[test]
+fn options_that_change_no_value_are_not_propagated() {
+    let mut world = world();
+    world.engine.data.propagation.feeds_replicas = true;
+    assert_eq!(ask(&mut world, &["JSON.SET", "j", "$.a", "1", "FORMAT", "JSON"]), "+OK");
+    assert_eq!(world.propagated(), "SELECT 0\nJSON.SET j $.a 1");
+}
+
+/// The server that has answered HELLO with these names.
+fn reader(server: &str, version: &str, module: &str) -> Reader {
+    let bulk = |text: &str| Value::Bulk(text.as_bytes().to_vec().into());
+    let mut hello = Vec::from(["server", server, "version", version, "modules"].map(bulk));
+    hello.push(Value::Array(vec![Value::Array(vec![bulk("name"), bulk(module)])]));
+    Reader::of_hello(&Value::Array(hello)).expect("a greeting").reader
+}
+
+/// A replica passes on the stream of a newer primary as it is.
+#[test]
+fn a_replica_gets_no_option_that_its_json_module_may_lack() {
+    let applies = |reader: Reader, request: &str| {
+        let words: Vec<&[u8]> = request.split(' ').map(str::as_bytes).collect();
+        reader.judge(OwnedArgs::from_slices(&words).as_args()) == Verdict::Applies
+    };
+    let valkey = reader("valkey", "9.1.0", "json");
+    let older_redis = reader("redis", "7.4.0", "ReJSON");
+    for request in [
+        "JSON.SET j $ 1 FORMAT JSON",
+        "JSON.SET j $ 1 NX format STRING",
+        "JSON.SET j $ [1.5] FPHA FP16",
+        "JSON.ARRPOP j FORMAT EXPAND $..l",
+    ] {
+        assert!(!applies(valkey, request) && !applies(older_redis, request), "{request}");
+        assert!(applies(reader("redis", "8.10.0", "ReJSON"), request), "{request}");
+    }
+    for request in ["JSON.SET j $ 1", "JSON.SET j $ 1 nx", "JSON.SET FORMAT FORMAT 1 XX"] {
+        assert!(applies(valkey, request) && applies(older_redis, request), "{request}");
+    }
+    assert!(applies(older_redis, "JSON.ARRPOP j FORMAT 0"));
 }
 
 #[test]

@@ -184,21 +184,34 @@ fn feature_of(row: &Row) -> Option<Feature> {
 }
 
 /// The part of a write to a document that earlier JSON modules refuse, or apply to other values than this server does.
-fn newer_part_of_json_write(name: &str, args: Args<'_>) -> Option<&'static str> {
+fn newer_part_of_json_write(name: &str, args: Args<'_>) -> Option<String> {
+    if let Some(option) = newer_json_option(name, args) {
+        return Some(option.to_ascii_uppercase().escape_ascii().to_string());
+    }
     let is_mset = name == "json.mset";
     let paths = args.iter().skip(2).step_by(3).take(if is_mset { usize::MAX } else { 1 });
     for path in paths {
         if path.windows(2).any(|text| text == b"[?" || text == b"..") {
-            return Some("paths with a filter or a descent");
+            return Some("paths with a filter or a descent".to_owned());
         }
     }
     if is_mset {
         let mut keys = BTreeSet::new();
         let is_repeated = args.iter().skip(1).step_by(3).any(|key| !keys.insert(key));
-        return is_repeated.then_some("a JSON.MSET that names a key twice");
+        return is_repeated.then(|| "a JSON.MSET that names a key twice".to_owned());
     }
-    let has_precision = name == "json.set" && args.iter().skip(4).any(|option| is_one_of(option, &["FPHA"]));
-    has_precision.then_some("FPHA")
+    None
+}
+
+/// The first option that not every JSON module has. Only the options that all of them have are listed, because a newer
+/// primary may send one that this server passes on.
+fn newer_json_option<'a>(name: &str, args: Args<'a>) -> Option<&'a [u8]> {
+    match name {
+        "json.set" => args.iter().skip(4).find(|option| !is_one_of(option, &["NX", "XX"])),
+        // Without an option, only an index follows the path.
+        "json.arrpop" if parse_i64(args.get(3)?).is_none() => args.get(2),
+        _ => None,
+    }
 }
 
 /// The keywords of the options of XADD or XTRIM. The fields and values of the entry, which may look the same, are left out.

@@ -55,7 +55,8 @@ pub(super) fn set(context: &mut DataContext<'_>) -> CommandResult {
     };
     match is_set {
         true => {
-            if condition != Condition::Always && precision.is_none() {
+            // Only FPHA changes what is stored. A replica may not know the other options, and would then skip the write.
+            if context.args.len() > 4 && precision.is_none() {
                 let args: Vec<&[u8]> = context.args.iter().take(4).collect();
                 context.data.propagation.replace(&args);
             }
