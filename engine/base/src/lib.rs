@@ -11,6 +11,7 @@ pub mod fnv;
 #[doc(hidden)]
 pub mod glob;
 pub mod invariants;
+mod lookalikes;
 pub mod number_format;
 mod secrets;
 mod slot;
@@ -20,6 +21,7 @@ pub mod work;
 pub use address::{Address, host_of, is_local};
 pub use file_identity::FileIdentity;
 pub use glob::glob_match;
+pub use lookalikes::Lookalike;
 pub use secrets::{password_hash, without_secrets};
 pub use slot::{SLOT_COUNT, Slot, slot_of, slot_of_database};
 

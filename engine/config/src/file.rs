@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use squall_base::Lookalike;
 use squall_base::text::decode;
 
 use crate::directives::{Unsupported, unsupported};
@@ -263,6 +264,18 @@ impl Loader {
         if location.line.contains(&0) {
             return Err(location.error("there are NUL bytes in it; the file has to be saved as UTF-8"));
         }
+        for found in Lookalike::all_in(location.line) {
+            let LineLocation { file, line_number, line } = *location;
+            if !found.is_quoted {
+                return Err(
+                    LineLocation { file, line_number, line: &found.shown_part(line) }.error(found.refusal())
+                );
+            }
+            // It cannot be an error, since CONFIG REWRITE writes such a value in this way.
+            self.note(format!(
+                "{file}, line {line_number}: a value in quotes has {found}, which is part of it"
+            ));
+        }
         let (buffer, ranges) = split_words(location.line)
             .ok_or_else(|| location.error("unbalanced quotes in configuration line"))?;
         match words_of(&buffer, &ranges).split_first() {
@@ -358,6 +371,9 @@ impl Loader {
             self.note(format!(
                 "The password in '{path}' begins or ends with a space or a line break, which clients have to send too"
             ));
+        }
+        if let Some(found) = Lookalike::all_in(password).first() {
+            self.note(format!("The password in '{path}' has {found}, which clients have to send too"));
         }
         Ok(password.to_vec())
     }

@@ -7,11 +7,12 @@
 //! - `imitation`: what changes while the server imitates Redis or Valkey;
 //! - `tls`: groups of parameters that are applied together;
 //! - `threads`: their number, which may follow the cores; `shards`: several nodes of a cluster in one server;
-//! - `file`: the syntax of redis.conf; `command_line`: options;
+//! - `file`: the syntax of redis.conf; `acl_lines`: that of an ACL file; `command_line`: options;
 //! - `directives`: directives that are no parameters, ignored or refused; `modules`: arguments of `loadmodule`;
 //! - `rewrite`: updates a file and keeps its comments and order.
 #![forbid(unsafe_code)]
 
+mod acl_lines;
 mod buffers;
 pub mod choices;
 mod command_line;
@@ -40,6 +41,7 @@ mod words;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+pub use acl_lines::AclLine;
 pub use choices::{
     AppendFsync, CertificateUser, Choice, ConfigSaveBehavior, DisklessLoad, EvictionPolicy, LogFormat,
     LogLevel, LogTimestampFormat, PreferredEndpoint, Protection, SearchOnTimeout, SearchScorer,

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use squall_base::password_hash;
-use squall_base::text::decode;
 use squall_node::Config;
-use squall_node::config::user_words;
+use squall_node::config::AclLine;
 
 /// The name of a user, and its rules.
 pub type UserLine = Vec<Vec<u8>>;
@@ -14,13 +13,9 @@ pub type UserLine = Vec<Vec<u8>>;
 pub fn lines_of_acl_file(config: &Config, text: &[u8]) -> Result<Vec<UserLine>, String> {
     let mut users: Vec<UserLine> = Vec::new();
     let mut names = BTreeSet::new();
-    for (index, line) in decode(text).split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).enumerate() {
-        if line.is_empty() || line.starts_with(b"#") {
-            continue;
-        }
-        let wrong = |reason: &str| format!("{}:{}: {reason}", config.aclfile, index + 1);
-        let rest = line.strip_prefix(b"user ").ok_or_else(|| wrong("a line has to begin with 'user'"))?;
-        let mut words = user_words(rest.split(|byte| *byte == b' '));
+    for line in AclLine::all_in(&config.aclfile, text)? {
+        let wrong = |reason: &str| line.error(&config.aclfile, reason);
+        let mut words = line.words.clone();
         if !names.insert(words.first().cloned()) {
             return Err(wrong("an earlier line has the same user"));
         }

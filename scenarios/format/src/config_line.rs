@@ -1,11 +1,12 @@
 //! The words of a line of redis.conf.
 
+use squall_base::Lookalike;
 use squall_resp::{Args, split_line};
 
 /// Writes the text as one word of redis.conf. Letters outside ASCII stay as they are, so that a person can read them.
 pub fn config_word(text: &str) -> String {
     let is_plain = |letter: char| !letter.is_whitespace() && !letter.is_control() && !"\"'".contains(letter);
-    if text.chars().all(is_plain) && !text.is_empty() {
+    if text.chars().all(is_plain) && !text.is_empty() && Lookalike::all_in(text.as_bytes()).is_empty() {
         return text.to_owned();
     }
     let mut quoted = String::from('"');

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use squall_base::Lookalike;
+
 use crate::format_reference::home_of;
 
 /// The error says why a scenario is invalid.
@@ -65,8 +67,19 @@ impl ScenarioError {
             .filter(|_| is_unknown)
             .and_then(|span| Some(span.start + text.get(span.start..).and_then(|text| text.find(wrong))?));
         let line = below.or(span.map(|span| span.start)).map_or(0, |offset| line_number(text, offset));
-        ScenarioError { file: file.to_owned(), line, message: translated, suggestion }
+        match lookalike_in_line(text, line) {
+            Some(found) => {
+                ScenarioError { file: file.to_owned(), line, message: found.refusal(), suggestion: None }
+            }
+            None => ScenarioError { file: file.to_owned(), line, message: translated, suggestion },
+        }
     }
+}
+
+/// A pasted character that stands neither in a text nor in a comment. It is never valid TOML.
+fn lookalike_in_line(text: &str, number: usize) -> Option<Lookalike> {
+    let line = text.lines().nth(number.checked_sub(1)?)?;
+    Lookalike::unquoted_in(line.as_bytes()).filter(|found| !line[..found.at].contains('#'))
 }
 
 /// Translates messages such as "invalid type: integer `1`, expected a string".

@@ -198,3 +198,16 @@ fn escape_codes_of_a_file_stay_text() {
     assert_eq!(scenario.title, r"größer \u{1b}[2J");
     assert_refused(r#"node = [{ name = "a\u001b[2J" }]"#, r"`a\u{1b}[2J` has a control character");
 }
+
+#[test]
+fn a_pasted_character_is_named() {
+    for (line, name) in [
+        ("title\u{a0}= 'a'", "a no-break space (U+00A0)"),
+        ("title = “a”", "a curly quote (U+201C)"),
+        ("server.requirepass = 'secret\u{a0}'", "a no-break space (U+00A0)"),
+    ] {
+        let text = format!("about = 'It’s “fine” here.' # and “here”\n{line}\nnode = [{{ name = 'a' }}]");
+        let Err(error) = Scenario::read("pasted.toml", &text, &SquallRules) else { panic!("{line} is read") };
+        assert!(error.message.contains(name), "{error}");
+    }
+}

@@ -485,3 +485,30 @@ fn rights_are_checked_on_the_keys_that_a_command_uses_whatever_its_other_words_a
     world.ask(admin, "ACL SETUSER u resetkeys ~own*");
     assert!(world.ask(client, "XREADGROUP COUNT 1 GROUP g STREAMS STREAMS own >").contains("1-1"));
 }
+
+#[test]
+fn a_file_with_carriage_returns_alone_or_pasted_characters_is_refused() {
+    let mut world = World::start();
+    for (text, place, cause) in [
+        ("# users\ruser default on >secret ~* +@all\r", "users.acl:1:", "carriage return"),
+        ("# “users”\nuser default on >secret\u{a0}~* +@all\n", "users.acl:2:", "a no-break space (U+00A0)"),
+        ("user default\u{a0}off -@all\n", "users.acl:1:", "a no-break space (U+00A0)"),
+        ("user\u{a0}default off\n", "users.acl:1:", "a no-break space (U+00A0)"),
+        ("user ann on +get\u{a0}+set\n", "users.acl:1:", "a no-break space (U+00A0)"),
+        ("user ann on >“secret”\n", "users.acl:1:", "a curly quote (U+201C)"),
+    ] {
+        let error = world.engine.load_users("users.acl", text.as_bytes()).expect_err(text);
+        assert!(error.starts_with(place) && error.contains(cause) && !error.contains("secret"), "{error}");
+    }
+}
+
+#[test]
+fn a_saved_file_loads_whatever_characters_its_names_and_patterns_have() {
+    let mut world = World::start();
+    let client = world.connect();
+    assert_eq!(world.ask(client, "ACL SETUSER o’brien on >it’s ~a\u{a0}b +get"), "+OK\r\n");
+    let saved = world.engine.acl.file_text();
+    let mut other = World::start();
+    other.engine.load_users("users.acl", &saved).expect("what was saved");
+    assert_eq!(other.engine.acl.file_text(), saved);
+}

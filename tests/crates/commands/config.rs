@@ -717,6 +717,32 @@ fn a_comment_does_not_hide_lines_that_end_in_a_carriage_return() {
 }
 
 #[test]
+fn a_pasted_character_is_named_and_joins_no_password() {
+    for (line, name) in [
+        ("maxmemory\u{a0}1gb", "a no-break space (U+00A0)"),
+        ("requirepass secret\u{a0}", "a no-break space (U+00A0)"),
+        ("requirepass\u{200b}secret", "a space without width (U+200B)"),
+        ("requirepass “secret”", "a curly quote (U+201C)"),
+        ("user ann on \"~a\\\"b\" >‘secret’", "a curly quote (U+2018)"),
+    ] {
+        let error = CONFIG_READER.text("redis.conf", line.as_bytes()).expect_err(line).to_string();
+        assert!(error.contains(name) && !error.contains("secret"), "{error}");
+    }
+}
+
+#[test]
+fn a_pasted_character_in_plain_quotes_is_kept_with_a_remark() {
+    let text = "# “Quotes” do no harm here.\nrequirepass \"it’s\"\n".as_bytes();
+    let config = CONFIG_READER.text("redis.conf", text).expect("a configuration");
+    assert_eq!(config.requirepass, "it’s");
+    assert_eq!(
+        config.ignored_lines,
+        ["redis.conf, line 2: a value in quotes has a curly quote (U+2019), which is part of it"]
+    );
+    assert_eq!(CONFIG_READER.text("redis.conf", &rewrite(text, &config)).expect("what was written"), config);
+}
+
+#[test]
 fn conflicting_parameters_are_rejected() {
     let refused = |text: &str| CONFIG_READER.text("redis.conf", text.as_bytes()).expect_err(text).to_string();
     assert!(refused("aclfile users.acl\nuser default off\n").contains("'aclfile' and 'user' lines"));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use squall_base::Address;
+use squall_base::{Address, Lookalike};
 use squall_resp::split_line;
 
 use super::{
@@ -78,6 +78,10 @@ impl SentinelConfig {
         let mut config = SentinelConfig { text: text.to_vec(), ..SentinelConfig::default() };
         let mut lines: Vec<(Line, Vec<String>)> = Vec::new();
         for line in sentinel_lines(None, text, include, &mut BTreeSet::new()) {
+            if let Some(found) = Lookalike::unquoted_in(&line.text) {
+                errors.push(Line { text: found.shown_part(&line.text), ..line }.error(&found.refusal()));
+                continue;
+            }
             match words(&line.text) {
                 None => errors.push(line.error("unbalanced quotes")),
                 Some(words) if words.len() < 2 => {

@@ -119,3 +119,11 @@ fn names_and_passwords_of_users_are_bytes() {
     assert!(ask(b"HELLO 2 AUTH \xe9 \xe9\r\n").starts_with(b"*"));
     assert_eq!(ask(b"ACL WHOAMI\r\n"), b"$1\r\n\xe9\r\n");
 }
+
+#[test]
+fn a_pasted_character_is_named_and_joins_no_password() {
+    let text = "sentinel monitor cache 10.0.0.1 6379 2\nsentinel auth-pass cache “secret”\n";
+    let Err(error) = SentinelConfig::parse(text.as_bytes()) else { panic!("the quotes are curly") };
+    let error = error.to_string();
+    assert!(error.contains("a curly quote (U+201C)") && !error.contains("secret"), "{error}");
+}

@@ -19,14 +19,13 @@ use std::collections::BTreeMap;
 
 use squall_base::allocation::{allocation_bytes, btree_bytes};
 use squall_base::password_hash;
-use squall_base::text::decode;
 use squall_resp::{Args, OwnedArgs};
 
 use self::configured_passwords::Passwords;
 use self::log::AclLog;
 use self::user::User;
-use crate::config::Config;
 use crate::config::choices::PubSubDefault;
+use crate::config::{AclLine, Config};
 use crate::state::subscriptions::Subscriptions;
 use crate::table::{Call, CommandTable};
 use crate::{ClientId, Clients, Session};
@@ -202,15 +201,9 @@ impl Acl {
     pub fn read_file(&mut self, path: &str, text: &[u8], config: &Config) -> Result<(), String> {
         let all_channels = all_channels(config);
         let mut read = Acl::without_users(self.table);
-        for (number, line) in decode(text).split(|&byte| byte == b'\n').enumerate() {
-            let line = line.trim_ascii();
-            let wrong = |reason: &str| format!("{path}:{}: {reason}.", number + 1);
-            if line.is_empty() || line.starts_with(b"#") {
-                continue;
-            }
-            let user =
-                line.strip_prefix(b"user ").ok_or_else(|| wrong("line should start with user keyword"))?;
-            let words = words_of_user(user);
+        for line in AclLine::all_in(path, text)? {
+            let wrong = |reason: &str| line.error(path, reason);
+            let words = &line.words;
             if let Some(name) = words.first().filter(|name| read.users.contains_key(*name)) {
                 return Err(wrong(&format!("Duplicate user '{}' found", String::from_utf8_lossy(name))));
             }
