@@ -374,7 +374,10 @@ impl Reader<'_> {
             let path = joined(&self.folder, text(entry.get("path").unwrap_or(entry)).unwrap_or_default());
             match read_text(&path) {
                 Ok(lines) => {
-                    let assignments = parse_env_file(&lines, &self.variables);
+                    let assignments = parse_env_file(&lines, &self.variables).unwrap_or_else(|error| {
+                        self.stack.note(&service.name, error.in_file(&path));
+                        Variables::new()
+                    });
                     for name in names_in(&lines).filter(|name| !assignments.contains_key(*name)) {
                         let reference = self.reference(name);
                         self.stack.needed_by_files.extend(reference);

@@ -5,6 +5,7 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
+use squall_scenario_format::variables::env_file::{Variables, parse_env_file};
 use tempfile::TempDir;
 
 /// The scenario that is written in a folder with these files, and what is printed.
@@ -326,6 +327,21 @@ fn files_from_windows_give_the_same_scenario() {
 fn variables_that_cannot_be_decoded_are_refused_and_not_left_out() {
     let (scenario, said) = import(&[("Procfile", &b"web: sleep 1"[..]), (".env", b"A=1\nCITY=Z\xfcrich")]);
     assert!(scenario == json!({}) && said.contains(".env: line 2 is not UTF-8"), "{said}");
+}
+
+#[test]
+fn an_unclosed_quote_is_refused_with_its_line_and_without_its_value() {
+    let (scenario, said) = import(&[("Procfile", "web: sleep 1"), (".env", "A=1\nTOKEN=\"sesame\nB=2\n")]);
+    assert!(scenario == json!({}) && said.contains(".env: line 2: unterminated"), "{said}");
+    assert!(!said.contains("sesame"), "{said}");
+}
+
+#[test]
+fn variables_are_read_as_compose_reads_them() {
+    let text = "A=one\t# a comment\nB=two words#3\nexport C=\"$A ${OUTER} ${UNSET:-else}\\n\"\nD='$A'\n";
+    let outer = Variables::from([("OUTER".to_owned(), "shell".to_owned())]);
+    let read = parse_env_file(text, &outer).expect("it is valid");
+    assert_eq!(json!(read), json!({ "A": "one", "B": "two words#3", "C": "one shell else\n", "D": "$A" }));
 }
 
 #[test]

@@ -306,6 +306,20 @@ fn a_variable_that_its_file_lacks_comes_from_the_shell_or_is_named() {
 }
 
 #[test]
+#[ignore = "needs ptrace"]
+fn an_error_in_a_file_that_only_the_program_reads_exposes_no_secret() {
+    let dot_env =
+        "source other.env\nTOKEN: Zq7-of-another-syntax\nOPEN=\"Zq7-unclosed\nLATER=Zq7-after-the-errors\n";
+    let folder = folder_with(&[("s.toml", "program = [{ run = 'cat .env' }]"), (".env", dot_env)]);
+    require("true");
+    let output = &run_once(&folder, "s.toml")["programs"][0]["output"];
+    assert_eq!(
+        *output,
+        json!(["source other.env", "TOKEN: {{TOKEN}}", "OPEN=\"{{OPEN}}", "LATER={{LATER}}"])
+    );
+}
+
+#[test]
 fn sentinels_fail_over_with_a_password_from_a_variable() {
     let failover = FAILOVER.replace("config = {", "config = { auth-pass = '{{PASSWORD}}',");
     let more = r#"covers = ['promoted']

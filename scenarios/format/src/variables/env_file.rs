@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use dotenv::{EnvLoader, EnvSequence};
 use squall_base::text::decode_string;
 
 /// Values by their names.
@@ -13,7 +14,7 @@ pub type Variables = BTreeMap<String, String>;
 /// The file from which Compose takes the values of `${NAME}`.
 pub const DOT_ENV: &str = ".env";
 const NESTING_MAX: u32 = 20;
-/// Each line of a `.env` file could double a value.
+/// Each `ENV` line of a Dockerfile could double a value.
 const VALUE_BYTES_MAX: usize = 128 << 10;
 
 /// Returns the text of a file, with Unix line ends.
@@ -28,7 +29,10 @@ pub fn read_text(path: &Path) -> Result<String, String> {
 /// Returns the assignments of a file, or none if there is no such file. A project need not have a `.env`, and may keep a
 /// virtualenv under that name.
 pub fn read_env_file(path: &Path, outer: &Variables) -> Result<Variables, String> {
-    Ok(if path.is_file() { parse_env_file(&read_text(path)?, outer) } else { Variables::new() })
+    if !path.is_file() {
+        return Ok(Variables::new());
+    }
+    parse_env_file(&read_text(path)?, outer).map_err(|error| error.in_file(path))
 }
 
 /// Returns the variables of this process.
@@ -90,37 +94,28 @@ fn braced(text: &str) -> Option<(&str, &str)> {
 }
 
 /// The assignments of a `.env` file. They may refer to earlier ones, and to `outer`.
-pub fn parse_env_file(text: &str, outer: &Variables) -> Variables {
-    let (mut own, mut known, mut lines) = (Variables::new(), outer.clone(), text.lines().map(str::trim));
-    while let Some(line) = lines.next() {
-        let Some((name, value)) =
-            line.trim_start_matches("export ").split_once(['=', ':']).filter(|_| !line.starts_with('#'))
-        else {
-            continue;
-        };
-        let quote = value.trim_start().chars().next().filter(|first| matches!(first, '"' | '\''));
-        let value = match quote {
-            Some(quote) => quoted(&value.trim_start()[1..], quote, &mut lines),
-            None => value.split(" #").next().unwrap_or_default().trim().to_owned(),
-        };
-        let value = if quote == Some('\'') { value } else { expand(&value, &known, &mut Vec::new()) };
-        known.insert(name.trim().to_owned(), value.clone());
-        own.insert(name.trim().to_owned(), value);
+pub fn parse_env_file(text: &str, outer: &Variables) -> Result<Variables, SyntaxError> {
+    let loader = EnvLoader::with_reader(text.as_bytes()).sequence(EnvSequence::InputOnly);
+    match loader.substitution(true).substitutions(outer).load() {
+        Ok(assignments) => Ok(assignments.into_iter().collect()),
+        // The library's own message quotes the line, which may hold a secret.
+        Err(dotenv::Error::Parse(error, _)) => {
+            Err(SyntaxError { line: error.line(), message: error.kind().to_string() })
+        }
+        Err(error) => unreachable!("a text in memory has only errors of syntax: {error}"),
     }
-    own
 }
 
-/// The text up to the closing quote, which may stand in a later line.
-fn quoted<'a>(first: &'a str, quote: char, later: impl Iterator<Item = &'a str>) -> String {
-    let mut letters = [first].into_iter().chain(later).flat_map(|line| line.chars().chain(['\n']));
-    let mut text = String::new();
-    while let Some(letter) = letters.next().filter(|letter| *letter != quote) {
-        match (letter == '\\' && quote == '"').then(|| letters.next()).flatten() {
-            Some('n') => text.push('\n'),
-            Some('$') => text.push_str("$$"),
-            Some(escaped @ ('"' | '\\')) => text.push(escaped),
-            other => text.extend([letter].into_iter().chain(other)),
-        }
+/// Why a `.env` file cannot be read.
+#[derive(Debug)]
+pub struct SyntaxError {
+    /// It is counted from 1.
+    pub line: usize,
+    message: String,
+}
+
+impl SyntaxError {
+    pub fn in_file(&self, path: &Path) -> String {
+        format!("{}: line {}: {}", path.display(), self.line, self.message)
     }
-    text
 }

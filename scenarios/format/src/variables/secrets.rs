@@ -101,6 +101,23 @@ fn secrets_of(name: &str, value: &str) -> Vec<Secret> {
     plain.flat_map(with_encoded).collect()
 }
 
+/// Returns what a program may take from this `.env`. Its own library may accept a line that is an error here, so such a line
+/// must neither stop the run nor expose a secret. All that follows its name counts as a value.
+fn possible_assignments(text: &str) -> Vec<(String, String)> {
+    let shell = shell_variables();
+    let text = text.replace("\r\n", "\n");
+    let mut lines: Vec<&str> = text.split(['\n', '\r']).collect();
+    let mut doubtful = Vec::new();
+    loop {
+        let line = match parse_env_file(&lines.join("\n"), &shell) {
+            Ok(assignments) => return assignments.into_iter().chain(doubtful).collect(),
+            Err(error) => lines.remove(error.line - 1),
+        };
+        let (name, value) = line.split_once(['=', ':']).unwrap_or_default();
+        doubtful.push((name.trim().to_owned(), value.trim().trim_matches(['"', '\'']).to_owned()));
+    }
+}
+
 impl Secret {
     /// Returns the ways in which programs and reports write it. Output is read line by line, so each long line counts.
     fn spellings(self) -> impl Iterator<Item = Secret> {
@@ -141,8 +158,8 @@ impl Secrets {
     pub(crate) fn new(table: &VariableTable, public: &[String]) -> Secrets {
         let file = std::fs::read(DOT_ENV).unwrap_or_default();
         let text = String::from_utf8_lossy(&squall_base::text::decode(&file)).into_owned();
-        let dot_env = parse_env_file(&text, &shell_variables());
-        let others = table.unlisted.iter().map(|(name, value)| (name, value)).chain(&dot_env);
+        let dot_env = possible_assignments(&text);
+        let others = table.unlisted.iter().chain(&dot_env);
         let variables = table.values().chain(others.map(|(name, value)| (name.as_str(), value.as_str())));
         let mut secrets: Vec<Secret> =
             variables.flat_map(|(name, value)| secrets_of(name, value)).flat_map(Secret::spellings).collect();
