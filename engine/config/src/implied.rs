@@ -78,6 +78,8 @@ impl Config {
                 false
             }
             Some(implied) if (implied.applies_to)(self) => parameter.show(self) == implied.value,
+            // Save points that are named write snapshots, even if they equal the default ones.
+            _ if parameter.name == "save" && self.names("save") => false,
             _ if parameter.name == "client-output-buffer-limit" => {
                 self.client_output_buffer_limit == OutputLimits::DEFAULT
             }

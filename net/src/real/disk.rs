@@ -22,6 +22,8 @@ use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{Mode, OFlags, fstat, open};
 
 use super::lock;
+use tokio::task::JoinHandle;
+
 use super::permissions::{
     NEW_DIRECTORY_MODE, NEW_FILE_MODE, PRIVATE_MODE, prepare_to_replace, share_like_directory,
 };
@@ -39,7 +41,12 @@ const COMPARED_CHUNK_BYTES: NonZeroU64 = NonZeroU64::new(2 << 20).expect("more t
 pub struct RealDisk {
     directory: Arc<PathBuf>,
     temporaries: TemporaryFiles,
+    releases: Releases,
 }
+
+/// The tasks that still have a removed file open, which keeps its room on the disk in use.
+#[derive(Clone, Default)]
+struct Releases(Arc<Mutex<Vec<JoinHandle<()>>>>);
 
 /// The temporary files by their paths. They are kept open, since a lock ends when its file is closed.
 #[derive(Clone, Default)]
@@ -52,6 +59,18 @@ struct Locked(Arc<File>);
 impl Drop for Locked {
     fn drop(&mut self) {
         let _ = self.0.unlock();
+    }
+}
+
+impl Releases {
+    fn add(&self, task: Option<JoinHandle<()>>) {
+        let mut tasks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        tasks.retain(|task| !task.is_finished());
+        tasks.extend(task);
+    }
+
+    fn take(&self) -> Vec<JoinHandle<()>> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -81,7 +100,11 @@ pub struct RealFile {
 
 impl RealDisk {
     pub(super) fn new(directory: PathBuf) -> RealDisk {
-        RealDisk { directory: Arc::new(directory), temporaries: TemporaryFiles::default() }
+        RealDisk {
+            directory: Arc::new(directory),
+            temporaries: TemporaryFiles::default(),
+            releases: Releases::default(),
+        }
     }
 
     /// Runs `work` on a blocking thread, with the host's directory as its argument.
@@ -135,6 +158,7 @@ impl Disk for RealDisk {
     fn rename(&self, from: &str, to: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let (from, to) = (self.resolve(from), self.resolve(to));
         let temporaries = self.temporaries.clone();
+        let releases = self.releases.clone();
         blocking(move || {
             let _lock = temporaries.take(&from);
             let replaced = keep_open(&to);
@@ -142,7 +166,7 @@ impl Disk for RealDisk {
                 prepare_to_replace(&from, &to);
             }
             fs::rename(from, to)?;
-            drop_page_cache(replaced);
+            releases.add(drop_page_cache(replaced));
             Ok(())
         })
     }
@@ -150,12 +174,13 @@ impl Disk for RealDisk {
     fn remove(&self, path: &str) -> impl Future<Output = io::Result<()>> + 'static {
         let path = self.resolve(path);
         let temporaries = self.temporaries.clone();
+        let releases = self.releases.clone();
         blocking(move || {
             let lock = temporaries.take(&path);
             let removed = keep_open(&path);
             fs::remove_file(path)?;
             drop(lock);
-            drop_page_cache(removed);
+            releases.add(drop_page_cache(removed));
             Ok(())
         })
     }
@@ -182,9 +207,16 @@ impl Disk for RealDisk {
 
     fn free_bytes(&self, path: &str) -> impl Future<Output = io::Result<u64>> + 'static {
         let path = self.resolve(path);
-        blocking(move || {
-            Ok(rustix::fs::statvfs(&path).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))?)
-        })
+        let releases = self.releases.take();
+        async move {
+            for release in releases {
+                release.await?;
+            }
+            blocking(move || {
+                Ok(rustix::fs::statvfs(&path).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))?)
+            })
+            .await
+        }
     }
 
     fn identify(&self, path: &str) -> impl Future<Output = io::Result<FileIdentity>> + 'static {
@@ -302,15 +334,15 @@ fn keep_open(path: &Path) -> Option<OwnedFd> {
 /// Frees the page cache of a removed file in small steps. Otherwise the kernel would free all of it with the last
 /// name: some milliseconds for a hundred megabytes, in which the main thread gets no time if both share a core. Only
 /// cached pages are dropped, so other readers and other names of the file still see all of its data.
-fn drop_page_cache(held: Option<OwnedFd>) {
-    let Some(file) = held else { return };
-    tokio::task::spawn_blocking(move || {
+fn drop_page_cache(held: Option<OwnedFd>) -> Option<JoinHandle<()>> {
+    let file = held?;
+    Some(tokio::task::spawn_blocking(move || {
         let len = fstat(&file).map_or(0, |stat| stat.st_size as u64);
         for offset in (0..len).step_by(CACHE_DROP_CHUNK_BYTES.get() as usize) {
             drop_cached_pages(file.as_fd(), offset, CACHE_DROP_CHUNK_BYTES);
             std::thread::yield_now();
         }
-    });
+    }))
 }
 
 /// Runs `work` on a blocking thread. A panic in `work` is a bug in this program and continues in the caller.
