@@ -90,10 +90,13 @@ fn writes_wait_for_a_slow_rewrite_instead_of_taking_its_room() {
 
 #[test]
 fn a_snapshot_that_would_take_the_room_of_the_log_is_refused_and_stops_no_write() {
-    for (times, fits) in [(3, false), (5, true)] {
-        let (mut world, client) = server(&[], Some(times * DATA_BYTES));
+    // Without a base of the data, the snapshot's size is not known in advance.
+    for (times, has_base, fits) in [(3, true, false), (3, false, false), (4, true, true), (4, false, true)] {
+        let (mut world, client) = server(&["--save", "3600", "1"], Some(times * DATA_BYTES));
         overwrite(&mut world, client, 1);
-        world.call(client, &["BGREWRITEAOF"]);
+        if has_base {
+            world.call(client, &["BGREWRITEAOF"]);
+        }
         let reply = world.call(client, &["SAVE"]);
         assert_eq!(reply == ok(), fits, "{reply:?}");
         assert_eq!(world.disk.files.contains_key("dump.rdb"), fits);

@@ -254,10 +254,7 @@ impl Persistence {
             return Err("A snapshot for a replica is in progress".to_string());
         }
         let is_last = purpose == SaveFor::Shutdown;
-        // The snapshot may be the only way to keep what a failing log lacks.
-        if !self.log.is_failing() {
-            self.reserve_for_snapshot(engine).inspect_err(|_| self.last_save_ok = false)?;
-        }
+        self.reserve_for_snapshot(engine).inspect_err(|_| self.last_save_ok = false)?;
         if let Some(file) = self.import_log.snapshot_begins(engine, effects, is_last) {
             Mark::ImportLog.put(&mut aux, &file.mark());
             // The field tells a reader that this server wrote the commands after the snapshot.
@@ -438,6 +435,14 @@ impl Persistence {
             Some(save) => save.write_slice(engine, effects),
             None => {}
         }
+        let snapshot = self.saving.as_ref().filter(|save| save.number.is_some() && !has_log_caught_up);
+        if let Some(Err(reason)) =
+            snapshot.map(Save::written_bytes).map(|bytes| self.check_snapshot_size(engine, bytes))
+            && let Some(save) = &mut self.saving
+        {
+            save.lacks_room = true;
+            save.fail(engine, effects, reason);
+        }
     }
 
     fn has_log_caught_up(&self, save: &Save) -> bool {
@@ -517,7 +522,8 @@ impl Persistence {
                 effects.warning(format!("Error saving DB on disk, to {path}: {reason}"));
             }
         }
-        engine.node_status.snapshot_failed = result.is_err();
+        // The log has all writes, and the snapshot was given up so that they can go on.
+        engine.node_status.snapshot_failed = result.is_err() && !save.lacks_room;
         Some(Outcome::Saved { purpose: save.purpose, result })
     }
 }

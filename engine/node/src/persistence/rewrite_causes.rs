@@ -123,7 +123,7 @@ impl Persistence {
         self.log.has_outgrown(&engine.config) || engine.config.imitated.is_none() && has_own_cause()
     }
 
-    fn may_renew_base(&self, engine: &Engine) -> bool {
+    pub(super) fn may_renew_base(&self, engine: &Engine) -> bool {
         self.log.is_published()
             && engine.config.auto_aof_rewrite_percentage > 0
             && self.has_room_for_base(engine)

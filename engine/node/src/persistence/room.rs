@@ -22,10 +22,9 @@ const PERIOD: Nanos = Nanos::from_secs(5);
 const SHORT_PERIOD: Nanos = Nanos::from_secs(1);
 /// Room for manifests, for partly filled blocks, and for the expiries and evictions that no hold stops.
 const MARGIN_BYTES: u64 = 128 << 10;
-/// Small writes always get this fraction of the free space, so that an estimate that is too high cannot stop them all.
+/// No mere estimate of a copy's size takes this last fraction of the free space from writes.
 const WRITES_SHARE: u64 = 8;
-/// A rewrite for the sake of room has to free this fraction of a base. On a full disk they would never pause otherwise.
-const GAIN_SHARE: u64 = 8;
+/// A rewrite for the sake of room has to free this much.
 const GAIN_BYTES_MIN: u64 = 4 << 10;
 
 #[derive(Default)]
@@ -121,9 +120,10 @@ impl Room {
 
     /// How much of the free space writes must leave, for a copy of this size and for the write that runs last.
     fn reserve(&self, size: CopySize, free_bytes: u64) -> u64 {
-        let wanted = size.most.min(free_bytes.midpoint(size.likely)).saturating_add(MARGIN_BYTES);
+        let estimate =
+            size.most.min(free_bytes.midpoint(size.likely)).min(free_bytes - free_bytes / WRITES_SHARE);
         let [earlier, latest] = self.largest_write_bytes;
-        wanted.min(free_bytes - free_bytes / WRITES_SHARE) + earlier.max(latest)
+        estimate.max(size.least) + MARGIN_BYTES + earlier.max(latest)
     }
 
     pub fn note_save_begun(&mut self, engine: &Engine) {
@@ -185,26 +185,34 @@ impl Persistence {
         };
         let size = self.room.copy_size(engine);
         let gain = log_bytes.saturating_sub(size.likely);
-        gain >= free
-            .saturating_sub(self.room.reserve(size, free))
-            .max(size.likely / GAIN_SHARE)
-            .max(GAIN_BYTES_MIN)
+        gain >= free.saturating_sub(self.room.reserve(size, free)).max(GAIN_BYTES_MIN)
     }
 
-    /// Sets room aside for a snapshot to `dbfilename`, unless that would leave none for the log's next base.
+    /// Sets room aside for a snapshot to `dbfilename`, unless it is known to leave none for the log's next base.
     pub(super) fn reserve_for_snapshot(&mut self, engine: &Engine) -> Result<(), String> {
-        let Some(free) = self.free_bytes(engine).filter(|_| self.log.is_recording()) else { return Ok(()) };
         let size = self.room.copy_size(engine);
-        let replaced_bytes = self.room.snapshot_bytes.unwrap_or(0);
-        let needed = size.least + size.least.saturating_sub(replaced_bytes);
-        if free < needed {
-            self.room.measure_soon();
-            return Err(format!(
-                "The disk has {free} bytes free, and a snapshot beside the append-only file needs {needed}"
-            ));
-        }
-        self.room.promised_bytes = size.likely.saturating_sub(replaced_bytes).min(free / 2);
+        self.room.promised_bytes = 0;
+        self.check_snapshot_size(engine, size.least)?;
+        let growth = size.likely.saturating_sub(self.room.snapshot_bytes.unwrap_or(0));
+        self.room.promised_bytes = growth.min(self.free_bytes(engine).unwrap_or(0) / 2);
         Ok(())
+    }
+
+    /// Checks that a snapshot of this size leaves room for a base, which will be as large. Its size is certain only at
+    /// its end, so this is repeated while it is written.
+    pub(super) fn check_snapshot_size(&mut self, engine: &Engine, bytes: u64) -> Result<(), String> {
+        // A snapshot may be the only way to keep what a failing log lacks.
+        let has_log = self.log.is_recording() && !self.log.is_failing();
+        let Some(free) = self.free_bytes(engine).filter(|_| has_log) else { return Ok(()) };
+        let growth = bytes.saturating_sub(self.room.snapshot_bytes.unwrap_or(0));
+        if free.saturating_add(self.room.promised_bytes) >= bytes + growth {
+            return Ok(());
+        }
+        self.room.measure_soon();
+        // That may make room for the next attempt.
+        let is_reducible = self.log.current_bytes() >= self.room.copy_size(engine).likely + GAIN_BYTES_MIN;
+        self.log.scheduled |= is_reducible && self.may_renew_base(engine);
+        Err("the snapshot would leave no room on the disk to rewrite the append-only file".to_owned())
     }
 
     /// Measures the free space if that is due. A temporary file would count twice, so nothing is measured beside one.

@@ -66,6 +66,8 @@ pub(crate) struct Save {
     /// How far the append-only file has to be durable before this snapshot takes its name. A start loads that file, so
     /// after a loss of power the snapshot would otherwise have the only copy of some writes, until the next save.
     pub awaits_log: Option<LogPosition>,
+    /// Whether the save has failed only because it would have taken the room of the log.
+    pub lacks_room: bool,
     /// The number of keys at the start of the save, for `rdb-key-save-delay`.
     keys: u64,
     file: FileId,
@@ -130,6 +132,7 @@ impl Save {
             number: None,
             note: None,
             awaits_log: None,
+            lacks_room: false,
             started: engine.data.now.mono,
             keys: engine.data.keyspace.len() as u64,
             file,
@@ -233,13 +236,7 @@ impl Save {
         if let Err(error) = done.result
             && !matches!(self.stage, Stage::Failed(_) | Stage::Noting)
         {
-            // In later stages this save has released the snapshot cursor, which may have another user by now.
-            if self.stage == Stage::Writing {
-                snapshot::abort(engine);
-            }
-            self.stage = Stage::Failed(error.message);
-            self.request(effects, DiskOp::Close { file: self.file }, 0);
-            self.request(effects, DiskOp::Remove { path: self.temporary.clone() }, 0);
+            self.fail(engine, effects, error.message);
         }
         if self.stage == Stage::Writing {
             self.sync_now_and_then(effects);
@@ -248,6 +245,17 @@ impl Save {
             return None;
         }
         self.step(effects)
+    }
+
+    /// Removes the file, and then ends with this error.
+    pub fn fail(&mut self, engine: &mut Engine, effects: &mut Effects, reason: String) {
+        // In later stages this save has released the snapshot cursor, which may have another user by now.
+        if self.stage == Stage::Writing {
+            snapshot::abort(engine);
+        }
+        self.stage = Stage::Failed(reason);
+        self.request(effects, DiskOp::Close { file: self.file }, 0);
+        self.request(effects, DiskOp::Remove { path: self.temporary.clone() }, 0);
     }
 
     /// Aborts the save and removes its file.
