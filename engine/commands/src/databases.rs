@@ -72,7 +72,9 @@ pub(crate) fn flush(data: &mut Dataset, databases: Range<usize>) {
 }
 
 fn flush_as_sent(data: &mut Dataset, databases: Range<usize>, args: Args<'_>) {
+    let dirty_before = data.dirty;
     flush(data, databases);
+    data.flushes += u64::from(data.dirty != dirty_before);
     // Propagated even if the database was empty, because a replica may have keys that its primary does not
     // have.
     let arguments: Vec<&[u8]> = args.iter().collect();

@@ -109,6 +109,8 @@ pub struct Dataset {
     pub is_in_transaction: bool,
     /// Changes since the last snapshot began. The node resets it.
     pub dirty: u64,
+    /// How often FLUSHALL or FLUSHDB has deleted keys.
+    pub flushes: u64,
     pub propagation: Propagation,
     pub observer: Observer,
     /// Other servers write these keys concurrently, and the observer's consumer merges their changes.
@@ -210,6 +212,7 @@ impl Dataset {
             author: Default::default(),
             is_in_transaction: false,
             dirty: 0,
+            flushes: 0,
             propagation: Propagation::default(),
             observer: Observer::default(),
             watches: Watches::new(databases),

@@ -145,6 +145,19 @@ fn only_save_points_that_are_named_give_a_snapshot() {
 }
 
 #[test]
+fn neither_a_save_point_nor_a_shutdown_takes_a_flush_out_of_the_log() {
+    let (mut world, client) = server(&["--hz", "1"], None);
+    (0..100).for_each(|number| _ = world.call(client, &["SET", &number.to_string(), "1"]));
+    world.call(client, &["FLUSHDB"]);
+    world.advance(seconds(310));
+    let mut world = World::on(&[], shut_down(world, client), START);
+    let client = world.connect();
+    world.call(client, &["SET", "later", "1"]);
+    let disk = shut_down(world, client);
+    assert!(disk.files.values().any(|bytes| bytes.windows(7).any(|it| it == b"FLUSHDB")));
+}
+
+#[test]
 fn a_few_slow_commands_cause_a_rewrite_also_across_a_crash() {
     static READING: AtomicU64 = AtomicU64::new(0);
     // Each command takes 100 ms.

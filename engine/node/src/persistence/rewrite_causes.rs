@@ -9,6 +9,9 @@
 //!
 //! Bytes say little about the replay, since a ZUNIONSTORE of 60 bytes can take a second. So its time is taken to be what
 //! the writing commands have needed when they first ran. A simulated node has no stopwatch, and so lacks that cause.
+//!
+//! An operator can undo a flush as long as the log has it. So after a flush, neither a save point nor a shutdown causes a
+//! rewrite, and the time of the replay counts anew, although the load of what is left would be quick.
 
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
@@ -32,12 +35,15 @@ pub(super) struct SinceBase {
     write_nanos: u64,
     /// The part of that which the command statistics have. CONFIG RESETSTAT clears them.
     counted_nanos: u64,
+    /// What `write_nanos` was when the first flush since the base was noticed.
+    write_nanos_at_flush: Option<u64>,
 }
 
 #[derive(Clone, Copy)]
 struct Moment {
     at: Mono,
     changes: u64,
+    flushes: u64,
     write_nanos: u64,
 }
 
@@ -47,28 +53,41 @@ fn changes(engine: &Engine) -> u64 {
 
 impl SinceBase {
     pub fn new(now: Mono) -> SinceBase {
-        let base = Moment { at: now, changes: 0, write_nanos: 0 };
-        SinceBase { base, next_base: base, write_nanos: 0, counted_nanos: 0 }
+        let base = Moment { at: now, changes: 0, flushes: 0, write_nanos: 0 };
+        SinceBase { base, next_base: base, write_nanos: 0, counted_nanos: 0, write_nanos_at_flush: None }
     }
 
     pub fn note_replay(&mut self, took: Nanos) {
         self.write_nanos = self.base.write_nanos + took.0;
+        self.write_nanos_at_flush = None;
     }
 
     pub fn note_base_begun(&mut self, engine: &Engine) {
         self.count_writes(engine);
-        self.next_base =
-            Moment { at: engine.data.now.mono, changes: changes(engine), write_nanos: self.write_nanos };
+        self.next_base = Moment {
+            at: engine.data.now.mono,
+            changes: changes(engine),
+            flushes: engine.data.flushes,
+            write_nanos: self.write_nanos,
+        };
     }
 
     pub fn note_base_saved(&mut self) {
         self.base = self.next_base;
+        self.write_nanos_at_flush = None;
     }
 
     fn count_writes(&mut self, engine: &Engine) {
         let nanos = engine.stats.write_nanos(engine.table);
         self.write_nanos += nanos.checked_sub(self.counted_nanos).unwrap_or(nanos);
         self.counted_nanos = nanos;
+        if self.has_flush(engine) {
+            self.write_nanos_at_flush.get_or_insert(self.write_nanos);
+        }
+    }
+
+    fn has_flush(&self, engine: &Engine) -> bool {
+        engine.data.flushes != self.base.flushes
     }
 
     fn changes(&self, engine: &Engine) -> u64 {
@@ -81,12 +100,15 @@ impl SinceBase {
 
     fn has_slow_replay(&self, engine: &Engine) -> bool {
         let load_time = Nanos(memory_bytes(engine) * LOAD_NANOS_PER_BYTE);
-        self.changes(engine) > 0 && self.replay_time() > load_time.max(REPLAY_TIME_MIN)
+        let counted =
+            self.write_nanos_at_flush.map_or(self.replay_time(), |then| Nanos(self.write_nanos - then));
+        self.changes(engine) > 0 && counted > load_time.max(REPLAY_TIME_MIN)
     }
 
     fn has_reached_save_point(&self, engine: &Engine) -> bool {
         let seconds = engine.data.now.mono.since(self.base.at).as_secs();
         engine.config.saves_to_log()
+            && !self.has_flush(engine)
             && engine.config.reached_save_point(self.changes(engine), seconds).is_some()
     }
 
@@ -135,5 +157,6 @@ impl Persistence {
             && self.may_renew_base(engine)
             && self.log.write_error().is_none()
             && self.since_base.changes(engine) > 0
+            && !self.since_base.has_flush(engine)
     }
 }
