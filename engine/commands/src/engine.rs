@@ -362,6 +362,10 @@ impl Engine {
             Hold::Break => self.node_status.break_until.is_some(),
             // The node wakes these reads whenever a question is settled.
             Hold::Question => self.node_status.group.is_some(),
+            Hold::Replies => self
+                .node_status
+                .reads_wait_beyond_bytes
+                .is_some_and(|bytes| self.clients.buffer_bytes() > bytes),
             Hold::Script => self.scripts.is_suspended(),
             Hold::KeysInTransit => !self.migrating_keys.is_empty(),
             Hold::Disk => self.node_status.aof_write_error.is_some(),

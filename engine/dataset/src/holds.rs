@@ -18,6 +18,8 @@ pub enum Hold {
     Question,
     /// The node takes a break from a long pipeline, to attend to its cluster or its group. Only requests wait.
     Break,
+    /// Other clients have so much to read that another long reply would cost keys. Only requests wait.
+    Replies,
     /// A dataset is being loaded.
     Loading,
     /// `import-mode`: the source may still change any key.
@@ -117,7 +119,7 @@ impl Dataset {
             Hold::Import => self.config.import_mode,
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
             Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
-            Hold::Site | Hold::Backpressure | Hold::Break | Hold::Question => false,
+            Hold::Site | Hold::Backpressure | Hold::Break | Hold::Question | Hold::Replies => false,
         }
     }
 

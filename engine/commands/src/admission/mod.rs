@@ -162,6 +162,9 @@ impl Engine {
         {
             return Err(Admission::Wait(Hold::Room));
         }
+        if self.is_held(Hold::Replies) && reads_many_values(call) && session.transaction.is_none() {
+            return Err(Admission::Wait(Hold::Replies));
+        }
         if self.whole_databases.differing_note(&self.slot_migration_notes).is_some()
             && request.may_write(&self.scripts)
         {
@@ -213,7 +216,10 @@ impl Engine {
         require(!self.migrating_keys.is_empty(), Preconditions::WRITE);
         require(self.data.loading, Preconditions::NOT_WHILE_LOADING);
         require(
-            self.data.is_held(Hold::Pause) || self.scripts.is_suspended() || self.acl.has_restrictions(),
+            self.data.is_held(Hold::Pause)
+                || self.scripts.is_suspended()
+                || self.acl.has_restrictions()
+                || self.node_status.reads_wait_beyond_bytes.is_some(),
             Preconditions::ANY,
         );
         require(self.config.maxmemory_bytes != 0, Preconditions::DENY_OOM);
@@ -336,6 +342,12 @@ impl Engine {
     pub fn failed_save_stops_writes(&self) -> bool {
         !self.config.save.is_empty() && !self.config.saves_to_log() && self.config.stop_writes_on_bgsave_error
     }
+}
+
+/// Whether the reply may be long. A fast command reads one value for each argument, and shares a long one with its key.
+fn reads_many_values(call: &Call<'_>) -> bool {
+    const FEW_ARGUMENTS: usize = 16;
+    call.has(Flag::ReadOnly) && (!call.has(Flag::Fast) || call.args.len() > FEW_ARGUMENTS)
 }
 
 /// A site that takes no writes refuses them when they are queued.

@@ -26,7 +26,10 @@ pub(super) fn suits_server(engine: &Engine) -> bool {
         Role::Replica => config.replica_read_only && !engine.node_status.primary_link_down,
     };
     // The holds that stop eviction include pauses, failovers, loading and a suspended script.
-    let is_held = engine.may_change(Writer::Eviction).is_err() || engine.has_paused_slots();
+    let is_held = engine.may_change(Writer::Eviction).is_err()
+        || engine.has_paused_slots()
+        || engine.is_held(crate::Hold::Room)
+        || engine.is_held(crate::Hold::Replies);
     !is_observed && is_healthy && !is_held
 }
 

@@ -38,6 +38,8 @@ pub struct NodeStatus {
     /// Until when the node holds requests back to attend to its peers. Admission sets this after a long turn,
     /// and the node's timer clears it.
     pub break_until: Option<Mono>,
+    /// Reads of many values wait while the buffers of all clients are larger than this.
+    pub reads_wait_beyond_bytes: Option<u64>,
     /// What this server may do with data as a member of a group. `None` for a server that belongs to none.
     pub group: Option<GroupService>,
     pub replica_reads: ReplicaReads,

@@ -1,8 +1,9 @@
 //! The default of `maxmemory-clients`: a limit on unread replies and messages that follows `maxmemory`.
 //!
 //! Nobody has asked for this limit, so it spares all that ordinary clients do. Requests do not count, nor values that a
-//! reply shares with their key, nor the one client that has the most to read. Clients that are reading are closed only
-//! when a burst exceeds the limit by far.
+//! reply shares with their key, nor the one client that has the most to read. A burst may exceed the limit, and beyond
+//! that, reads of many values wait until earlier replies have left. Clients that are reading are closed only for what
+//! cannot wait, such as messages and the replies of scripts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -24,6 +25,9 @@ pub(crate) struct UnreadReplies {
     readers: BTreeMap<ClientId, Progress>,
     /// Until the buffers of all clients are larger than this, no burst can have gone too far.
     next_review_bytes: u64,
+    /// For how many more rounds of periodic work no burst is allowed, because reads have waited for clients that did not
+    /// read. Otherwise the next of those would take their place each second, and the lasting burst would cost all keys.
+    strict_rounds: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -38,6 +42,7 @@ struct Progress {
 struct Reader {
     id: ClientId,
     unread_bytes: u64,
+    is_subscribed: bool,
     progress: Progress,
 }
 
@@ -54,6 +59,7 @@ pub(super) fn review_if_grown(engine: &mut Engine, subsystems: &mut Subsystems) 
 /// Notes which clients have read nothing since the last round of periodic work, and applies the limit.
 pub(super) fn review_periodically(engine: &mut Engine, subsystems: &mut Subsystems) {
     subsystems.unread_replies.readers.values_mut().for_each(|progress| progress.stalled_rounds += 1);
+    subsystems.unread_replies.strict_rounds = subsystems.unread_replies.strict_rounds.saturating_sub(1);
     let readers = review(engine, subsystems);
     subsystems.unread_replies.readers = readers.into_iter().map(|it| (it.id, it.progress)).collect();
 }
@@ -61,8 +67,8 @@ pub(super) fn review_periodically(engine: &mut Engine, subsystems: &mut Subsyste
 /// Applies the limit. Returns the clients that count for it, if it is still exceeded.
 #[inline(never)]
 fn review(engine: &mut Engine, subsystems: &mut Subsystems) -> Vec<Reader> {
+    let have_reads_waited = engine.node_status.reads_wait_beyond_bytes.take().is_some();
     let Some(limit) = engine.config.unread_replies_bytes_max() else { return Vec::new() };
-    let burst_limit = limit.saturating_add(engine.config.request_bytes_max.max(BURST_BYTES));
     let mut readers = Vec::new();
     if engine.clients.buffer_bytes() > limit {
         readers.extend(engine.clients.iter().filter_map(|client| as_reader(client, subsystems)));
@@ -74,8 +80,20 @@ fn review(engine: &mut Engine, subsystems: &mut Subsystems) -> Vec<Reader> {
 
     let mut total: u64 = readers.iter().map(|it| it.unread_bytes).sum();
     let rounds_per_second = u64::from(engine.config.hz.clamp(1, 500));
+    if have_reads_waited && readers.last().is_some_and(|it| it.progress.stalled_rounds >= rounds_per_second) {
+        subsystems.unread_replies.strict_rounds = rounds_per_second;
+    }
+    let is_strict = subsystems.unread_replies.strict_rounds > 0;
+    let burst_bytes = if is_strict { 0 } else { engine.config.request_bytes_max.max(BURST_BYTES) };
+    let burst_limit = limit.saturating_add(burst_bytes);
     let allowed = |it: &Reader| {
-        if it.progress.stalled_rounds >= rounds_per_second { limit } else { burst_limit }
+        if is_strict || it.progress.stalled_rounds >= rounds_per_second {
+            limit
+        } else if it.is_subscribed {
+            burst_limit
+        } else {
+            burst_limit.saturating_mul(2)
+        }
     };
     while let Some(reader) = readers.pop_if(|it| total > allowed(it)) {
         total -= reader.unread_bytes;
@@ -83,6 +101,8 @@ fn review(engine: &mut Engine, subsystems: &mut Subsystems) -> Vec<Reader> {
     }
 
     let buffer_bytes = engine.clients.buffer_bytes();
+    let excess = total.checked_sub(burst_limit).filter(|_| !is_strict);
+    engine.node_status.reads_wait_beyond_bytes = excess.map(|excess| buffer_bytes.saturating_sub(excess));
     // Below the limit the clients were not walked, so all that is buffered may be replies.
     let counted = if buffer_bytes > limit { total } else { buffer_bytes };
     let room = burst_limit.saturating_sub(counted).max(BYTES_PER_REVIEW_MIN);
@@ -103,5 +123,5 @@ fn as_reader(client: &Client, subsystems: &Subsystems) -> Option<Reader> {
     };
     let known = subsystems.unread_replies.readers.get(&session.id).copied().filter(is_stalled);
     let progress = known.unwrap_or(Progress { sent_bytes, stalled_rounds: 0 });
-    Some(Reader { id: session.id, unread_bytes, progress })
+    Some(Reader { id: session.id, unread_bytes, is_subscribed: session.is_subscribed, progress })
 }

@@ -202,6 +202,23 @@ fn by_default_stalled_subscribers_are_closed_but_not_one_that_reads() {
 
 #[test]
 #[ignore = "slow"]
+fn by_default_more_readers_than_a_burst_may_have_wait_for_each_other() {
+    for threads in ["1", "3"] {
+        let server = with_events(&["--io-threads", threads]);
+        let clients = send_at_once(&server, 120, "LRANGE events 0 -1\r\n");
+        std::thread::scope(|scope| {
+            for mut client in clients {
+                scope.spawn(move || {
+                    assert!(matches!(client.read(), Value::Array(events) if events.len() == 1_000))
+                });
+            }
+        });
+        assert_eq!(server.info("evicted_clients"), "0");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn by_default_large_values_and_bursts_of_readers_close_no_client() {
     for threads in ["1", "3"] {
         let server = with_events(&["--io-threads", threads]);
