@@ -52,7 +52,8 @@ fn small_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut
     let names = node_names(scenario);
     let keys = *pick(family, &[60, 150]);
     let on_nodes = Workload::on_nodes(WorkloadKind::Registers, names.clone(), 2_000);
-    let work = Workload { rate: 50.0, reads: 0.0, keys, value: Size(VALUE_BYTES), ..on_nodes };
+    let cluster = scenario.cluster.map(|_| true);
+    let work = Workload { cluster, rate: 50.0, reads: 0.0, keys, value: Size(VALUE_BYTES), ..on_nodes };
     scenario.clients.push(unspanned(ClientGroup { name: "large".to_owned(), count: 3, work }));
     let small = DiskFault { capacity: Some(Size(3 * keys * KEY_BYTES)), ..DiskFault::default() };
     for node in &names {
