@@ -82,8 +82,8 @@ pub struct Cluster {
     pub(crate) ticks: u64,
     /// The latest time in which a long command kept this node from reading and writing its links.
     busy_period: Range<Mono>,
-    /// Whether the shorter timeouts apply: all voters are Squall nodes, and `quick_failover` is set.
-    pub(crate) is_quick_failover: bool,
+    /// Whether elections begin at once and are repeated soon, which needs voters that are all Squall nodes.
+    pub(crate) has_quick_elections: bool,
     pub(crate) sparse_gossip: SparseGossip,
     pub(crate) partial_mesh: PartialMesh,
     pub(crate) probes: ClusterProbes,
@@ -194,7 +194,7 @@ impl Cluster {
             next_tick: now.mono,
             busy_period: Range::default(),
             ticks: 0,
-            is_quick_failover: options.quick_failover,
+            has_quick_elections: options.allows_quick_elections(),
             sparse_gossip: SparseGossip::default(),
             partial_mesh: PartialMesh::default(),
             probes: ClusterProbes::default(),
@@ -370,7 +370,7 @@ impl Cluster {
         // The shorter timeouts need voters that follow Squall's rules. A node of another server is never
         // quiet, so it is enough to look at the restless ones.
         let voters = || self.members.restless_peers().filter(|node| node.is_voter());
-        self.is_quick_failover = self.options.quick_failover
+        self.has_quick_elections = self.options.allows_quick_elections()
             && (self.members.is_partial_mesh() || voters().all(|node| node.is_squall));
         self.drop_unanswered_handshakes();
         self.dial_unlinked();

@@ -243,7 +243,7 @@ fn check_backoff(
     let is_overtaken = !has_begun && after.next_election_at != before.next_election_at;
     let can_win = cluster.election.as_ref().is_some_and(|election| !election.is_manual)
         && cluster.members.tally().healthy_voters >= cluster.members.quorum();
-    if !can_win || is_overtaken || !cluster.is_quick_failover || before.primary != after.primary {
+    if !can_win || is_overtaken || !cluster.has_quick_elections || before.primary != after.primary {
         *attempts = None;
     } else if has_begun {
         let timeout = after.next_election_at.since(after.now);

@@ -547,7 +547,7 @@ impl Cluster {
         let Some(pinged) = node.ping_sent else { return Nanos::ZERO };
         // Any message is a sign of life. The answer to the ping may be queued behind a lot of other data.
         let heard = node.data_received.unwrap_or(Mono(0));
-        // With compatible timing, a killed node is suspected no sooner than a silent one, as in redis-server:
+        // Without quick failover, a killed node is suspected no sooner than a silent one, as in redis-server:
         // its silence counts from when the next ping was due.
         let awaits_timeout = !self.options.quick_failover && node.refused_since.is_some();
         let ping_due = node

@@ -32,7 +32,7 @@ pub struct Options {
     pub blacklist_ttl: Nanos,
     /// `cluster-replica-no-failover`.
     pub no_failover: bool,
-    /// `cluster-quick-failover`: shorter failure detection and elections where all voters are Squall nodes.
+    /// `cluster-quick-failover`: a refused connection counts as a failure, where all voters are Squall nodes.
     pub quick_failover: bool,
     /// `imitate` names Redis or Valkey, whose primaries resume their writes as soon as a manual failover has timed out.
     pub imitates: bool,
@@ -83,6 +83,12 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Only early suspicion takes the role from a primary that would have come back in time. So elections are quick
+    /// without `quick_failover` too, except in an imitation.
+    pub(crate) fn allows_quick_elections(&self) -> bool {
+        self.quick_failover || !self.imitates
+    }
+
     /// The settings of a managed cluster. Panics without `cluster-seeds`.
     pub(crate) fn policy(&self) -> &ManagementOptions {
         self.management.as_ref().expect("only a managed node gets here")

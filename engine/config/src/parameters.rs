@@ -553,7 +553,7 @@ parameters! {
     cluster_allow_pubsubshard_when_down: bool = true, "cluster-allow-pubsubshard-when-down", YesNo;
     /// Unsent bytes at which a link of the cluster bus is closed; 0 for half of `maxmemory`, within 32 and 256 MB.
     cluster_link_sendbuf_bytes_max: u64 = 0, "cluster-link-sendbuf-limit", Memory::any();
-    /// Count refused connections as evidence of failure, and elect at once. A primary that restarts then loses the writes that only it has. Squall only.
+    /// Count refused connections as evidence of failure. A primary that restarts then loses the writes that only it has. Squall only.
     cluster_quick_failover: bool = false, "cluster-quick-failover", YesNo;
     /// Largest cluster in which every node pings all others; in larger ones it pings a few. Squall only.
     cluster_full_gossip_nodes_max: u32 = 32, "cluster-full-gossip-nodes-max", COUNT;

@@ -1,5 +1,5 @@
-//! The time until a cluster replaces a failed primary, and the number of needless failovers: with Squall's quick
-//! failover, and with the timing that its nodes use if the cluster contains other servers.
+//! The time until a cluster replaces a failed primary, and the number of needless failovers: with quick
+//! failover, and without.
 
 use std::borrow::Cow;
 
@@ -86,7 +86,7 @@ impl ElectionParameters {
 
 /// Both timings for each value.
 fn both(values: &[u64], x: fn(u64) -> f64, change: fn(u64) -> ElectionParameters) -> Vec<Point> {
-    let series = [("quick healing", true), ("compatible timing", false)];
+    let series = [("quick failover", true), ("default", false)];
     let point = |series, quick, value| {
         let scenario = ElectionParameters { quick, ..change(value) }.scenario();
         Point {

@@ -71,8 +71,7 @@ pub const STUDIES: &[Study] = &[
         method: "Three primaries with their replicas. The first primary dies three seconds in, or lives and stands still \
                  now and then; clients write to its slots all the time. Failover runs from the fault to the first \
                  write that the elected replica acknowledges; an election while the primary lives is a false alarm. \
-                 Quick healing is what Squall's nodes do among themselves; the compatible timing (half a second, half \
-                 a second more at random, a second for each better replica) is what they keep in mixed clusters.",
+                 With quick failover, a refused connection counts as a failure. By default only silence does.",
         sweeps: elections::sweeps,
         samples: &[],
         outcomes: &[

@@ -111,7 +111,7 @@ fn as_redis_an_old_primary_needs_the_whole_dataset_and_an_election_takes_the_tim
     let cluster = "cluster = { primaries = 3, replicas = 2 }\nclients = [{ work.slots = [0, 99] }]\n\
                    server = { save = '', cluster-node-timeout = 2000, repl-diskless-sync-delay = 0 }\n\
                    fault = [{ at = '1s', for = '5s', fault = 'crash', node = 'a1' }]";
-    for (word, full_resyncs, failover) in [("squall", 0.0, 0.0..1.0), ("redis", 1.0, 2.5..5.0)] {
+    for (word, full_resyncs, failover) in [("squall", 0.0, 2.0..3.5), ("redis", 1.0, 2.5..5.0)] {
         let report = played(&format!("compatible = '{word}'{}", split_brain("rate = 5")));
         assert_eq!(value(&report, "full-resyncs"), full_resyncs, "{report}");
         assert_eq!(report.to_string().contains("behaviour of Redis 8.10"), word == "redis");

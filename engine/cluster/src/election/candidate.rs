@@ -204,7 +204,7 @@ impl Cluster {
 
     /// Whether no two replicas have one rank, and the best one starts as soon as it knows that it is the best.
     fn has_early_elections(&self) -> bool {
-        self.is_quick_failover || self.options.imitates_valkey
+        self.has_quick_elections || self.options.imitates_valkey
     }
 
     fn schedule_election(&mut self, primary: NodeId, is_manual: bool, timeouts: u32, splits: u32) {
@@ -323,7 +323,7 @@ impl Cluster {
         let epoch = self.current_epoch;
         let election = self.election.as_mut().expect("an election was scheduled");
         election.epoch = Some(epoch);
-        let election_timeout = if self.is_quick_failover {
+        let election_timeout = if self.has_quick_elections {
             // The jitter makes candidates of shards that failed together retry at different times.
             let jitter = Nanos::from_millis(u64::from(self.rng.next_u32()) % ELECTION_JITTER_MS);
             let expired = election.timeouts / SPLITS_PER_DOUBLING;
@@ -345,7 +345,7 @@ impl Cluster {
         let is_lost = |own: Epoch| own == epoch || own < epoch && self.group.is_some();
         let mine = self.election.as_mut().filter(|election| election.epoch.is_some_and(is_lost));
         if let Some(election) = mine
-            && self.is_quick_failover
+            && self.has_quick_elections
         {
             election.is_overtaken = true;
             self.next_election_at = self.now.mono + SHARD_STAGGER;

@@ -163,7 +163,7 @@ impl Cluster {
         let lease = self.options.node_timeouts(VOTE_LEASE_NODE_TIMEOUTS);
         let doublings = vote.earlier_votes.saturating_sub(SPLITS_PER_DOUBLING).min(DOUBLINGS_MAX);
         let quick = Nanos(QUICK_VOTE_LEASE_MAX.0 << doublings);
-        if self.is_quick_failover { lease.min(quick) } else { lease }
+        if self.has_quick_elections { lease.min(quick) } else { lease }
     }
 
     /// Sends a vote, now that it is on disk. It is dropped if the epoch has changed meanwhile: the header

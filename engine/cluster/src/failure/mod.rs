@@ -39,7 +39,8 @@ impl Cluster {
         let now = self.now.mono;
         let is_silent = |node: &&Member| {
             let refused = node.refused_since.is_some_and(|since| now.since(since) > refusal_timeout);
-            self.silence_of(node) > timeout || (self.is_quick_failover && refused)
+            self.silence_of(node) > timeout
+                || (self.options.quick_failover && self.has_quick_elections && refused)
         };
         let healthy = self.members.restless_peers().filter(|node| node.has_joined() && node.is_healthy());
         let silent: Vec<NodeId> = healthy.filter(is_silent).map(|node| node.id).collect();

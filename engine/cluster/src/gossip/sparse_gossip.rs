@@ -212,7 +212,7 @@ impl Cluster {
     /// to a majority, without waiting for random gossip.
     pub(crate) fn report_suspects(&mut self) {
         let is_reporting =
-            (self.sparse_gossip.is_active || self.is_quick_failover) && !self.members.is_partial_mesh();
+            (self.sparse_gossip.is_active || self.has_quick_elections) && !self.members.is_partial_mesh();
         if !is_reporting || !self.members.me().is_voter() {
             return;
         }
