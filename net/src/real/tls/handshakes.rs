@@ -6,6 +6,7 @@
 //! What waits here is a *step*: the answer to bytes that have arrived. A peer that is silent or far away therefore
 //! occupies no thread.
 
+use std::collections::VecDeque;
 use std::num::NonZero;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
@@ -32,11 +33,22 @@ type Step = Box<dyn FnOnce() + Send>;
 
 #[derive(Default)]
 struct Waiting {
-    urgent: Vec<Step>,
-    /// The latest one goes first. Members and sentinels connect to the port for clients too, and soon give up. In the
-    /// order of arrival, each of their attempts would wait behind the whole crowd, and would be in vain.
-    newcomers: Vec<Step>,
+    urgent: VecDeque<Step>,
+    /// The latest and the earliest one take turns. Members and sentinels connect to the port for clients too, and soon
+    /// give up, so in the order of arrival each of their attempts would be in vain. But if the latest always went first,
+    /// the earliest would wait for as long as others keep arriving.
+    newcomers: VecDeque<Step>,
+    is_turn_of_earliest: bool,
     threads: usize,
+}
+
+impl Waiting {
+    fn take_step(&mut self) -> Option<Step> {
+        self.urgent.pop_front().or_else(|| {
+            self.is_turn_of_earliest = !self.is_turn_of_earliest;
+            if self.is_turn_of_earliest { self.newcomers.pop_front() } else { self.newcomers.pop_back() }
+        })
+    }
 }
 
 impl Handshakes {
@@ -51,8 +63,8 @@ impl Handshakes {
         });
         let mut waiting = self.waiting();
         match urgency {
-            Urgency::Newcomer => waiting.newcomers.push(step),
-            Urgency::Urgent => waiting.urgent.push(step),
+            Urgency::Newcomer => waiting.newcomers.push_back(step),
+            Urgency::Urgent => waiting.urgent.push_back(step),
         }
         if waiting.threads < *THREADS_MAX {
             waiting.threads += 1;
@@ -70,12 +82,29 @@ impl Handshakes {
     /// Without a step, the calling thread counts as ended.
     fn next_step(&self) -> Option<Step> {
         let mut waiting = self.waiting();
-        let step = waiting.urgent.pop().or_else(|| waiting.newcomers.pop());
+        let step = waiting.take_step();
         waiting.threads -= usize::from(step.is_none());
         step
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_the_first_nor_the_last_of_a_crowd_waits_for_all_others() {
+        let (served, order) = std::sync::mpsc::channel();
+        let mut waiting = Waiting::default();
+        for number in 0..100 {
+            let served = served.clone();
+            waiting.newcomers.push_back(Box::new(move || served.send(number).expect("the test listens")));
+        }
+        (0..4).for_each(|_| waiting.take_step().expect("steps wait")());
+        assert_eq!(Vec::from_iter(order.try_iter()), [0, 99, 1, 98]);
     }
 }
