@@ -105,6 +105,26 @@ fn a_snapshot_that_would_take_the_room_of_the_log_is_refused_and_stops_no_write(
 }
 
 #[test]
+fn no_write_is_acknowledged_while_the_log_cannot_get_its_first_base() {
+    let (mut world, client) = server(&["--save", ""], Some(DATA_BYTES / 2));
+    overwrite(&mut world, client, 1);
+    world.try_call(client, &["CONFIG", "SET", "appendonly", "yes"]);
+    world.advance(seconds(12));
+    let client = world.connect();
+    assert!(matches!(set(&mut world, client, 0), Some(Value::Error(error)) if error.starts_with("MISCONF")));
+    assert_eq!(world.info(client, "squall_health"), "outage");
+    assert!(
+        !world.disk.files.keys().any(|name| name.ends_with(".incr.aof")),
+        "{:?}",
+        world.disk.files.keys()
+    );
+
+    world.disk.capacity = None;
+    world.advance(seconds(6));
+    assert_eq!(set(&mut world, client, 0), Some(ok()));
+}
+
+#[test]
 fn a_shutdown_leaves_a_base_and_no_second_copy() {
     let (mut world, client) = server(&[], None);
     world.call(client, &["SET", "k", "1"]);

@@ -263,7 +263,7 @@ impl Persistence {
         }
         engine.data.write_holds.by_room = self.room.free_before_copy.is_some_and(|before| {
             // A log that cannot be written refuses writes, which tells clients more than a wait.
-            let takes_writes = self.log.is_recording() && self.log.write_error().is_none();
+            let takes_writes = self.log.is_recording() && self.log.stuck_at().is_none();
             let is_used_up = |free| free <= self.room.reserve(self.room.copy_size(engine), before);
             takes_writes && self.free_bytes(engine).is_some_and(is_used_up)
         });

@@ -422,6 +422,10 @@ impl AppendLog {
         if self.is_overdue {
             return Some("the files of the shards could not be merged yet");
         }
+        // A restart would load the files of an earlier dataset, without any write that is acknowledged from now on.
+        if self.failed_to_begin && self.is_beginning() {
+            return Some("its first base could not be written");
+        }
         self.writer.as_ref().filter(|_| self.published).and_then(Writer::error)
     }
 

@@ -274,6 +274,11 @@ impl AppendLog {
     pub fn give_up_rewrite(&mut self, effects: &mut Effects) {
         let Some(rewrite) = self.rewrite.take() else { return };
         let saving = matches!(rewrite.stage, Stage::Saving | Stage::Saved | Stage::Publishing(..));
+        // The manifest that is being written may name the increment already.
+        let is_useless =
+            rewrite.kind == Kind::Beginning && matches!(rewrite.stage, Stage::Saving | Stage::Saved);
+        let useless =
+            rewrite.increment.as_ref().filter(|_| is_useless).map(|(_, entry)| self.names.path_of(entry));
         if let Some((file, entry)) = rewrite.increment {
             // After the switch, the writer owns the file and closes it.
             if !saving {
@@ -287,6 +292,9 @@ impl AppendLog {
         if saving && rewrite.kind == Kind::Beginning {
             // Without its base the increment is useless.
             self.stop_writing(effects);
+        }
+        if let Some(path) = useless {
+            effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Remove { path });
         }
     }
 }
