@@ -125,6 +125,21 @@ fn no_write_is_acknowledged_while_the_log_cannot_get_its_first_base() {
 }
 
 #[test]
+fn a_start_removes_the_base_of_a_rewrite_that_was_killed_before_its_manifest() {
+    let (mut world, client) = server(&[], None);
+    world.call(client, &["SET", "k", "1"]);
+    let bases = |disk: &MemoryDisk| disk.files.keys().filter(|name| name.ends_with(".base.rdb")).count();
+    world.held = vec![DiskQueue::Snapshot];
+    world.call(client, &["BGREWRITEAOF"]);
+    while bases(&world.disk) < 2 {
+        assert!(world.perform_one(DiskQueue::Snapshot));
+    }
+    let mut world = World::on(&[], world.disk.clone(), world.now);
+    let client = world.connect();
+    assert_eq!((bases(&world.disk), world.call(client, &["GET", "k"])), (1, bulk("1")));
+}
+
+#[test]
 fn a_shutdown_leaves_a_base_and_no_second_copy() {
     let (mut world, client) = server(&[], None);
     world.call(client, &["SET", "k", "1"]);

@@ -20,6 +20,9 @@ const FOLLOWER_LAG_SECONDS_MAX: u64 = 3_600;
 /// this size if the base is smaller.
 const FOLLOWER_BACKLOG_BYTES_MIN: u64 = 64 << 20;
 
+/// A start tries to remove bases with at most this many numbers.
+const UNPUBLISHED_BASES_MAX: u64 = 1_000;
+
 /// What the log knows of the process that ships it (`--backup --follow`).
 #[derive(Default)]
 pub(super) struct Follower {
@@ -79,6 +82,19 @@ impl AppendLog {
         }
     }
 
+    /// Each increment after the first stands for a rewrite that has not ended. Its base may be complete, and would take the
+    /// room of the next one. The loaded files have all its data, and later bases will get these names in any case.
+    pub(super) fn note_unpublished_bases(&mut self) {
+        let mut names = self.names.clone();
+        let unfinished = self.manifest.increments.len().saturating_sub(1) as u64;
+        // A process skips the numbers of replaced increments, so a base may have caught up with those.
+        let skipped = if unfinished == 0 { 0 } else { names.last_increment.saturating_sub(names.last_base) };
+        for _ in 0..(unfinished + skipped).min(UNPUBLISHED_BASES_MAX) {
+            let bases = [names.clone().next_base(true), names.next_base(false)];
+            self.unpublished_bases.extend(bases.iter().map(|base| names.path_of(base)));
+        }
+    }
+
     /// Lets the increments that the previous process has kept wait for a continuous backup, which may not have
     /// shipped them yet. If there is none, `release_shipped` applies `aof-history-max-size` at once.
     pub fn hold_kept_increments(&mut self, unix_seconds: u64) {
@@ -111,6 +127,8 @@ impl AppendLog {
     /// Removes the files that are history and do not stay, if there are new ones. With `aof-disable-auto-gc`
     /// another program does that.
     pub fn clean_up(&mut self, config: &Config, effects: &mut Effects) {
+        // Only the first call may remove these, before a rewrite has used their names.
+        let unpublished = std::mem::take(&mut self.unpublished_bases);
         if !self.has_leftovers || config.aof_disable_auto_gc || self.cleanup.is_some() {
             return;
         }
@@ -118,7 +136,7 @@ impl AppendLog {
         let increments = &self.manifest.increments;
         self.increment_sizes.0.retain(|name, _| increments.iter().any(|file| file.name == *name));
         let replaced = self.manifest.history.iter().filter(|file| file.kept_bytes.is_none());
-        let paths: Vec<String> = replaced.map(|file| self.names.path_of(file)).collect();
+        let paths: Vec<String> = replaced.map(|file| self.names.path_of(file)).chain(unpublished).collect();
         if paths.is_empty() {
             return;
         }

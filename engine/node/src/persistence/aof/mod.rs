@@ -118,6 +118,8 @@ pub(crate) struct AppendLog {
     follower: Follower,
     /// The manifest names files that are to be removed.
     has_leftovers: bool,
+    /// Paths at which a killed process may have left a base that no manifest names.
+    unpublished_bases: Vec<String>,
     /// BGREWRITEAOF waits for the snapshot cursor, or for another rewrite.
     pub scheduled: bool,
     stats: LogStats,
@@ -176,6 +178,7 @@ impl AppendLog {
             cleanup: None,
             follower: Follower::default(),
             has_leftovers: false,
+            unpublished_bases: Vec::new(),
             scheduled: false,
             unix_seconds: 0,
             stats: LogStats {
@@ -195,6 +198,7 @@ impl AppendLog {
     /// Continues a loaded log at the end of `file`.
     pub fn resume(&mut self, manifest: Manifest, file: FileId, path: String, sizes: Sizes, now: Mono) {
         self.take_manifest(manifest);
+        self.note_unpublished_bases();
         let writer = self.writer.insert(Writer::open(file, path, sizes.last_bytes, self.last_end, now));
         writer.time_notes = TimeNotes::OfOtherProcess;
         if self.unsynced_note.may_be_there {
