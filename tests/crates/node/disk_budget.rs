@@ -101,6 +101,7 @@ fn a_snapshot_that_would_take_the_room_of_the_log_is_refused_and_stops_no_write(
         assert_eq!(reply == ok(), fits, "{reply:?}");
         assert_eq!(world.disk.files.contains_key("dump.rdb"), fits);
         overwrite(&mut world, client, 5);
+        shut_down(world, client);
     }
 }
 

@@ -21,7 +21,7 @@ use super::subsystems::Subsystems;
 use super::turn::Phase;
 use crate::effect::Effect;
 pub use crate::effect::Restart;
-use crate::persistence::SaveFor;
+use crate::persistence::{NO_ROOM_FOR_SNAPSHOT, SaveFor};
 use crate::shards::{self, ShardSignal};
 
 /// Exit status of a restart. A supervisor that does not know it restarts the process as after a fault.
@@ -377,7 +377,11 @@ fn lacks_first_base(subsystems: &Subsystems) -> bool {
 /// Continues or cancels the shutdown when the final save has ended.
 pub(crate) fn saved(engine: &mut Engine, subsystems: &mut Subsystems, result: Result<(), String>) {
     let Some(shutdown) = &subsystems.shutdown else { return };
-    if let Err(reason) = &result
+    // Only a working log has a claim to the room, and that has every write.
+    if result.as_ref().is_err_and(|reason| reason == NO_ROOM_FOR_SNAPSHOT) && shutdown.options.save.is_none()
+    {
+        subsystems.effects.warning(format!("No final snapshot is saved: {NO_ROOM_FOR_SNAPSHOT}"));
+    } else if let Err(reason) = &result
         && !shutdown.options.force
         && needs_snapshot(engine, subsystems, shutdown.options)
     {

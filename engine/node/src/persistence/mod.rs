@@ -76,6 +76,7 @@ use order::LastSave;
 pub use own_files::NOT_LOADED_PREFIX;
 use own_files::OwnFiles;
 use rewrite_causes::SinceBase;
+pub(crate) use room::NO_ROOM_FOR_SNAPSHOT;
 use room::Room;
 pub(crate) use save::SaveFor;
 use save::{Save, SaveTarget};

@@ -16,6 +16,9 @@ use squall_commands::administration::info::InfoFields;
 use super::Persistence;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects};
 
+pub(crate) const NO_ROOM_FOR_SNAPSHOT: &str =
+    "the snapshot would leave no room on the disk to rewrite the append-only file";
+
 /// How often the free space is measured, which other programs change too.
 const PERIOD: Nanos = Nanos::from_secs(5);
 /// The period while the disk has less than twice what the server needs.
@@ -212,7 +215,7 @@ impl Persistence {
         // That may make room for the next attempt.
         let is_reducible = self.log.current_bytes() >= self.room.copy_size(engine).likely + GAIN_BYTES_MIN;
         self.log.scheduled |= is_reducible && self.may_renew_base(engine);
-        Err("the snapshot would leave no room on the disk to rewrite the append-only file".to_owned())
+        Err(NO_ROOM_FOR_SNAPSHOT.to_owned())
     }
 
     /// Measures the free space if that is due. A temporary file would count twice, so nothing is measured beside one.
