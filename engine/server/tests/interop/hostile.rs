@@ -103,7 +103,7 @@ fn a_giant_length_in_the_log_takes_no_memory() {
     first.client().done(&["SET", "k", "v"]);
     first.signal("TERM");
     first.await_exit();
-    let log = first.file("appendonlydir/appendonly.aof.1.incr.aof");
+    let log = first.file("appendonlydir/appendonly.aof.2.incr.aof");
     let mut bytes = fs::read(&log).expect("the log");
     bytes.extend_from_slice(b"*2\r\n$3700000000\r\nonly this much");
     fs::write(&log, bytes).expect("the log is ours");
