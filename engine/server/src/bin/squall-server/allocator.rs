@@ -35,6 +35,12 @@ pub fn bins() -> impl Iterator<Item = Bin> {
     })
 }
 
+/// jemalloc's options. By default it reuses a free range only for an allocation of at least a 64th of its size. The freed
+/// replies of closed clients merge into large ranges, which would stay resident while new replies take new pages.
+// SAFETY: jemalloc declares this symbol as a weak pointer to a C string, for programs to define.
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static OPTIONS: &[u8; 28] = b"lg_extent_max_active_fit:20\0";
+
 /// Sets how long freed pages stay with the process, in the arena of the first thread and in those that are made later.
 pub fn keep_free_pages_for(milliseconds: isize) {
     for name in [c"arenas.dirty_decay_ms", c"arena.0.dirty_decay_ms"] {
