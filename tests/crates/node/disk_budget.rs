@@ -55,6 +55,13 @@ fn three_times_the_data_is_enough_although_no_timer_runs() {
 }
 
 #[test]
+fn increments_that_are_kept_for_backups_make_way() {
+    let (mut world, client) = server(&["--aof-history-max-size", "100mb"], Some(4 * DATA_BYTES));
+    overwrite(&mut world, client, 10);
+    assert!(world.logs.iter().any(|line| line.contains("kept for backups are removed")));
+}
+
+#[test]
 fn room_is_kept_for_a_write_that_is_a_large_part_of_the_data() {
     let (mut world, client) = server(&[], Some(3 * DATA_BYTES));
     let value = "x".repeat(DATA_BYTES / 2);

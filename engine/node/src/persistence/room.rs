@@ -5,7 +5,8 @@
 //! 2. The rewrite that would free most of it has no room, and the server refuses writes for good.
 //!
 //! Three rules keep that room. A rewrite begins before it is gone (`rewrite_causes`). Writes wait if they would take it
-//! while a base or a snapshot is being written. And no other copy of the dataset may have it (`copies`).
+//! while a base or a snapshot is being written. And no file that is only kept may have it (`copies`,
+//! `aof::cleanup`).
 //!
 //! The free space is measured now and then, and the log's writes since then are subtracted from it.
 
@@ -249,7 +250,11 @@ impl Persistence {
         let needed = self.needed_bytes(engine);
         let period = if free / 2 < needed + MARGIN_BYTES { SHORT_PERIOD } else { PERIOD };
         self.room.next_measurement = engine.data.now.mono + period;
-        if free < needed && self.copies.remove_oldest_dataset(effects) {
+        // A backup can usually fetch its increments within seconds, so they go only when the next base is at stake.
+        let is_base_at_stake = free / 5 * 4 < self.room.copy_size(engine).likely + MARGIN_BYTES;
+        if free < needed && self.copies.remove_oldest_dataset(effects)
+            || is_base_at_stake && self.log.give_up_history(&engine.config, effects)
+        {
             self.room.measure_soon();
         }
     }

@@ -124,6 +124,19 @@ impl AppendLog {
         }
     }
 
+    /// Gives up all increments that are kept for backups, because the log needs their room. Returns false if there are none.
+    pub fn give_up_history(&mut self, config: &Config, effects: &mut Effects) -> bool {
+        let has_kept = self.manifest.history.iter().any(|file| file.kept_bytes.is_some());
+        if !has_kept || self.is_busy() || config.aof_disable_auto_gc {
+            return false;
+        }
+        effects.warning("The increments that were kept for backups are removed, because the disk is nearly full. The next backup may have a gap");
+        self.manifest.history.iter_mut().for_each(|file| file.kept_bytes = None);
+        self.has_leftovers = true;
+        self.clean_up(config, effects);
+        true
+    }
+
     /// Removes the files that are history and do not stay, if there are new ones. With `aof-disable-auto-gc`
     /// another program does that.
     pub fn clean_up(&mut self, config: &Config, effects: &mut Effects) {
