@@ -162,7 +162,7 @@ impl Engine {
         {
             return Err(Admission::Wait(Hold::Room));
         }
-        if self.is_held(Hold::Replies) && reads_many_values(call) && session.transaction.is_none() {
+        if self.is_held(Hold::Replies) && queued.is_none() && reads_many_values(request) {
             return Err(Admission::Wait(Hold::Replies));
         }
         if self.whole_databases.differing_note(&self.slot_migration_notes).is_some()
@@ -345,9 +345,12 @@ impl Engine {
 }
 
 /// Whether the reply may be long. A fast command reads one value for each argument, and shares a long one with its key.
-fn reads_many_values(call: &Call<'_>) -> bool {
-    const FEW_ARGUMENTS: usize = 16;
-    call.has(Flag::ReadOnly) && (!call.has(Flag::Fast) || call.args.len() > FEW_ARGUMENTS)
+fn reads_many_values(request: &Request<'_>) -> bool {
+    const FEW: usize = 16;
+    let is_slow_read =
+        |call: &Call<'_>| call.has(Flag::ReadOnly) && (!call.has(Flag::Fast) || call.args.len() > FEW);
+    request.calls().len() > FEW
+        || request.any(|call| is_slow_read(call) || call.row.command.flags.is_writing_script())
 }
 
 /// A site that takes no writes refuses them when they are queued.

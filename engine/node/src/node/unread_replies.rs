@@ -3,7 +3,7 @@
 //! Nobody has asked for this limit, so it spares all that ordinary clients do. Requests do not count, nor values that a
 //! reply shares with their key, nor the one client that has the most to read. A burst may exceed the limit, and beyond
 //! that, reads of many values wait until earlier replies have left. Clients that are reading are closed only for what
-//! cannot wait, such as messages and the replies of scripts.
+//! cannot wait, such as messages.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
