@@ -24,8 +24,10 @@ pub(crate) const NO_ROOM_FOR_SNAPSHOT: &str =
 const PERIOD: Nanos = Nanos::from_secs(5);
 /// The period while the disk has less than twice what the server needs.
 const SHORT_PERIOD: Nanos = Nanos::from_secs(1);
+/// The period while the log grows by more than `MARGIN_BYTES` in it.
+const BUSY_PERIOD: Nanos = Nanos::from_millis(100);
 /// Room for manifests, for partly filled blocks, and for the expiries and evictions that no hold stops.
-const MARGIN_BYTES: u64 = 128 << 10;
+const MARGIN_BYTES: u64 = 64 << 10;
 /// No mere estimate of a copy's size takes this last fraction of the free space from writes.
 const WRITES_SHARE: u64 = 8;
 /// A rewrite for the sake of room has to free this much.
@@ -53,6 +55,7 @@ pub(super) struct Room {
 
 #[derive(Clone, Copy)]
 struct Measurement {
+    at: Mono,
     free_bytes: u64,
     appended_bytes: u64,
 }
@@ -143,7 +146,9 @@ impl Room {
     #[inline]
     fn is_measurement_due(&self, appended_bytes: u64, now: Mono) -> bool {
         let is_used = |last: Measurement| {
-            appended_bytes.saturating_sub(last.appended_bytes) > last.free_bytes / WRITES_SHARE
+            let bytes = appended_bytes.saturating_sub(last.appended_bytes);
+            bytes > last.free_bytes / WRITES_SHARE
+                || bytes > MARGIN_BYTES && now.since(last.at) >= BUSY_PERIOD
         };
         self.next_measurement <= now || self.measured.is_some_and(is_used)
     }
@@ -157,7 +162,7 @@ impl Persistence {
     /// The bytes that this server may still fill. The shards of one process share the disk evenly.
     #[inline]
     fn free_bytes(&self, engine: &Engine) -> Option<u64> {
-        let Measurement { free_bytes, appended_bytes } = self.room.measured?;
+        let Measurement { free_bytes, appended_bytes, .. } = self.room.measured?;
         let share = engine.config.shard.map_or(free_bytes, |shard| free_bytes / u64::from(shard.count));
         Some(share.saturating_sub(
             (self.log.appended_bytes() + self.log.waiting_bytes()).saturating_sub(appended_bytes)
@@ -243,7 +248,9 @@ impl Persistence {
             self.room.promised_bytes = 0;
         }
         self.room.measured = match done.result {
-            Ok(DiskResult::Len(free_bytes)) => Some(Measurement { free_bytes, appended_bytes }),
+            Ok(DiskResult::Len(free_bytes)) => {
+                Some(Measurement { at: engine.data.now.mono, free_bytes, appended_bytes })
+            }
             _ => None,
         };
         let free = self.free_bytes(engine).unwrap_or(u64::MAX);
