@@ -105,9 +105,9 @@ impl Setup {
             Topology::Plain => self.add_replica_set(scenario),
             Topology::ThroughGroup { .. } => {
                 self.add_replica_set(scenario);
-                // The group then has to begin the log.
+                // A group keeps its promise only with the log, which save points leave on.
                 if self.survives == Ending::Shutdown {
-                    scenario.server.remove("appendonly");
+                    set(scenario, "appendonly", Setting::Flag(true));
                 }
             }
             Topology::Sentinel => {
