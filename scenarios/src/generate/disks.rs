@@ -63,7 +63,7 @@ fn small_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut
         scenario.faults.push(unspanned(step(0, LASTING_MS, disk(node, state))));
     }
     scenario.fault_phase.duration = Span::from_millis(LASTING_MS);
-    scenario.expectations.push(unspanned(at_most("longest-write-outage", Bound::Text("2s".to_owned()))));
+    scenario.expectations.push(unspanned(at_most("longest-outage", Bound::Text("2s".to_owned()))));
     scenario.expectations.push(unspanned(expect_zero("full-resyncs")));
 }
 
