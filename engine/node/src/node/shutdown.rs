@@ -213,8 +213,8 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             set_stage(subsystems, Stage::WaitingForReplicas { deadline });
             engine.data.write_holds.by_shutdown = Some(deadline);
             advance(engine, subsystems);
-            // The hold is already gone if the replicas were in sync. Otherwise clients may read again.
-            if engine.data.write_holds.by_shutdown.is_some() {
+            // The next stage has begun already if the replicas were in sync. Otherwise clients may read again.
+            if subsystems.shutdown.as_ref().is_some_and(Shutdown::serves_reads) {
                 subsystems
                     .effects
                     .notice("The shutdown waits for the replicas to catch up. Writes are paused.");
