@@ -194,7 +194,7 @@ impl Cluster {
             next_tick: now.mono,
             busy_period: Range::default(),
             ticks: 0,
-            has_quick_elections: options.allows_quick_elections(),
+            has_quick_elections: options.quick_elections,
             sparse_gossip: SparseGossip::default(),
             partial_mesh: PartialMesh::default(),
             probes: ClusterProbes::default(),
@@ -370,7 +370,7 @@ impl Cluster {
         // The shorter timeouts need voters that follow Squall's rules. A node of another server is never
         // quiet, so it is enough to look at the restless ones.
         let voters = || self.members.restless_peers().filter(|node| node.is_voter());
-        self.has_quick_elections = self.options.allows_quick_elections()
+        self.has_quick_elections = self.options.quick_elections
             && (self.members.is_partial_mesh() || voters().all(|node| node.is_squall));
         self.drop_unanswered_handshakes();
         self.dial_unlinked();

@@ -34,6 +34,8 @@ pub struct Options {
     pub no_failover: bool,
     /// `cluster-quick-failover`: a refused connection counts as a failure, where all voters are Squall nodes.
     pub quick_failover: bool,
+    /// Elections begin at once and are repeated soon, where all voters are Squall nodes. Otherwise they have Redis's timing.
+    pub quick_elections: bool,
     /// `imitate` names Redis or Valkey, whose primaries resume their writes as soon as a manual failover has timed out.
     pub imitates: bool,
     /// `imitate` names Valkey, whose elections begin sooner than those of Redis.
@@ -69,6 +71,7 @@ impl Default for Options {
             blacklist_ttl: Nanos::from_secs(60),
             no_failover: false,
             quick_failover: true,
+            quick_elections: true,
             imitates: false,
             imitates_valkey: false,
             full_gossip_nodes_max: 32,
@@ -83,12 +86,6 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Only early suspicion takes the role from a primary that would have come back in time. So elections are quick
-    /// without `quick_failover` too, except in an imitation.
-    pub(crate) fn allows_quick_elections(&self) -> bool {
-        self.quick_failover || !self.imitates
-    }
-
     /// The settings of a managed cluster. Panics without `cluster-seeds`.
     pub(crate) fn policy(&self) -> &ManagementOptions {
         self.management.as_ref().expect("only a managed node gets here")

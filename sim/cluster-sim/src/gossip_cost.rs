@@ -45,6 +45,7 @@ impl ClusterSetup {
         let mut world = World::empty(seed, self.nodes);
         world.options.node_timeout = Nanos::from_millis(self.node_timeout_ms);
         world.options.quick_failover = self.is_quick;
+        world.options.quick_elections = self.is_quick;
         world.options.full_gossip_nodes_max = if self.is_sparse { 0 } else { usize::MAX };
         world.start_from_nodes_conf(self.nodes / 2);
         world.run_until("all find the cluster ok", TIMEOUT_MS, all_ok);

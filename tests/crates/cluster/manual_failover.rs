@@ -39,6 +39,7 @@ fn run_failover(
 ) -> World {
     let mut world = World::empty(seed, 6);
     world.options.quick_failover = is_quick;
+    world.options.quick_elections = is_quick;
     world.options.node_timeout = Nanos::from_millis(6_000);
     (0..6).for_each(|machine| world.start(machine));
     world.form_cluster(3);

@@ -34,6 +34,8 @@ pub(crate) fn options(config: &Config) -> Options {
         blacklist_ttl: Nanos::from_secs(config.cluster_blacklist_ttl_seconds),
         no_failover: config.cluster_replica_no_failover,
         quick_failover: config.cluster_quick_failover,
+        // Only early suspicion takes the role from a primary that would have come back in time.
+        quick_elections: config.cluster_quick_failover || config.imitated.is_none(),
         imitates: config.imitated.is_some(),
         imitates_valkey: config.imitated == Some(Imitated::Valkey9_1),
         full_gossip_nodes_max: config.cluster_full_gossip_nodes_max as usize,
