@@ -341,6 +341,9 @@ impl Engine {
         if has_changed && self.data.observer.journal.is_recording() && row.command.writes_beyond_keys() {
             self.data.observer.journal.record_beyond_keys();
         }
+        if has_changed && self.data.facts.is_observed() {
+            self.data.report_write(row.command, session.db, args);
+        }
         self.data.propagation.end_command(outer_propagation, has_changed, args);
         if session.blocked == Some(BlockedOn::Keys) {
             return;

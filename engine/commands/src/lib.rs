@@ -75,7 +75,7 @@ pub use squall_config::{self as config, Config, ConfigError, LogLevel};
 pub use squall_dataset::propagation::Subject;
 pub use squall_dataset::{
     Change, ClientId, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,
-    access_clock,
+    access_clock, facts,
 };
 pub use state::client::Client;
 pub use state::clients::Clients;

@@ -84,6 +84,7 @@ impl Engine {
         let Some(mut client) = self.clients.take(id) else { return };
         let blocked = self.data.blocked_clients.get_mut(id).expect("only blocked clients are retried");
         let (row, request) = (blocked.row, std::mem::take(&mut blocked.request));
+        let replies = self.data.begin_replies(|| client.output_end());
         let session = &mut client.session;
         session.blocked = None;
         session.last_command = Some(row);
@@ -103,6 +104,7 @@ impl Engine {
             }
         }
         self.data.propagation.finish_request();
+        self.data.end_replies(replies, session.blocked.is_none().then_some(id));
         match session.blocked {
             Some(_) => {
                 self.data.blocked_clients.get_mut(id).expect("the client is still blocked").request = request

@@ -15,6 +15,7 @@ use squall_resp::OwnedArgs;
 use squall_store::entry::{Content, with_content};
 use squall_store::{EncodingLimits, Entry, LazyFreeQueue};
 
+use crate::facts::{DataFact, FactList};
 use crate::notifications::Notification;
 use crate::propagation::{LentEffects, Propagation};
 use crate::{Change, DataStats, Dataset, Role};
@@ -33,6 +34,7 @@ pub struct Setting {
     /// These include the hash function of collections, which decides the order of their elements.
     limits: EncodingLimits,
     propagation: Propagation,
+    is_observed: bool,
 }
 
 /// All that a request has done to the borrower, apart from changing the entries.
@@ -44,6 +46,8 @@ pub struct SideEffects {
     stats: DataStats,
     /// Large values that the request has deleted or replaced.
     discarded: LazyFreeQueue,
+    facts: Vec<DataFact>,
+    has_read: bool,
 }
 
 /// A copy of an entry that [`Dataset::may_lend`] accepts. A large value shares its parts with the original.
@@ -90,6 +94,7 @@ impl Dataset {
             role: self.role,
             limits: self.keyspace.limits().clone(),
             propagation: self.propagation.continuation(),
+            is_observed: self.facts.is_observed(),
         }
     }
 
@@ -110,6 +115,12 @@ impl Dataset {
         self.stats.expired_keys += effects.stats.expired_keys;
         self.stats.expired_fields += effects.stats.expired_fields;
         self.free_later(effects.discarded);
+        self.has_read |= effects.has_read;
+        for fact in effects.facts {
+            if let DataFact::Removed { key, cause, .. } = fact {
+                self.facts.report(|| DataFact::Removed { db, key, cause });
+            }
+        }
     }
 }
 
@@ -138,6 +149,8 @@ impl Dataset {
         self.propagation = setting.propagation.continuation();
         self.rng = ChaCha8Rng::seed_from_u64(seed);
         self.observer.journal.keep_unread(true);
+        self.facts = FactList::new(setting.is_observed);
+        self.has_read = false;
     }
 
     /// Takes all that the request has left here, apart from the entries.
@@ -161,6 +174,8 @@ impl Dataset {
             events: self.take_notifications(),
             stats: std::mem::take(&mut self.stats),
             discarded: std::mem::take(&mut self.lazy_free_queue),
+            facts: self.facts.take(),
+            has_read: self.has_read,
         }
     }
 }

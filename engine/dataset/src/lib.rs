@@ -13,7 +13,8 @@
 //! - `notifications`, `watches`, `blocking`, `tracking`: the clients that learn of a change;
 //! - `items`: the flags and CAS numbers of Memcached's clients;
 //! - `lending`: keys on which another thread runs a request;
-//! - `indexes`, `cursors`: search.
+//! - `indexes`, `cursors`: search;
+//! - `facts`: what tests and the simulator are told.
 #![forbid(unsafe_code)]
 
 pub mod access_clock;
@@ -30,6 +31,7 @@ pub mod edits;
 pub mod element_expiry;
 pub mod error;
 mod expiry;
+pub mod facts;
 mod freeing;
 mod holds;
 pub mod hyperloglog;
@@ -63,6 +65,7 @@ use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, fnv, slot_of};
 
 use crate::blocked_clients::BlockedClients;
 use crate::cursors::Cursors;
+use crate::facts::{DataFact, FactList};
 use crate::propagation::Propagation;
 use crate::stream_readers::StreamReaders;
 use crate::tracking::Tracking;
@@ -113,6 +116,9 @@ pub struct Dataset {
     pub flushes: u64,
     pub propagation: Propagation,
     pub observer: Observer,
+    pub facts: FactList<DataFact>,
+    /// Whether a key was looked up for reading. It serves only to report reads among the facts.
+    has_read: bool,
     /// Other servers write these keys concurrently, and the observer's consumer merges their changes.
     pub is_shared: bool,
     /// What the server's other shards take of `maxmemory`, and cannot evict.
@@ -215,6 +221,8 @@ impl Dataset {
             flushes: 0,
             propagation: Propagation::default(),
             observer: Observer::default(),
+            facts: FactList::default(),
+            has_read: false,
             watches: Watches::new(databases),
             blocked_clients: BlockedClients::new(databases),
             tracking: Tracking::default(),

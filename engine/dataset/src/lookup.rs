@@ -27,6 +27,7 @@ impl Dataset {
     /// Looks up a key for reading. Counts a hit or miss and updates the access word.
     #[inline]
     pub fn lookup_read(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
+        self.has_read = true;
         let entry = if self.is_missing(db, key) { None } else { self.keyspace.db(db).lookup(key) };
         let Some(entry) = entry else {
             self.stats.keyspace_misses += 1;
@@ -44,6 +45,7 @@ impl Dataset {
 
     /// Like [`Dataset::lookup_read`], but does not update the access word (TYPE, TTL).
     pub fn lookup_no_touch(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
+        self.has_read = true;
         if self.is_missing(db, key) {
             self.stats.keyspace_misses += 1;
             return None;
@@ -53,6 +55,7 @@ impl Dataset {
 
     /// Like [`Dataset::lookup_no_touch`], but a missing key does not publish a `keymiss` event (OBJECT).
     pub fn lookup_no_notify(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
+        self.has_read = true;
         let expired = self.expire_if_needed(db, key) || self.is_emptied_key(db, key);
         let entry = if expired { None } else { self.keyspace.db(db).lookup(key) };
         match entry {
@@ -60,6 +63,14 @@ impl Dataset {
             None => self.stats.keyspace_misses += 1,
         }
         entry
+    }
+
+    /// Like [`Dataset::lookup_no_notify`], for DEBUG. That is no read, since it shows even what a group has not committed.
+    pub fn lookup_for_debugging(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
+        let has_read = self.has_read;
+        let exists = self.lookup_no_notify(db, key).is_some();
+        self.has_read = has_read;
+        self.keyspace.db(db).lookup(key).filter(|_| exists)
     }
 
     /// Whether the key has expired or, if `keymiss` events are enabled, does not exist. False does not prove

@@ -4,6 +4,7 @@ use squall_config::EventClass;
 use squall_config::imitation::Freeing;
 
 use crate::Dataset;
+use crate::facts::Cause;
 
 /// Why a key is removed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,6 +37,7 @@ impl Dataset {
                 }
                 self.free_if_blocking(Freeing::Expiry);
                 self.stats.expired_keys += 1;
+                self.report_removal(db, key, Cause::Expiry);
                 // No client caused the deletion, so every client that tracks the key is notified.
                 self.signal_modified_by(None, db, key);
                 self.notify(EventClass::Expired, "expired", db, key);
@@ -44,10 +46,12 @@ impl Dataset {
                 self.propagate_removal(self.config.lazyfree_lazy_eviction, db, key);
                 self.free_if_blocking(Freeing::Eviction);
                 self.stats.evicted_keys += 1;
+                self.report_removal(db, key, Cause::Eviction);
                 self.signal_modified(db, key);
                 self.notify(EventClass::Evicted, "evicted", db, key);
             }
             Removal::SlotLost => {
+                self.report_removal(db, key, Cause::Slot);
                 self.propagate_removal(false, db, key);
                 self.record_change(db, key);
             }

@@ -117,6 +117,7 @@ impl Dataset {
     pub fn swap_databases(&mut self, one: usize, other: usize) {
         let now = self.now.unix_ms();
         for (db, replacement) in [(one, other), (other, one)] {
+            self.report_flush(db);
             self.signal_modified_where(db, |keyspace, key, was_absent| match was_absent {
                 true => keyspace.db(replacement).lookup(key).is_some_and(|entry| !entry.is_expired(now)),
                 false => keyspace.db(db).contains(key) || keyspace.db(replacement).contains(key),
@@ -134,6 +135,7 @@ impl Dataset {
 
     /// Empties a database. [`Dataset::free_step`] frees its entries later.
     pub fn flush_database(&mut self, db: usize) {
+        self.report_flush(db);
         self.observer.journal.record_beyond_keys();
         self.observer.unwritten.note_database();
         self.cas_numbers.end_loans();

@@ -7,11 +7,13 @@ use std::io::ErrorKind;
 use bytes::Bytes;
 use squall_clock::Nanos;
 use squall_commands::config::Config;
+use squall_commands::facts::FactList;
 use squall_commands::node_control::LogLevel;
 use squall_commands::shards::ShardMessage;
 use squall_commands::{ClientId, Engine, ReplyTicket, ShutdownOptions, release};
 use squall_resp::Reply;
 
+use crate::facts::Fact;
 pub use crate::links::LinkId;
 use crate::links::Links;
 use crate::probes::{Probe, Probes};
@@ -316,6 +318,7 @@ pub(crate) struct Effects {
     last_link: u64,
     /// Probes that this node has reached.
     pub probes: Probes,
+    pub facts: FactList<Fact>,
     /// The role in log lines: M, S, or C while saving.
     pub role: char,
     log_level_min: LogLevel,
@@ -342,6 +345,7 @@ impl Effects {
             last_file: file_ids_begin(config),
             last_link: 0,
             probes: Probes::default(),
+            facts: FactList::default(),
             role: 'M',
             log_level_min: LogLevel::Notice,
         };
@@ -356,6 +360,12 @@ impl Effects {
 
     pub fn probe(&mut self, mark: Probe) {
         self.probes.reach(mark);
+    }
+
+    /// Tells the observer, if there is one, what the node has done.
+    #[inline(always)]
+    pub fn report(&mut self, fact: impl FnOnce() -> Fact) {
+        self.facts.report(fact);
     }
 
     pub fn push(&mut self, effect: Effect) {

@@ -53,7 +53,7 @@
 //! - `proxy` serves `proxy-port`, and forwards requests and queries to other shards.
 //! - `atomic_file` replaces small files safely, for `acl_file`, `config_rewrite` and `state_file` among
 //!   others.
-//! - [`metrics`] serves `metrics-port`. `memory_usage` and `probes` inform tests and the simulator.
+//! - [`metrics`] serves `metrics-port`. `facts`, `memory_usage` and `probes` inform tests and the simulator.
 #![forbid(unsafe_code)]
 
 mod acl_file;
@@ -62,6 +62,7 @@ mod atomic_file;
 mod cluster;
 mod config_rewrite;
 mod effect;
+mod facts;
 mod group;
 mod input;
 mod key_copy;
@@ -101,6 +102,7 @@ pub use effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, DiskTicket, Effect, FileId,
     LinkId, ListenAddress, ListenFor, ListenRequest, OpenFor,
 };
+pub use facts::{Cause, Fact};
 pub use listeners::requests as listen_requests;
 pub use memory_usage::MemoryUsage;
 pub use node::busy::{Audience, SignOfLife};

@@ -234,7 +234,7 @@ fn table_stats(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn value_stats(context: &mut Context<'_>) -> CommandResult {
-    let entry = context.engine.data.lookup_no_notify(context.session.db, context.arg(2));
+    let entry = context.engine.data.lookup_for_debugging(context.session.db, context.arg(2));
     let entry = entry.ok_or(CommandError::NoSuchKey)?;
     if !["hashtable", "skiplist"].contains(&entry.encoding()) {
         let line = "ERR The value stored at the specified key is not represented using an hash table";

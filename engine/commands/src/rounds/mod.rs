@@ -241,6 +241,7 @@ fn commit(engine: &mut Engine, repayment: Repayment) -> Option<Answered> {
         return None;
     };
     let mut client = engine.clients.take(request.client).expect("it was admitted");
+    let replies = engine.data.begin_replies(|| client.output_end());
     let session = &mut client.session;
     let RoundStage::Gathered(request_bytes) = session.round_stage else { unreachable!("it was admitted") };
     session.round_stage = RoundStage::Answered(request_bytes);
@@ -251,6 +252,7 @@ fn commit(engine: &mut Engine, repayment: Repayment) -> Option<Answered> {
     engine.data.apply_side_effects(request.db, side_effects);
     tally.add_to(engine, session);
     client.output.append(reply);
+    engine.data.end_replies(replies, Some(request.client));
     engine.clients.put_back(client);
     Some(Answered { client: request.client, has_written: engine.data.propagation.len() > stream_bytes })
 }

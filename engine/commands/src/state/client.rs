@@ -49,6 +49,11 @@ impl Client {
         }
     }
 
+    /// The position of the next byte of output, among all that the connection has had.
+    pub fn output_end(&self) -> u64 {
+        self.session.output_bytes + self.output.buffered_len() as u64
+    }
+
     /// Drops all replies that have not left yet.
     pub fn discard_output(&mut self) {
         self.output.clear();

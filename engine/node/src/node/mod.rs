@@ -83,6 +83,7 @@ use squall_commands::{ClientId, Engine, Trouble};
 use squall_resp::OutputBatch;
 
 use crate::effect::{DiskDone, Effect, LinkId, ListenRequest};
+use crate::facts::Fact;
 use crate::memory_usage::MemoryUsage;
 use crate::probes::Probes;
 use crate::replication::ReplicationStatus;
@@ -326,6 +327,12 @@ impl Node {
         self.cluster()?.heartbeat_message()
     }
 
+    /// Takes what this node has done since the last call, for observers. No facts are kept before the first call.
+    pub fn take_facts(&mut self) -> Vec<Fact> {
+        self.subsystems.collect_facts(&mut self.engine);
+        self.subsystems.effects.facts.take()
+    }
+
     /// Probes that this node has reached.
     pub fn probes(&self) -> Probes {
         let mut probes = self.subsystems.effects.probes;
@@ -401,7 +408,7 @@ impl Node {
                 requests::data(engine, subsystems, id, unsent.unwrap_or(0), input)
             }
         });
-        requests::exchange(&mut self.engine, &self.subsystems, id, unsent, (input.len(), taken), output)
+        requests::exchange(&mut self.engine, &mut self.subsystems, id, unsent, (input.len(), taken), output)
     }
 
     /// Works like [`Node::exchange`] for input from [`squall_resp::long_input::share`], whose long arguments

@@ -19,6 +19,7 @@ use super::{half_close, memcached};
 use crate::admission;
 use crate::cluster::slot_migration::LinkEnd;
 use crate::effect::{Effect, Effects};
+use crate::facts::Fact;
 use crate::proxy::{self, Proxy, Surroundings, Wait};
 use crate::{prefetch, reply_gate, slice};
 
@@ -155,7 +156,9 @@ pub(crate) fn data(
     client.session.spared_input_bytes = 0;
     let answered_bytes = resume_after_round(&mut client.session);
     client.session.input_end = client.session.input_bytes + input.len() as u64;
+    let replies = engine.data.begin_replies(|| client.output_end());
     let mut taken = execute_requests(engine, subsystems, &mut client, &input[answered_bytes..]);
+    engine.data.end_replies(replies, Some(id));
     taken.consumed += answered_bytes;
     if !matches!(client.session.round_stage, RoundStage::Gathered(_)) {
         client.session.round_stage = RoundStage::Outside;
@@ -225,7 +228,7 @@ fn resume_after_round(session: &mut Session) -> usize {
 /// further output leaves until those are sent, so that the output limits see what the client does not read.
 pub(crate) fn exchange(
     engine: &mut Engine,
-    subsystems: &Subsystems,
+    subsystems: &mut Subsystems,
     id: ClientId,
     unsent: Option<usize>,
     (input_len, taken): (usize, Taken),
@@ -255,6 +258,7 @@ pub(crate) fn exchange(
         }
         client.segments.advance(count);
         client.session.output_bytes += count as u64;
+        report_release(subsystems, &client.session);
         engine.stats.output_bytes += count as u64;
         engine.stats.writes_processed += 1;
         engine.stats.io_thread_mut(client.session.io_thread).writes += 1;
@@ -275,6 +279,18 @@ pub(crate) fn exchange(
         is_replica,
         lingering: half_close::lingering(engine, subsystems, client),
         awaits_round: false,
+    }
+}
+
+/// Tells the observer that output of an ordinary client has left a member of a group.
+#[inline(always)]
+fn report_release(subsystems: &mut Subsystems, session: &Session) {
+    if subsystems.effects.facts.is_observed()
+        && session.peer == Peer::Client
+        && let Some(state) = subsystems.group_state.running()
+    {
+        let (client, until) = (session.id, session.output_bytes);
+        subsystems.effects.report(|| Fact::Released { client, until, committed: state.group.committed() });
     }
 }
 
@@ -389,6 +405,7 @@ pub(crate) fn output_written(
     engine.stats.output_bytes += count as u64;
     let Some(client) = engine.clients.get_mut(id) else { return false };
     client.session.output_bytes += count as u64;
+    report_release(subsystems, &client.session);
     client.session.last_seen_waiting = engine.data.now.mono;
     let is_replica = client.session.is_replica();
     let is_stream = client.output.is_empty();

@@ -14,6 +14,7 @@ use super::scheduler::CursorUser;
 use super::subsystems::Subsystems;
 use super::{output_limits, shutdown};
 use crate::effect::Effect;
+use crate::facts::Fact;
 use crate::persistence::Recorded;
 use crate::{group, reply_gate};
 
@@ -194,8 +195,20 @@ impl Subsystems {
         if has_written || engine.data.propagation.feeds_slot_migration() {
             self.distribute_writes(engine);
         }
+        if engine.data.facts.is_observed() {
+            self.collect_facts(engine);
+        }
         if session.is_some() || engine.clients.has_unflushed() {
             self.release_output(engine, session, has_written);
+        }
+    }
+
+    /// Passes the facts of the dataset on. Its writes have to be in the stream, so that the offset is that of the data.
+    #[cold]
+    pub(super) fn collect_facts(&mut self, engine: &mut Engine) {
+        let offset = self.replication.shown_offset();
+        for fact in engine.data.facts.take() {
+            self.effects.report(|| Fact::of_data(fact, offset));
         }
     }
 
