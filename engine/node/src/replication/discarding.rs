@@ -11,6 +11,7 @@ use squall_resp::{Limits, Parsed, RequestParser, encode_command};
 use super::Replication;
 use super::stream::is_for_replicas_alone;
 use crate::effect::Effects;
+use crate::facts::Fact;
 use crate::persistence::{Keeping, Persistence};
 
 /// The commands are collected in one turn, so a longer stream is kept as a snapshot.
@@ -73,6 +74,14 @@ impl Replication {
     ) -> bool {
         let may_be_last_copy = self.upstream.is_broken() && !engine.data.keyspace.is_empty();
         !may_be_last_copy || self.keep_copy(engine, persistence, effects, &[]) != Keeping::Pending
+    }
+
+    /// Tells the observer that the data is about to be replaced by that at the position `next`, or by none.
+    pub(super) fn report_discard(&self, effects: &mut Effects, next: Option<Position>) {
+        let own = self.primary.history().position();
+        if next.is_none_or(|next| next.id != own.id || next.offset < own.offset) {
+            effects.report(|| Fact::Discarded { has_tried_copy: self.copied == Some(own) });
+        }
     }
 
     /// Tries the sync again as soon as the copy has ended.

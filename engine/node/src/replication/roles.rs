@@ -310,6 +310,7 @@ impl Replication {
         persistence: &mut Persistence,
         effects: &mut Effects,
     ) {
+        self.report_discard(effects, None);
         persistence.abort_saving(engine, effects);
         self.drop_lineage(engine);
         self.end_history(engine, effects);

@@ -359,6 +359,7 @@ impl Replication {
         dataset: ReceivedDataset,
     ) {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
+        self.report_discard(effects, Some(position));
         self.accept_own_dataset();
         // A dataset that has made room is still in the files.
         let own_lineage = if made_room { self.tracker.given_up.clone() } else { self.lineage(engine) };

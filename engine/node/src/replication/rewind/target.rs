@@ -154,6 +154,7 @@ impl Replication {
         selected_db: usize,
     ) {
         let Changes { position, commands, stream_db, group_records } = changes;
+        self.report_discard(effects, Some(position));
         let now = engine.data.now.mono;
         let link = self.upstream.link();
         let had_own_writes = link.is_some_and(|link| link.has_own_writes);
