@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use squall_resp::Args;
 
-use crate::table::{Command, Flag, KeyFlag};
+use crate::table::{Command, Flag};
 use crate::{ClientId, Dataset};
 
 /// A list that exists only while somebody observes. Otherwise a report costs one comparison.
@@ -79,7 +79,7 @@ impl Dataset {
             return;
         }
         for key in command.find_keys(args).unwrap_or_default() {
-            if key.flags.has(KeyFlag::Update) || key.flags.has(KeyFlag::Delete) {
+            if key.flags.may_remove() {
                 self.report_removal(db, args.at(key.index), Cause::Command);
             }
         }

@@ -56,6 +56,11 @@ impl Dataset {
     /// Like [`Dataset::lookup_no_touch`], but a missing key does not publish a `keymiss` event (OBJECT).
     pub fn lookup_no_notify(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
         self.has_read = true;
+        self.lookup_for_debugging(db, key)
+    }
+
+    /// Like [`Dataset::lookup_no_notify`], for DEBUG. That is no read, since it shows even what a group has not committed.
+    pub fn lookup_for_debugging(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
         let expired = self.expire_if_needed(db, key) || self.is_emptied_key(db, key);
         let entry = if expired { None } else { self.keyspace.db(db).lookup(key) };
         match entry {
@@ -63,14 +68,6 @@ impl Dataset {
             None => self.stats.keyspace_misses += 1,
         }
         entry
-    }
-
-    /// Like [`Dataset::lookup_no_notify`], for DEBUG. That is no read, since it shows even what a group has not committed.
-    pub fn lookup_for_debugging(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
-        let has_read = self.has_read;
-        let exists = self.lookup_no_notify(db, key).is_some();
-        self.has_read = has_read;
-        self.keyspace.db(db).lookup(key).filter(|_| exists)
     }
 
     /// Whether the key has expired or, if `keymiss` events are enabled, does not exist. False does not prove

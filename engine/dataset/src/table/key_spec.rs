@@ -42,6 +42,11 @@ flag_set!(KeyFlags(u16) of KeyFlag::ALL {
 });
 
 impl KeyFlags {
+    /// Whether the command may take data from the key. One that only reads or inserts does not.
+    pub fn may_remove(self) -> bool {
+        self.has(KeyFlag::Update) || self.has(KeyFlag::Delete)
+    }
+
     pub fn iter(self) -> impl Iterator<Item = KeyFlag> {
         KeyFlag::ALL.into_iter().filter(move |&flag| self.has(flag))
     }
