@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, Now};
 use squall_net::{Address, Host, Stream};
 use squall_node::work::{self, Work};
-use squall_node::{ClientId, DiskOp, Effect, LinkId, Node};
+use squall_node::{ClientId, DiskOp, Effect, Fact, LinkId, Node};
 
 use crate::LogLine;
 use crate::connection::{Connection, ConnectionKind};
@@ -51,8 +51,8 @@ pub(crate) struct Driver<H: Host> {
     pub observer: OnceCell<Observer>,
 }
 
-/// Looks at the node after each turn.
-type Observer = Box<dyn Fn(&Node, Now)>;
+/// Looks at the node after each turn, and gets its facts.
+type Observer = Box<dyn Fn(&Node, Vec<Fact>, Now)>;
 
 /// During a pause no task calls the node.
 #[derive(Default)]
@@ -162,7 +162,8 @@ impl<H: Host> Driver<H> {
     pub fn end_turn(self: &Rc<Self>, node: &mut Node, now: Now) {
         self.perform_effects(node, now);
         if let Some(observer) = self.observer.get() {
-            observer(node, now);
+            let facts = node.take_facts();
+            observer(node, facts, now);
         }
         // Computing the deadline takes time, so it is skipped if nothing can have moved it.
         if !self.timer.is_current()

@@ -32,8 +32,8 @@ use std::rc::Rc;
 use squall_clock::{Nanos, Now};
 use squall_net::Host;
 pub use squall_node::{
-    CONFIG_READER, Config, Defrag, DefragProgress, LOST_VALUES_FILE, LogLevel, MemoryUsage, Node, Observed,
-    Probe, Probes, ProcessInfo, ReplicationStatus,
+    CONFIG_READER, Cause, Config, Defrag, DefragProgress, Fact, LOST_VALUES_FILE, LogLevel, MemoryUsage,
+    Node, Observed, Probe, Probes, ProcessInfo, ReplicationStatus,
 };
 pub use squall_node::{check, work};
 
@@ -130,8 +130,8 @@ impl<H: Host> RunningServer<H> {
         self.driver.inspect(look)
     }
 
-    /// Shows the node to `observer` at the end of every turn from now on. Only the first observer is kept.
-    pub fn observe(&self, observer: impl Fn(&Node, Now) + 'static) {
+    /// Shows the node and its new facts to `observer` at the end of every turn from now on. Only the first observer is kept.
+    pub fn observe(&self, observer: impl Fn(&Node, Vec<Fact>, Now) + 'static) {
         self.driver.observer.get_or_init(|| Box::new(observer));
     }
 }

@@ -58,7 +58,7 @@ excuses! {
     DiscardedWrite: "discarded-write", "writes that a server discarded in a sync while it had no room for a copy, or no duty to keep one";
     RemovedFile: "removed-file", "writes that went with a disk, or with files that the operator removed or replaced";
     DamagedFile: "damaged-file", "writes that left the files of a disk which had failed, lied or changed data";
-    DeletedKey: "deleted-key", "writes that left the files when their key may have been deleted or evicted";
+    DeletedKey: "deleted-key", "writes that left the files after their key was deleted, overwritten or evicted";
     StalledHandover: "stalled-handover", "planned failovers that the operator had to finish with a promotion";
     StandbyConsumer: "standby-consumer", "consumers and loops that stopped while another program took their place";
     RottenStore: "rotten-store", "restores that were refused as damaged after an object had rotted";

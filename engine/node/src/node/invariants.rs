@@ -2,18 +2,17 @@
 //! simulator and the tests check them. A server in production does not.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 use squall_cluster::{NodeId, ShardId};
-use squall_commands::session::Peer;
-use squall_commands::{Client, ClientId, Engine, Flag, Role};
+use squall_commands::{ClientId, Engine, Role};
 
 use super::subsystems::Subsystems;
 use super::{Node, site_invariants};
 use crate::cluster::ClusterState;
+use crate::facts::Fact;
 
 /// What the checks remember of one process.
 #[derive(Default)]
@@ -31,12 +30,17 @@ pub struct Observed {
 }
 
 /// A member of a group at the end of a turn.
+#[derive(Default)]
 struct Member {
     leads: bool,
-    offset: u64,
-    hits: u64,
-    /// How many commands each client has had executed.
-    commands: BTreeMap<ClientId, u64>,
+    uncommitted_reads: Vec<Read>,
+}
+
+/// The fields of a [`Fact::Read`].
+struct Read {
+    client: ClientId,
+    reply_at: u64,
+    at_offset: u64,
 }
 
 /// A node of a cluster at the end of a turn.
@@ -83,11 +87,11 @@ impl Observed {
 
 impl Node {
     /// Checks the invariants, and names the violated one in the error. Some checks compare with the previous
-    /// call, so this has to be called after each turn.
-    pub fn check_invariants(&self, observed: &mut Observed) -> Result<(), String> {
+    /// call, so this has to be called after each turn, with the result of [`Node::take_facts`].
+    pub fn check_invariants(&self, facts: &[Fact], observed: &mut Observed) -> Result<(), String> {
         let Node { engine, subsystems } = self;
         observed.next_script_slice = engine.scripts.next_slice(&engine.process_info);
-        check_group(engine, subsystems, observed)?;
+        check_group(engine, subsystems, facts, observed)?;
         if let Some(state) = subsystems.cluster_state.running() {
             state.cluster.check_invariants(&mut observed.cluster)?;
             check_bus(engine, subsystems, &mut observed.bus_bytes_max)?;
@@ -98,7 +102,7 @@ impl Node {
     }
 }
 
-fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed) -> Checked {
+fn check_group(engine: &Engine, subsystems: &Subsystems, facts: &[Fact], observed: &mut Observed) -> Checked {
     let gate = &subsystems.effects.gate.committed;
     let awaited = || engine.clients.iter().map(|client| client.session.reply_wait.committed);
     let Some(state) = subsystems.group_state.running() else {
@@ -112,13 +116,8 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         "group.conf counts as durable only when it is written",
     )?;
     ensure(gate.is_before(group.committed() + 1), "no reply is released before its commit")?;
-    let offset = subsystems.replication.shown_offset();
-    let hits = engine.data.stats.keyspace_hits;
-    let sessions = || engine.clients.iter().map(|client| &client.session);
-    let commands = sessions().map(|session| (session.id, session.commands_processed)).collect();
-    let after = Member { leads: group.is_primary(), offset, hits, commands };
-    let Some(before) = observed.member.replace(after) else { return Ok(()) };
-    if before.leads && !group.is_primary() {
+    let member = observed.member.get_or_insert_default();
+    if std::mem::replace(&mut member.leads, group.is_primary()) && !group.is_primary() {
         let mut open = engine
             .clients
             .iter()
@@ -126,25 +125,30 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, observed: &mut Observed
         let waits = open.any(|client| gate.is_before(client.session.reply_wait.committed));
         ensure(!waits, "a former primary answers no request that its group has not committed")?;
     }
-    // The check sees no requests, so it infers a read: a command has found a key, and the stream has not grown.
-    let has_read = hits > before.hits && offset == before.offset && !engine.scripts.is_suspended();
-    // The reply of a client that has been closed never leaves, and so shows nothing. With threads, a turn serves several
-    // clients, of which some may have sent only commands such as READONLY.
-    let mut readers = engine.clients.iter().filter(|Client { session, output, .. }| {
-        let has_run = session.commands_processed > before.commands.get(&session.id).copied().unwrap_or(0);
-        let is_read =
-            session.last_command.is_some_and(|id| engine.table.row(id).command.flags.has(Flag::ReadOnly));
-        // The output has no reply yet to a read that is queued in a transaction, or that the proxy has passed on.
-        let is_open = session.transaction.is_some() || subsystems.proxy.has_open_requests(session.id);
-        let has_shown = is_read && !is_open && !output.is_empty();
-        has_run && has_shown && session.peer == Peer::Client
-    });
-    ensure(
-        !has_read
-            || offset <= group.committed()
-            || readers.all(|client| client.session.reply_wait.committed >= offset),
-        "a read waits for the commit of what it shows",
-    )
+    check_reads(&mut member.uncommitted_reads, facts)?;
+    // The committed offset begins anew with another dataset, so a read is forgotten as soon as it is safe.
+    let is_pending =
+        |read: &Read| read.at_offset > group.committed() && engine.clients.get(read.client).is_some();
+    member.uncommitted_reads.retain(is_pending);
+    Ok(())
+}
+
+/// Compares each release of output with the reads before it.
+fn check_reads(reads: &mut Vec<Read>, facts: &[Fact]) -> Checked {
+    for fact in facts {
+        match *fact {
+            Fact::Read { client, reply_at, at_offset } => reads.push(Read { client, reply_at, at_offset }),
+            Fact::Released { client, until, committed } => {
+                let mut shown = reads.iter().filter(|read| read.client == client && read.reply_at < until);
+                ensure(
+                    shown.all(|read| read.at_offset <= committed),
+                    "a read waits for the commit of what it shows",
+                )?;
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 fn check_bus(engine: &Engine, subsystems: &Subsystems, bytes_max: &mut Option<u64>) -> Checked {
@@ -222,4 +226,24 @@ fn check_cluster(
         ensure(engine.data.indexes.is_empty(), "a drained node keeps no index")?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_reply_to_a_read_has_to_wait_for_its_commit() {
+        let check = |client, until, committed| {
+            let read = Fact::Read { client: ClientId(1), reply_at: 5, at_offset: 100 };
+            check_reads(
+                &mut Vec::new(),
+                &[read, Fact::Released { client: ClientId(client), until, committed }],
+            )
+        };
+        assert!(check(1, 6, 99).is_err());
+        assert!(check(1, 6, 100).is_ok());
+        assert!(check(1, 5, 99).is_ok(), "earlier replies of a pipeline may leave");
+        assert!(check(2, 6, 99).is_ok(), "so may those of other clients");
+    }
 }

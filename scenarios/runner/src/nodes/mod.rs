@@ -11,6 +11,7 @@ pub(crate) mod exits;
 pub(crate) mod final_state;
 pub mod health_log;
 pub mod invariants;
+pub(crate) mod loss_log;
 pub mod node_client;
 pub mod node_state;
 pub mod offset_log;

@@ -4,25 +4,29 @@
 //! files that are left, and then in those former files. One that held the write proves that a disk had it. So a run
 //! without lost writes costs nothing, and a write that never reached a disk is left to `lost-writes`.
 //!
+//! An excuse for a deletion or a discard needs both a node's fact that it has happened, and a cause in the scenario. With
+//! the fact alone, a bug could excuse itself.
+//!
 //! Only appends are judged, because only they leave a mark of their own in the data. A server treats its files alike
 //! whatever they hold.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use squall_analysis::observed_run::CompletedOrder;
 use squall_analysis::stored_appends::{appends_in, is_snapshot};
 use squall_clock::Mono;
+use squall_commands::table::{CommandTable, Footprint, Row};
+use squall_driver::Cause;
 use squall_driver::check::files_of_manifest;
+use squall_resp::OwnedArgs;
 use squall_scenario_format::file::{Compatible, Order, Scenario};
 use squall_sim::checkers::lost_writes;
-use squall_sim::{Fault, FinalData, FormerFile, MachineId, OpId, Operation, World, slot_of};
+use squall_sim::{Fault, FinalData, FormerFile, MachineId, OpId, Operation, World, database_of, slot_of};
 
 use crate::excuses::Excuse;
-use crate::nodes::invariants::InvariantLog;
+use crate::nodes::loss_log::{Loss, LossLog};
 use crate::run::run_record::RunRecord;
-
-/// A command with one of these texts can delete keys that it does not name.
-const DELETES_ANY_KEY: [&str; 3] = ["FLUSH", "SWAPDB", "CLUSTER RESET"];
 
 /// Whether the rule applies. Redis and Valkey make no such promise, and the disks of real servers are not observed.
 pub(crate) fn applies_to(scenario: &Scenario) -> bool {
@@ -31,7 +35,7 @@ pub(crate) fn applies_to(scenario: &Scenario) -> bool {
         && !scenario.clients.is_empty()
 }
 
-pub(crate) fn review(world: &World, scenario: &Scenario, observed: &InvariantLog, record: &mut RunRecord) {
+pub(crate) fn review(world: &World, scenario: &Scenario, losses: &LossLog, record: &mut RunRecord) {
     let nodes = scenario.nodes.iter().filter_map(|node| world.machine_by_name(&node.get_ref().name));
     let nodes = Vec::from_iter(nodes);
     let mut former = world.take_former_files();
@@ -39,7 +43,7 @@ pub(crate) fn review(world: &World, scenario: &Scenario, observed: &InvariantLog
     if former.is_empty() {
         return;
     }
-    let review = Review { world, scenario, observed, record, nodes, former };
+    let review = Review { world, scenario, losses, record, nodes, former };
     let (excused, destroyed) = review.judge();
     excused.into_values().for_each(|excuse| record.excuses.grant(excuse, 1));
     record.destroyed_writes = destroyed;
@@ -48,7 +52,7 @@ pub(crate) fn review(world: &World, scenario: &Scenario, observed: &InvariantLog
 struct Review<'a> {
     world: &'a World,
     scenario: &'a Scenario,
-    observed: &'a InvariantLog,
+    losses: &'a LossLog,
     record: &'a RunRecord,
     nodes: Vec<MachineId>,
     /// The former files of the nodes, the oldest first.
@@ -147,12 +151,7 @@ impl Review<'_> {
         // Keys move between the shards of a cluster, and may have met their end at another node.
         let are_keys_mobile = self.scenario.cluster.is_some() || self.scenario.has_cluster_sites();
         let suspects = if are_keys_mobile { &self.nodes[..] } else { std::slice::from_ref(&file.machine) };
-        let names = Vec::from_iter(suspects.iter().map(|machine| self.world.machine_name(*machine)));
-        let is_since =
-            |times: &BTreeMap<String, Mono>, node: &String| times.get(node).is_some_and(|at| *at >= since);
-        // An eviction reaches the other nodes as a deletion.
-        let may_be_evicted = self.observed.last_evicting_turns.borrow().values().any(|at| *at >= since);
-        if may_be_evicted || self.may_be_deleted(&write.key, since) {
+        if self.was_deleted(&write.key, suspects, since) {
             Some(Excuse::DeletedKey)
         } else if self
             .former
@@ -162,22 +161,28 @@ impl Review<'_> {
             Some(Excuse::RemovedFile)
         } else if self.has_damaging_disk(suspects, since) {
             Some(Excuse::DamagedFile)
-        } else if names
-            .iter()
-            .any(|node| is_since(&self.observed.last_discards.borrow(), node) && !self.keeps_copies(node))
-        {
+        } else if suspects.iter().any(|machine| self.has_discarded_rightly(*machine, since)) {
             Some(Excuse::DiscardedWrite)
         } else {
             None
         }
     }
 
-    /// Whether the node has to save the writes that it discards in a sync. A group discards only what no majority has stored.
-    fn keeps_copies(&self, node: &str) -> bool {
-        let lacks_room = |fault: &Fault| matches!(fault, Fault::Disk { node: full, state } if full == node && (state.capacity.is_some() || state.read_only));
-        !self.scenario.has_group()
-            && self.scenario.directive(node, "replica-keep-dataset").is_none_or(|value| value != "no")
-            && !self.record.injected_faults.iter().any(|it| lacks_room(&it.fault))
+    /// Whether the node has discarded data since then, and had no duty to keep a copy or no room for the one that it began.
+    /// A group discards only what no majority has stored.
+    fn has_discarded_rightly(&self, machine: MachineId, since: Mono) -> bool {
+        let node = self.world.machine_name(machine);
+        let has_no_duty = self.scenario.has_group()
+            || self.scenario.directive(&node, "replica-keep-dataset").is_some_and(|value| value == "no");
+        let lacks_room = |fault: &Fault| matches!(fault, Fault::Disk { node: full, state } if *full == node && (state.capacity.is_some() || state.read_only));
+        has_no_duty && self.has_discarded(machine, since)
+            || self.record.injected_faults.iter().any(|it| lacks_room(&it.fault))
+                && self.losses.has_since(&Loss::History { node, has_tried_copy: true }, since)
+    }
+
+    fn has_discarded(&self, machine: MachineId, since: Mono) -> bool {
+        let loss = |has_tried_copy| Loss::History { node: self.world.machine_name(machine), has_tried_copy };
+        self.losses.has_since(&loss(true), since) || self.losses.has_since(&loss(false), since)
     }
 
     /// Only what has happened after this time explains the loss. A file that the operator has put into place has brought
@@ -192,29 +197,43 @@ impl Review<'_> {
         placements.map(|done| done.at).fold(write.invoked, Mono::max)
     }
 
-    /// Whether anybody may have sent a command that deletes the key, or lets it expire.
-    fn may_be_deleted(&self, key: &str, since: Mono) -> bool {
-        let may_delete = |words: &Vec<String>| {
-            let text = words.join(" ");
-            text.contains(key) || DELETES_ANY_KEY.iter().any(|part| text.to_ascii_uppercase().contains(part))
-        };
+    /// Whether a node has removed the key since then, in a way that the scenario has asked for.
+    fn was_deleted(&self, name: &str, suspects: &[MachineId], since: Mono) -> bool {
+        let (db, key) = (database_of(name) as usize, Bytes::copy_from_slice(name.as_bytes()));
+        let has = |loss| self.losses.has_since(&loss, since);
+        let was_removed = |cause| has(Loss::Key { db, key: key.clone(), cause });
+        let commands = self.commands_since(since);
+        let was_sent = |full_name: &str| commands.iter().any(|it| it.row.full_name == full_name);
+        // The scenario does not say which commands its programs send.
+        let has_programs = !self.record.programs.is_empty();
+        let is_named = has_programs || commands.iter().any(|it| it.keys.contains(&key));
+        let may_flush = has_programs || commands.iter().any(SentCommand::empties_database);
+        let may_empty_slot = has_programs || was_sent("cluster|flushslot") || was_sent("trimslots");
+        let mut orders = self.record.completed_orders.iter().filter(|done| done.at >= since);
+        has(Loss::CachedKey { db, key: key.clone() })
+            || is_named && [Cause::Command, Cause::Expiry, Cause::Eviction].into_iter().any(was_removed)
+            || may_flush && has(Loss::Database(db))
+            || may_empty_slot && was_removed(Cause::Slot)
+            || was_sent("cluster|reset") && suspects.iter().any(|machine| self.has_discarded(*machine, since))
+            || orders.any(|done| self.may_have_replaced(done, name)) && was_removed(Cause::Command)
+    }
+
+    /// The commands that the scenario spells out, and that may have run since then.
+    fn commands_since(&self, since: Mono) -> Vec<SentCommand> {
         let completed = &self.record.completed_orders;
         // The order that was never completed may have had its effect all the same.
         let unfinished = self.scenario.operator.get(completed.len()).map(|step| &step.get_ref().order);
-        let mut orders =
+        let orders =
             completed.iter().filter(|done| done.at >= since).map(|done| &done.order).chain(unfinished);
-        let is_ordered = orders.any(|order| match order {
+        let ordered = orders.flat_map(|order| match order {
             Order::Send { words, .. } | Order::SendOnce { words, .. } | Order::SendToProxy { words, .. } => {
-                may_delete(words)
+                std::slice::from_ref(words)
             }
-            Order::Transaction { commands, .. } => commands.iter().any(may_delete),
-            _ => false,
+            Order::Transaction { commands, .. } => &commands[..],
+            _ => &[],
         });
-        let mut groups = self.scenario.clients.iter();
-        is_ordered
-            || completed.iter().any(|done| done.at >= since && self.may_have_replaced(done, key))
-            || groups.any(|group| may_delete(&group.get_ref().work.preceded_by))
-            || !self.record.programs.is_empty()
+        let preceding = self.scenario.clients.iter().map(|group| &group.get_ref().work.preceded_by);
+        ordered.chain(preceding).filter_map(|words| SentCommand::of(words)).collect()
     }
 
     /// After a fault, `reshard` sends MIGRATE with REPLACE. A source that has restarted from an older snapshot then
@@ -233,6 +252,30 @@ impl Review<'_> {
             |node: &str| self.world.machine_by_name(node).is_none_or(|id| machines.contains(&id));
         machines.iter().any(|machine| self.world.has_unfaithful_disk(*machine))
             || faults.any(|it| matches!(&it.fault, Fault::Disk { node, state } if !state.fails.is_empty() && is_suspect(node)))
+    }
+}
+
+/// A command of the scenario, as the command table understands it.
+struct SentCommand {
+    row: &'static Row,
+    /// The keys from which it may take data. For a script, those that it declares.
+    keys: Vec<Bytes>,
+}
+
+impl SentCommand {
+    fn of(words: &[String]) -> Option<SentCommand> {
+        if words.is_empty() {
+            return None;
+        }
+        let args = OwnedArgs::from_slices(&Vec::from_iter(words.iter().map(String::as_bytes)));
+        let row = CommandTable::shared().row_of(args.as_args())?;
+        let found = row.command.find_keys(args.as_args()).unwrap_or_default();
+        let keys = found.iter().filter(|key| key.flags.may_remove());
+        Some(SentCommand { row, keys: keys.map(|key| Bytes::from(words[key.index].clone())).collect() })
+    }
+
+    fn empties_database(&self) -> bool {
+        matches!(self.row.footprint, Footprint::Flush | Footprint::FlushAll | Footprint::SwapDatabases)
     }
 }
 

@@ -308,8 +308,8 @@ impl ServerProcess {
         // If work takes time, an offset is reached only at the end of its turn. Otherwise the lag of a replica
         // would leave out the time that it needs to apply a write.
         let offsets_at_turn_end = offsets.take_if(|_| core.is_some());
-        let observe = move |server: &Node, now| {
-            check(server);
+        let observe = move |server: &Node, facts, now| {
+            check(server, facts);
             if let Some(charge) = &charge {
                 charge(server);
             }
@@ -320,7 +320,7 @@ impl ServerProcess {
             parts.iter().for_each(|observe| observe(server, now));
             held_states.iter().for_each(|observer| observer.borrow_mut().observe(server, now));
         };
-        running.observe(move |server, now| work::uncounted(|| observe(server, now)));
+        running.observe(move |server, facts, now| work::uncounted(|| observe(server, facts, now)));
         let inspector =
             DirectInspector::new(running.clone(), samples.roles.is_clustered() || self.has_cluster_sites);
         let watched = inspector.clone();

@@ -135,7 +135,7 @@ pub fn simulate(
         super::site_review::review(&world, guests.as_ref(), &script, &mut record);
         super::decision_review::review(&mut record);
         super::remedies::count_given_up_writes(&mut record);
-        super::file_review::review(&world, &script, &samples.invariants, &mut record);
+        super::file_review::review(&world, &script, &samples.invariants.losses.borrow(), &mut record);
         record
     });
     if cancel.is_requested() {

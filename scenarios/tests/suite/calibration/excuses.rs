@@ -306,23 +306,21 @@ fn of_servers() -> Vec<Pair> {
     ]
 }
 
-/// A script whose key the review cannot read stands for a bug: it drops writes that the base of the log has, and a rewrite
-/// then removes that base.
+/// A script that deletes a key which it does not declare stands for a bug: it drops writes that the base of the log has, and
+/// a rewrite then removes that base.
 fn of_files() -> Vec<Pair> {
     const DESTROYED: &str = "a has destroyed the last copy of";
     let logging = || lasting(4).line("server.appendonly = true").writer();
-    let deleting = |calibration: Calibration, key: &str| {
-        calibration
-            .send(1_000, "a", "BGREWRITEAOF")
-            .script(2_000, "a", &format!("return redis.call('DEL', {key})"))
-            .send(3_000, "a", "BGREWRITEAOF")
+    let deleting = |calibration: Calibration, command: &str| {
+        let rewritten = calibration.send(1_000, "a", "BGREWRITEAOF");
+        rewritten.send(2_000, "a", command).send(3_000, "a", "BGREWRITEAOF")
     };
-    let with_bug = |calibration| deleting(calibration, "'led' .. 'ger:0'");
+    let with_bug = |calibration| deleting(calibration, "EVAL redis.call('DEL','ledger:0') 0");
     let with_disk =
         |state: &str| logging().alone().fault(1_500, 100, "disk", &format!("node = 'a', state = {state}"));
     let pair = |excuse, granted, violation| Pair { excuse, granted, violation, failure: DESTROYED };
     vec![
-        pair(Excuse::DeletedKey, deleting(logging().alone(), "'ledger:0'"), with_bug(logging().alone())),
+        pair(Excuse::DeletedKey, deleting(logging().alone(), "DEL ledger:0"), with_bug(logging().alone())),
         pair(
             Excuse::RemovedFile,
             logging().alone().order(1_000, "stop", "node = 'a'").order(
@@ -353,6 +351,41 @@ fn of_files() -> Vec<Pair> {
             with_bug(logging().with_replica()),
         ),
     ]
+}
+
+/// Each run destroys writes to `ledger:1`. The excuse needs a fact about that key, and a cause that permits it.
+#[test]
+fn only_an_intended_removal_of_the_same_key_excuses_a_destroyed_write() {
+    const BUG: &str = "EVAL redis.call('DEL','ledger:1') 0";
+    let cases: [(&[&str], bool); 9] = [
+        (&["DEL ledger:1"], true),
+        (&["SET ledger:1 none"], true),
+        (&["EVAL redis.call('DEL',KEYS[1]) 1 ledger:1"], true),
+        (&["FLUSHDB"], true),
+        (&["CONFIG SET maxmemory-policy allkeys-lru maxmemory 1", "CONFIG SET maxmemory 0"], true),
+        (&["SET ledger:10 none", BUG], false),
+        (&["GET ledger:1", BUG], false),
+        (&["FUNCTION FLUSH", BUG], false),
+        (&["CONFIG SET maxmemory-policy allkeys-lru maxmemory 1gb", BUG], false),
+    ];
+    for (commands, is_excused) in cases {
+        let writing = lasting(2).alone().line("server.appendonly = true");
+        let writing = writing.entry(
+            "clients",
+            "name = 'w', count = 2, work = { kind = 'appends', rate = 20, until = '800ms' }",
+        );
+        let rewritten = writing.send(0, "a", "SAVE").send(1_000, "a", "BGREWRITEAOF");
+        let removed = commands.iter().fold(rewritten, |run, command| run.send(1_200, "a", command));
+        let (scenario, run) = removed.send(1_500, "a", "BGREWRITEAOF").play();
+        let report = Report::new("calibration", &scenario, 1, &run, Detail::Full);
+        let is_accused = report.failures.iter().any(|it| it.text.contains("has destroyed the last copy"));
+        assert_eq!(is_accused, !is_excused, "{commands:?}\n{report}");
+        assert_eq!(
+            report.measures.excuses.count(Excuse::DeletedKey) > 0,
+            is_excused,
+            "{commands:?}\n{report}"
+        );
+    }
 }
 
 fn of_orders() -> Vec<Pair> {

@@ -229,7 +229,7 @@ impl World {
             while let Some(effect) = self.node.poll_effect() {
                 self.carry_out(effect);
             }
-            check_invariants(&self.node, &mut self.observed, self.now);
+            check_invariants(&mut self.node, &mut self.observed, self.now);
             if let Some(request) = self.next_request() {
                 let result = self.disk.perform(request.op);
                 self.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
@@ -484,8 +484,9 @@ fn name_of(op: &DiskOp) -> String {
     text.split([' ', '{']).next().unwrap_or_default().to_string()
 }
 
-pub fn check_invariants(node: &Node, observed: &mut Observed, now: Now) {
-    if let Err(invariant) = node.check_invariants(observed) {
+pub fn check_invariants(node: &mut Node, observed: &mut Observed, now: Now) {
+    let facts = node.take_facts();
+    if let Err(invariant) = node.check_invariants(&facts, observed) {
         panic!("invariant violated: {invariant} (port {} at {:?})", node.config().port, now.mono);
     }
 }

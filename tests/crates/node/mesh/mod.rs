@@ -506,7 +506,7 @@ impl Mesh {
                     acted = true;
                 }
                 let server = &mut self.servers[at];
-                check_invariants(&server.node, &mut server.observed, self.now);
+                check_invariants(&mut server.node, &mut server.observed, self.now);
                 let may_run =
                     |request: &DiskRequest| !server.hold_syncs || request.queue != DiskQueue::LogSync;
                 if !server.hold_disk
