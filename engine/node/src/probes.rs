@@ -1,5 +1,6 @@
 //! Probes: rare and interesting events of a node, as a set of bits. A simulated hunt reads them to know which
-//! behaviour a seed has covered, and which behaviour no seed ever covers. Nothing else depends on them.
+//! behaviour a seed has covered, and which behaviour no seed ever covers. A scenario can demand them with `covers`,
+//! and a report chooses its rows `differs` by them. No invariant or excuse depends on them: those use `facts`.
 //!
 //! To add one: a row below, and `effects.probe(Probe::...)` where it happens. Probes of the cluster protocol
 //! live in `squall-cluster`, with a row of the same name in the second part.
