@@ -104,6 +104,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "second-server-in-the-directory",
     "log-is-switched-on-and-off",
     "snapshot-is-copied-into-place",
+    "cache-keeps-discarded-writes",
     "log-is-removed-under-its-server",
     "group-restart-from-an-old-snapshot",
     "group-renumbered-member",
