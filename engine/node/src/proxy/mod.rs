@@ -215,11 +215,6 @@ impl Proxy {
         self.waits.are_lasting(now)
     }
 
-    /// Whether some requests of the client have no reply in its output yet.
-    pub fn has_open_requests(&self, id: ClientId) -> bool {
-        self.clients.get(&id).and_then(Option::as_ref).is_some_and(|client| !client.queue.entries.is_empty())
-    }
-
     pub fn link_opened(&mut self, effects: &mut Effects, id: LinkId) {
         if let Some(link) = self.links.get_mut(id) {
             link.peer.opened(effects);
