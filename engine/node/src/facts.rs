@@ -25,6 +25,17 @@ pub enum Fact {
     /// The node has left its history, and given up its data or a part of it. `has_tried_copy` says whether it had begun
     /// to save the writes of that history in a file, with whatever success.
     Discarded { has_tried_copy: bool },
+    /// The node has carried out an order. A replica that turns to another primary goes from `Following` to `Following`.
+    RoleChanged { from: RoleName, to: RoleName },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RoleName {
+    Loading,
+    Waiting,
+    CatchingUp,
+    Leading,
+    Following,
 }
 
 impl Fact {

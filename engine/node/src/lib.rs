@@ -102,7 +102,7 @@ pub use effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, DiskTicket, Effect, FileId,
     LinkId, ListenAddress, ListenFor, ListenRequest, OpenFor,
 };
-pub use facts::{Cause, Fact};
+pub use facts::{Cause, Fact, RoleName};
 pub use listeners::requests as listen_requests;
 pub use memory_usage::MemoryUsage;
 pub use node::busy::{Audience, SignOfLife};
@@ -112,8 +112,9 @@ pub use node::{Exchange, Lingering, Node, NodeOptions, Restart};
 pub use persistence::NOT_LOADED_PREFIX;
 pub use persistence::check;
 pub use probes::{Probe, Probes};
+pub use replication::ReplicationStatus;
 pub use replication::decisions_file;
-pub use replication::{ReplicationStatus, rank_of_history};
 pub use shards::ShardSignal;
 pub use site::LOST_VALUES_FILE;
 pub use squall_commands::rounds::{Borrower, Loan, Repayment};
+pub use squall_lineage::rank_of_history;

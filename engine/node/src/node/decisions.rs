@@ -1,4 +1,4 @@
-//! Fits the record of decisions (`replication::decisions`) into the node's start and into CONFIG REWRITE.
+//! Fits the record of decisions (`replication::plain`) into the node's start and into CONFIG REWRITE.
 //!
 //! The record is read when it is first needed. With `remember-role` that is before the node listens, so that
 //! nobody sees it in an outdated role. Otherwise the record only describes data files, and is read when the
@@ -12,9 +12,8 @@ use crate::effect::{DiskDone, DiskResult};
 impl Subsystems {
     /// Continues the start with the role, and then with the listeners and the dataset.
     pub(super) fn find_role(&mut self, engine: &mut Engine) {
-        let decisions = &mut self.replication.decisions;
-        decisions.enable(engine);
-        if decisions.remembers_role && decisions.begin_reading(&mut self.effects) {
+        let remembers_role = self.replication.rules().is_some_and(|rules| rules.decisions().remembers_role());
+        if remembers_role && self.replication.begin_reading_record(&mut self.effects) {
             engine.data.loading = true;
         } else {
             self.listen_and_load(engine);
@@ -23,9 +22,10 @@ impl Subsystems {
 
     /// Passes a disk result to the load of the dataset, unless the record has to be read first.
     pub(super) fn load_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
-        let decisions = &mut self.replication.decisions;
         let has_found_data = matches!(done.result, Ok(DiskResult::Bytes(_)));
-        if decisions.is_reading() || has_found_data && decisions.begin_reading(&mut self.effects) {
+        if self.replication.is_reading_record()
+            || has_found_data && self.replication.begin_reading_record(&mut self.effects)
+        {
             self.paused_load.push(done);
         } else {
             self.persistence_disk_done(engine, done);
@@ -37,7 +37,7 @@ impl Subsystems {
         if let Some(mut rewrite) = self.config_rewrite.take_if(|rewrite| rewrite.owns(done.ticket)) {
             match rewrite.disk_done(engine, &mut self.effects, done) {
                 None => self.config_rewrite = Some(rewrite),
-                Some(true) => self.replication.decisions.config_rewritten(&engine.config, rewrite.replicaof),
+                Some(true) => self.replication.config_rewritten(&engine.config, &rewrite.replicaof),
                 Some(false) => {}
             }
         }

@@ -302,7 +302,7 @@ impl Subsystems {
             }
             GroupEvent::Follow(primary) => self.follow_elected(engine, primary),
             GroupEvent::Detach => {
-                self.replication.await_primary(engine, &mut self.effects);
+                self.replication.lose_primary(engine, &mut self.effects);
                 self.group_state.publish(engine);
             }
             GroupEvent::CloseUnanswered => {
@@ -362,9 +362,8 @@ impl Subsystems {
     }
 
     /// Tells the protocol that the primary's dataset, with the primary's records, has replaced this member's.
-    pub fn group_dataset_replaced(&mut self, engine: &mut Engine) {
-        let Some(records) = self.replication.take_group_records() else { return };
-        let mut records = group::parse_records(&records);
+    pub fn group_dataset_replaced(&mut self, engine: &mut Engine, records: &[String]) {
+        let mut records = group::parse_records(records);
         if self.group_state.running().is_none() {
             return self.replication.note_members(engine, records.pop().map(|(record, ..)| record));
         }

@@ -207,7 +207,9 @@ impl Subsystems {
     /// Goes on as if this server had been started with `group-members`, if it can be a member that has lost its directory. Any
     /// other server may just have the address of a member that the sender does not know to be removed.
     fn return_to_group(&mut self, engine: &mut Engine, members: Vec<(String, u16)>) {
-        let is_new = !engine.has_data() || self.replication.has_just_started_empty(engine);
+        let now = engine.data.now.mono;
+        let is_new = !engine.has_data()
+            || self.replication.rules().is_some_and(|rules| rules.has_just_started_empty(now));
         // A server that remembers the end of its group has not lost its directory. The invitation has only come late.
         if !is_new || engine.config.ended_group.is_some() || self.check_fitness(engine).is_err() {
             return;

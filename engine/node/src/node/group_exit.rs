@@ -165,7 +165,7 @@ impl Subsystems {
     /// Replaces the group's files once the new role is recorded, since a restart would otherwise take the configured one.
     pub(super) fn advance_departure(&mut self, engine: &mut Engine) {
         let now = engine.data.now.mono;
-        let is_recorded = !self.replication.decisions.is_unsaved();
+        let is_recorded = !self.replication.has_unsaved_decision();
         let is_done = |departure: &mut Departure| is_recorded && departure.poll(&mut self.effects, now);
         if let Some(departure) = self.departure.take_if(is_done) {
             engine.configure(|config| config.ended_group = Some(departure.last.to_string()));

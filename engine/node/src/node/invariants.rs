@@ -91,6 +91,7 @@ impl Node {
     pub fn check_invariants(&self, facts: &[Fact], observed: &mut Observed) -> Result<(), String> {
         let Node { engine, subsystems } = self;
         observed.next_script_slice = engine.scripts.next_slice(&engine.process_info);
+        subsystems.replication.check_role(engine, &subsystems.effects)?;
         check_group(engine, subsystems, facts, observed)?;
         if let Some(state) = subsystems.cluster_state.running() {
             state.cluster.check_invariants(&mut observed.cluster)?;
@@ -178,7 +179,7 @@ fn check_cluster(
         "nodes.conf counts as durable only when it is written",
     )?;
     ensure(
-        cluster.has_writes_paused() == subsystems.replication.cluster_failover_started,
+        cluster.has_writes_paused() == subsystems.replication.is_in_cluster_failover(),
         "writes pause for as long as a manual failover lasts",
     )?;
     let after = Place {

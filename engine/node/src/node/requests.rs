@@ -302,7 +302,7 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
     subsystems.waiters.forget(id);
     subsystems.proxy.forget(&mut subsystems.effects, id);
     subsystems.replication.client_closed(engine, &mut subsystems.effects, id);
-    subsystems.replication.take_back_lease(engine, id);
+    subsystems.replication.take_back_lease(engine, &mut subsystems.effects, id);
     if subsystems.slot_migrator.watches_stream() {
         subsystems.with_migrator(engine, |migrator, cx| migrator.client_closed(cx, id));
     }

@@ -272,7 +272,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             if keeps_all || options.save == Some(false) {
                 subsystems.replication.record_stop(engine, &subsystems.persistence, &mut subsystems.effects);
             }
-            if subsystems.replication.decisions.is_awaited() {
+            if subsystems.replication.awaits_record() {
                 return;
             }
             if !engine.config.is_first_shard() {

@@ -25,7 +25,7 @@ impl Subsystems {
         // A primary stops counting a replica that is cut off, so a replica may lack what its site has reported.
         if let Some(site) = &mut engine.site
             && engine.data.role == Role::Replica
-            && !self.replication.waits_with_own_data()
+            && !self.replication.rules().is_some_and(|rules| rules.waits_with_own_data())
             && !self.group_state.is_configured()
         {
             site.provenance = Provenance::Copy;

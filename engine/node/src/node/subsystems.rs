@@ -360,9 +360,7 @@ impl Subsystems {
             }
             LinkId::Primary(_) => {
                 let Subsystems { replication, persistence, effects, .. } = self;
-                if !replication.inquiry_data(engine, effects, id, input)
-                    && !replication.call_data(engine, persistence, effects, id, input)
-                {
+                if !replication.call_data(engine, persistence, effects, id, input) {
                     self.primary_data(engine, id, input);
                 }
                 // The other server's lineage may have shown that this one has the wrong role.
@@ -417,11 +415,11 @@ impl Subsystems {
             let Subsystems { replication, persistence, effects, .. } = self;
             replication.rewound(engine, persistence, effects, changes, db);
         }
-        if self.replication.take_new_dataset() {
+        if let Some(records) = self.replication.take_new_dataset() {
             // The sync has skipped a part of the stream, with any SETSLOT in it, so this replica's open slots
             // may be outdated. The primary sends the current ones to each new replica.
             self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
-            self.group_dataset_replaced(engine);
+            self.group_dataset_replaced(engine, &records);
             if self.persistence.dataset_received(engine) {
                 self.queue_for_cursor(CursorUser::Save);
             }

@@ -166,7 +166,7 @@ impl Subsystems {
                 // replica now would continue from its offset, and keep those writes. The script's end marks this phase.
                 Phase::Role if self.replication.has_role_change() && engine.scripts.is_suspended() => {}
                 Phase::Role if self.replication.has_role_change() => {
-                    self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
+                    self.replication.obey_authority(engine, &mut self.persistence, &mut self.effects);
                     self.cancel_securing(engine);
                     self.follow_role_in_site(engine);
                     self.due.mark(Phase::Flush);
@@ -244,7 +244,7 @@ impl Subsystems {
         let position = self.replication.position();
         let recorded = Recorded { stream, unlogged, begins_in: None, ends_in, position };
         if !follows && recorded.end_of_writes().is_some() {
-            self.replication.note_write();
+            self.replication.note_write(self.replication.offset());
         }
         self.persistence.record(engine, &mut self.effects, &recorded);
         self.persistence.decide_on_writes(engine);

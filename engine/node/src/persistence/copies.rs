@@ -9,6 +9,7 @@ use bytes::Bytes;
 use squall_clock::{Mono, Nanos, Now};
 use squall_commands::Engine;
 use squall_commands::administration::info::InfoFields;
+use squall_lineage::Keeping;
 use squall_store::rdb::Aux;
 
 use super::save::{Save, SaveTarget};
@@ -21,16 +22,6 @@ const PREFIX: &str = "discarded-";
 const RETRY_PERIOD: Nanos = Nanos::from_secs(60);
 /// How often the directory is listed while it has copies, so that the alert ends when they are deleted.
 const LISTING_PERIOD: Nanos = Nanos::from_secs(5);
-
-/// How far a copy has come.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Keeping {
-    Pending,
-    /// The writes are in a file, or there are none to keep.
-    Done,
-    /// The server has no persistence, or no room.
-    Impossible,
-}
 
 #[derive(Default)]
 pub(crate) struct Copies {

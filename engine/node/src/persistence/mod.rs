@@ -66,7 +66,6 @@ use aof::{ImportLog, LoadStep, LogLoad, LogLoaded, LogName, Replayed, Stamp};
 use backup::Backup;
 use backup_status::BackupStatus;
 use copies::Copies;
-pub(crate) use copies::Keeping;
 pub(crate) use debug_reload::reload_snapshot;
 pub(crate) use info::IncomingSync;
 use load::Load;

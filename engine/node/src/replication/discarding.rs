@@ -5,6 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 use squall_commands::Engine;
+use squall_lineage::{Keeping, Loss, Verdict};
 use squall_replication::{Position, ReplOffset, last_common_position};
 use squall_resp::{Limits, Parsed, RequestParser, encode_command};
 
@@ -12,14 +13,55 @@ use super::Replication;
 use super::stream::is_for_replicas_alone;
 use crate::effect::Effects;
 use crate::facts::Fact;
-use crate::persistence::{Keeping, Persistence};
+use crate::persistence::Persistence;
 
 /// The commands are collected in one turn, so a longer stream is kept as a snapshot.
 const COMMAND_BYTES_MAX: u64 = 64 << 20;
 
+#[derive(Default)]
+pub(super) struct Copying {
+    /// Whether the data may have writes that no other server has, because this server has led or its primary has lost them.
+    pub may_have_last_copy: bool,
+    /// The position of the data of which the latest copy has been begun.
+    copied: Option<Position>,
+    is_running: bool,
+}
+
+impl Copying {
+    pub fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    pub fn note_leading(&mut self) {
+        self.may_have_last_copy = true;
+        self.copied = None;
+    }
+}
+
 impl Replication {
+    /// Decides whether this server may bear a loss for a history with the ids `theirs`, and begins the copy that it needs.
+    pub(super) fn weigh(
+        &mut self,
+        engine: &Engine,
+        persistence: &mut Persistence,
+        effects: &mut Effects,
+        loss: Loss,
+        theirs: &[Position],
+    ) -> Verdict {
+        match loss.judge(None) {
+            Verdict::CopyFirst => loss.judge(Some(self.keep_copy(engine, persistence, effects, theirs))),
+            verdict => verdict,
+        }
+    }
+
+    /// Whether a file has the present data, or its writes since it has parted from another history.
+    pub(super) fn has_copy(&self, engine: &Engine, persistence: &Persistence) -> bool {
+        self.copying.copied == Some(self.primary.history().position())
+            && persistence.copies.progress(engine.data.now.mono) == Some(Keeping::Done)
+    }
+
     /// Makes sure that a copy has this server's writes beyond a history with the ids `theirs`.
-    pub(super) fn keep_copy(
+    fn keep_copy(
         &mut self,
         engine: &Engine,
         persistence: &mut Persistence,
@@ -32,7 +74,8 @@ impl Replication {
         }
         let position = self.primary.history().position();
         let known = persistence.copies.progress(engine.data.now.mono);
-        if let Some(known) = known.filter(|known| self.copied == Some(position) || *known == Keeping::Pending)
+        if let Some(known) =
+            known.filter(|known| self.copying.copied == Some(position) || *known == Keeping::Pending)
         {
             return known;
         }
@@ -44,8 +87,8 @@ impl Replication {
         if !persistence.keeps_files(engine) {
             return Keeping::Impossible;
         }
-        self.copied = Some(position);
-        self.is_copying = true;
+        self.copying.copied = Some(position);
+        self.copying.is_running = true;
         persistence.copies.begin(effects, commands, engine.data.now);
         Keeping::Pending
     }
@@ -56,10 +99,11 @@ impl Replication {
         engine: &Engine,
         persistence: &mut Persistence,
         effects: &mut Effects,
+        loss: Loss,
         theirs: &[Position],
     ) -> bool {
-        let is_pending = self.keep_copy(engine, persistence, effects, theirs) == Keeping::Pending;
-        if let Some(link) = self.upstream.link_mut().filter(|_| is_pending) {
+        let is_pending = self.weigh(engine, persistence, effects, loss, theirs) == Verdict::CopyFirst;
+        if let Some(link) = self.role.link_mut().filter(|_| is_pending) {
             link.await_copy(engine.data.now.mono);
         }
         !is_pending
@@ -72,24 +116,24 @@ impl Replication {
         persistence: &mut Persistence,
         effects: &mut Effects,
     ) -> bool {
-        let may_be_last_copy = self.upstream.is_broken() && !engine.data.keyspace.is_empty();
-        !may_be_last_copy || self.keep_copy(engine, persistence, effects, &[]) != Keeping::Pending
+        let loss = Loss::if_last_copy(self.role.lacks_stream() && !engine.data.keyspace.is_empty());
+        self.weigh(engine, persistence, effects, loss, &[]) == Verdict::Follow
     }
 
     /// Tells the observer that the data is about to be replaced by that at the position `next`, or by none.
     pub(super) fn report_discard(&self, effects: &mut Effects, next: Option<Position>) {
         let own = self.primary.history().position();
         if next.is_none_or(|next| next.id != own.id || next.offset < own.offset) {
-            effects.report(|| Fact::Discarded { has_tried_copy: self.copied == Some(own) });
+            effects.report(|| Fact::Discarded { has_tried_copy: self.copying.copied == Some(own) });
         }
     }
 
     /// Tries the sync again as soon as the copy has ended.
     pub(super) fn review_copy(&mut self, engine: &Engine, persistence: &Persistence) {
         let now = engine.data.now.mono;
-        if self.is_copying && persistence.copies.progress(now) != Some(Keeping::Pending) {
-            self.is_copying = false;
-            self.upstream.link_mut().into_iter().for_each(|link| link.replica.retry_by(now));
+        if self.copying.is_running && persistence.copies.progress(now) != Some(Keeping::Pending) {
+            self.copying.is_running = false;
+            self.role.link_mut().into_iter().for_each(|link| link.replica.retry_by(now));
         }
     }
 

@@ -180,7 +180,7 @@ impl Replication {
     fn wanted_dataset(&self, engine: &Engine) -> Option<WantedDataset> {
         let wanted = self.primary.snapshot_wanted(engine.data.now.mono)?;
         let may_begin = self.full_sync.is_none()
-            && !self.upstream.is_broken()
+            && !self.role.lacks_stream()
             && !engine.data.loading
             && !engine.scripts.is_suspended();
         may_begin.then_some(wanted)

@@ -5,14 +5,16 @@
 use bytes::BytesMut;
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
-use squall_commands::{Engine, Role};
+use squall_commands::Engine;
+use squall_lineage::{FollowReason, History, Order, Plain};
 use squall_replication::{Position, ReplId, ReplOffset};
 use squall_resp::{Args, encode_command};
 
+use super::authority::{Authority, GroupSide};
+use super::cluster::ClusterSide;
 use super::dataset_id::DatasetId;
-use super::lineage::Tracker;
-use super::primary_link::FollowReason;
-use super::upstream::{UNKNOWN_PRIMARY, Upstream};
+use super::plain::PlainSide;
+use super::role::{Role, UNKNOWN_PRIMARY};
 use super::{Replication, fresh_id};
 use crate::effect::{Effects, LinkId};
 use crate::probes::Probe;
@@ -35,28 +37,30 @@ impl Replication {
             let id = if engine.has_data() { fresh_id(engine) } else { ReplId::from_random(NO_HISTORY) };
             self.primary.restore(Position { id, offset: ReplOffset(0) });
         }
-        if engine.data.role == Role::Primary && self.has_led {
+        self.primary.detach_replicas();
+        self.change_role(engine, effects, Order::Wait);
+        self.serve(engine, effects);
+    }
+
+    /// The group has taken this member's primary away, or its own lead.
+    pub fn lose_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {
+        if !self.is_following() {
             effects.probe(Probe::Demoted);
         }
-        self.has_led = false;
-        self.primary.detach_replicas();
-        self.prepare_to_follow(engine, effects);
-        self.upstream = Upstream::Awaited { since: engine.data.now.mono };
-        self.apply_role(engine, effects);
-        self.serve(engine, effects);
+        self.await_primary(engine, effects);
     }
 
     /// Keeps the link to the primary while either end is busy. A group gives a silent link up within seconds, so each
     /// long command would otherwise make a full sync begin again.
     pub fn excuse_silence(&mut self, engine: &Engine, now: Mono) {
-        if let Some(link) = self.upstream.link_mut() {
+        if let Some(link) = self.role.link_mut() {
             link.replica.excuse_silence(Nanos::from_millis(engine.config.group_busy_timeout_ms), now);
         }
     }
 
     /// Whether this member has followed nobody since [`Self::await_primary`].
     pub fn awaits_primary(&self) -> bool {
-        matches!(self.upstream, Upstream::Awaited { .. })
+        matches!(self.role, Role::Waiting { .. })
     }
 
     /// Follows the elected primary. `is_member` tells whether this server has had the group's data before.
@@ -68,21 +72,15 @@ impl Replication {
         is_member: bool,
     ) {
         self.primary.detach_replicas();
-        self.follow(engine, effects, primary, FollowReason::Elected { is_member });
+        self.change_role(engine, effects, Order::Follow(primary, FollowReason::Elected { is_member }));
         self.serve(engine, effects);
     }
 
     /// This member has been elected. Its history continues under the id of the new term; replicas with one of
     /// the earlier ids can continue.
     pub fn lead(&mut self, engine: &mut Engine, effects: &mut Effects, id: ReplId, earlier: Vec<Position>) {
-        // A primary that founds a group while it runs never stops leading, so its blocked clients stay.
-        if !self.is_following() {
-            self.stream_db = self.selected_database(engine);
-            self.primary.follow();
-        }
-        self.promote_as(engine, effects, id);
+        self.change_role(engine, effects, Order::Lead(History::Term(id)));
         self.primary.set_earlier(earlier);
-        self.has_led = true;
         effects.probe(Probe::Promoted);
     }
 
@@ -93,30 +91,43 @@ impl Replication {
 
     /// Ends what only a plain server does, because the group decides on this one's role from now on.
     pub fn enter_group(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        self.decisions.suspend();
-        self.tracker = Tracker::default();
-        self.unsaved_sync = None;
-        self.holds_writers_until = None;
-        self.conflicts.forget();
-        self.call.hang_up(effects);
-        self.end_doubt(effects);
-        self.end_mandate(engine);
+        self.change_authority(|authority| match authority {
+            Authority::Plain(side) => Authority::Group(Box::new(side.into_member(engine, effects))),
+            other => other,
+        });
+        engine.node_status.is_cut_off = false;
+        self.publish_role(engine);
         self.decide_on_writes(engine);
     }
 
     /// Makes this former member a plain replica of `heir`, or else a plain primary. Its history goes on under the same id.
     pub fn leave_group(&mut self, engine: &mut Engine, effects: &mut Effects, heir: Option<Address>) {
-        self.has_led = false;
-        self.may_return_to_group = true;
+        self.change_authority(|authority| {
+            let Authority::Group(side) = authority else { return authority };
+            let GroupSide { mut decisions, mut file } = *side;
+            decisions.begin_anew();
+            // The file may still have a record from before the group.
+            file.outdate();
+            let mut side = PlainSide::new(decisions, file, engine.data.now.mono);
+            side.may_return_to_group = true;
+            Authority::Plain(Box::new(side))
+        });
         self.primary.detach_members();
         let aux = self.snapshot_aux(engine);
         self.load_lineage(engine, Some(&aux));
-        self.decisions.resume();
         match heir {
-            Some(heir) => self.follow(engine, effects, heir, FollowReason::Ordered),
-            None => self.record_role(engine, effects),
+            Some(heir) => self.change_role(engine, effects, Order::Follow(heir, FollowReason::Ordered)),
+            None => {
+                self.tell(engine, effects, Plain::record_role);
+                self.save_decisions(engine, effects);
+            }
         }
         self.serve(engine, effects);
+    }
+
+    fn change_authority(&mut self, change: impl FnOnce(Authority) -> Authority) {
+        let placeholder = Authority::Cluster(ClusterSide::default());
+        self.authority = change(std::mem::replace(&mut self.authority, placeholder));
     }
 
     /// Writes a record of the group's protocol into the stream, and returns the offsets before and after it.
@@ -149,7 +160,7 @@ impl Replication {
     /// The stream goes on under another id from here on.
     pub fn rename_stream(&mut self, effects: &mut Effects, id: ReplId) {
         if self.primary.history().id != id {
-            if let Some(link) = self.upstream.link_mut() {
+            if let Some(link) = self.role.link_mut() {
                 link.replica.rename(id);
             }
             self.primary.change_replication_id(id);
@@ -165,12 +176,7 @@ impl Replication {
 
     /// The link over which the stream of this member's primary arrives.
     pub fn stream_link(&self) -> Option<LinkId> {
-        self.upstream.link().filter(|link| link.is_streaming())?.id()
-    }
-
-    /// The records that came with the dataset of the primary, if one has been loaded since the last call.
-    pub fn take_group_records(&mut self) -> Option<Vec<String>> {
-        self.new_group_records.take()
+        self.role.link().filter(|link| link.is_streaming())?.id()
     }
 }
 

@@ -13,7 +13,6 @@ use squall_resp::Args;
 use super::Replication;
 use crate::effect::{Effect, Effects};
 use crate::group::log_end;
-use crate::participation::is_plain;
 
 impl Replication {
     /// Checks a PSYNC against this server's part in a group. `group` is the group's id, if this server knows it.
@@ -75,12 +74,10 @@ impl Replication {
     /// Notes the members in a record that this plain replica has got. One that follows a group only through another plain
     /// server stays with that server.
     pub fn note_members(&mut self, engine: &Engine, record: Option<Record>) {
-        let link = self.upstream.link_mut().filter(|_| is_plain(engine));
-        let Some(link) = link else { return };
+        let Some((link, side)) = self.role.link_mut().zip(self.authority.plain_mut()) else { return };
         let members = record.filter(|_| !link.has_plain_primary).map(|record| record.list.members);
         let members = Vec::from_iter(members.into_iter().flatten().map(|member| member.address));
         link.set_members(&engine.config, members.clone());
-        self.decisions.past.members = members;
-        self.decisions.record_past();
+        side.rules.decisions_mut().set_members(members);
     }
 }

@@ -9,11 +9,11 @@ use squall_clock::{Mono, Nanos};
 use squall_cluster::NodeId;
 use squall_commands::config::Config;
 use squall_commands::{Engine, LogLevel};
+use squall_lineage::{FollowReason, Lineage, Report};
 use squall_replication::{LinkState, Position, ReplId, Replica, ReplicaEvent, ReplicaOptions, ToSecure};
 
 use super::dataset_id::Consent;
 use super::incoming_dataset::{IncomingDataset, ReceivedDataset};
-use super::lineage::{Lineage, Report};
 use super::options;
 use super::rewind::{Changes, IncomingChanges};
 use super::stream::StreamApplier;
@@ -25,7 +25,7 @@ use crate::probes::Probe;
 pub(super) struct PrimaryLink {
     pub(super) replica: Replica,
     /// The primary as it was named. The link leads to another member of its group if it is out of reach.
-    primary: Address,
+    pub(super) primary: Address,
     /// The members of that group, if this server is not one of them.
     members: Vec<Address>,
     /// On this connection: the primary has stated a lineage, so it belongs to no group.
@@ -42,6 +42,8 @@ pub(super) struct PrimaryLink {
     /// Whether an operator, a sentinel, a cluster or a group has named this primary, and the link has not been in sync since.
     pub(super) is_ordered: bool,
     pub(super) has_been_in_sync: bool,
+    /// Whether the present history has come, at least in part, from this primary's stream.
+    pub(super) has_streamed: bool,
     /// The primary's last dataset was refused: it had another id, or lacks writes of this server.
     pub(super) refuses_other_dataset: bool,
     /// When the latest refusal was, if it ended a handshake. Such a refusal is repeated every second while the primary runs.
@@ -138,26 +140,6 @@ impl LinkHistory {
     }
 }
 
-/// Why this server follows the primary.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum FollowReason {
-    /// The configuration had `replicaof` at the start.
-    Configured,
-    /// The same, but somebody has edited it since the last start, which counts as an order.
-    Edited,
-    /// REPLICAOF, or a decision of the cluster.
-    Ordered,
-    /// The other server is a replica that gives back what this primary has lost. The link has no connection of its own.
-    CatchUp,
-    /// In a cluster: the same primary as before this node's restart, or at another address.
-    Resumed,
-    /// FAILOVER: the other server is to take over.
-    Failover,
-    /// The group has elected the primary. `is_member` tells whether this server has had the group's data
-    /// before. If not, its dataset may be the only copy of something else, and stays guarded.
-    Elected { is_member: bool },
-}
-
 impl PrimaryLink {
     /// Begins to follow a primary from `position`, at which the stream has selected the database `db`.
     pub fn begin(
@@ -195,6 +177,7 @@ impl PrimaryLink {
                     | FollowReason::Elected { is_member: true }
             ),
             has_been_in_sync: false,
+            has_streamed: false,
             refuses_other_dataset: false,
             refused_at: None,
             primary_name: None,
@@ -264,15 +247,6 @@ impl PrimaryLink {
             FollowReason::Resumed if !self.has_been_in_sync => Consent::OfFirstStart,
             _ => Consent::None,
         }
-    }
-
-    /// The primary's address, for reports that outlive this link.
-    pub fn primary(&self) -> Address {
-        self.primary.clone()
-    }
-
-    pub fn primary_address(&self) -> (&str, u16) {
-        (&self.primary.host, self.primary.port)
     }
 
     /// Where the link leads now.

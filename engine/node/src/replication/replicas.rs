@@ -9,16 +9,16 @@ use squall_clock::{Mono, Nanos};
 use squall_commands::node_status::ReplicationBuffers;
 use squall_commands::session::Peer;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Hold, Session};
+use squall_lineage::{History, Order, Plain};
 use squall_replication::{
     Backlog, LINEAGE_OPTION, PrimaryEvent, PsyncReply, ReplconfReply, ReplicaKey, STARTED_WITH_LESS,
     SyncRequest,
 };
 use squall_resp::{Args, Reply};
 
-use super::catch_up::CATCH_UP_OPTION;
-use super::{Replication, RoleChange};
+use super::plain::CATCH_UP_OPTION;
+use super::{Replication, new_id};
 use crate::effect::{Effect, Effects};
-use crate::participation::is_plain;
 use crate::probes::Probe;
 
 impl Replication {
@@ -34,20 +34,19 @@ impl Replication {
         if session.is_primary_link() {
             return Err(CommandError::line("ERR a primary cannot become a replica by its stream"));
         }
-        if self.upstream.link().is_some_and(|primary_link| primary_link.comes_from(&session.peer_address)) {
+        if self.role.link().is_some_and(|primary_link| primary_link.comes_from(&session.peer_address)) {
             return Err(self.refuse_itself(effects));
         }
         if args.get(3).is_some_and(|word| word.eq_ignore_ascii_case(b"failover")) {
             self.take_over(engine, effects, session, args)?;
         }
-        if self.upstream.is_broken() || self.catch_up.is_some() {
+        if self.role.lacks_stream() {
             return Err(CommandError::line("NOMASTERLINK Can't SYNC while not connected with my master"));
         }
         let request = SyncRequest::parse(args).map_err(|error| CommandError::line(error.to_string()))?;
         let key = ReplicaKey(session.id.0);
         let host = host_of(&session.peer_address);
-        if self.must_guard_dataset_of(engine, key, &request) {
-            self.decisions.past.guards_foreign_replica = true;
+        if self.guards_dataset_of(engine, effects, key, &request) {
             return Err(CommandError::line(
                 "NOMASTERLINK This primary has started empty, and a sync would erase your data. REPLICAOF NO ONE at \
                  the primary allows that",
@@ -57,11 +56,11 @@ impl Replication {
         // 1. P restarts without its latest writes, which R has.
         // 2. R reconnects before it is promoted, and P sends it the older dataset.
         // 3. No server has those writes any more.
-        if self.keeps_replicas_ahead && self.is_ahead(&request) {
+        if self.is_replica_ahead(&request) {
             return Err(CommandError::line(format!("{STARTED_WITH_LESS}: wait until it is known who leads")));
         }
         let request = self.receive_replica(engine, effects, session, request);
-        let own = self.generation().new_id(engine);
+        let own = new_id(engine, self.generation());
         let answer = self.primary.handle_psync(key, host, request, own, engine.data.now.mono);
         self.extend_lineage(engine);
         if answer.is_err() {
@@ -69,7 +68,7 @@ impl Replication {
         }
         match answer.map_err(|error| CommandError::line(error.to_string()))? {
             PsyncReply::Continue(text) => match self.lineage(engine) {
-                Some(lineage) if self.peers.names.contains_key(&key) => {
+                Some(lineage) if self.rules().is_some_and(|rules| rules.has_report_from(key)) => {
                     reply.simple(&format!("{text} {lineage}"))
                 }
                 _ => reply.simple(&text),
@@ -89,26 +88,29 @@ impl Replication {
         }
         session.peer = Peer::Replica;
         self.hold_for_commit(engine, effects, session);
-        if is_plain(engine) {
-            self.note_peers(engine.data.now.mono);
-            self.hasten_inquiry(engine, effects);
-        }
+        self.tell(engine, effects, Plain::replica_attached);
         if self.is_following() {
             effects.probe(Probe::ChainServed);
         }
         // The stream is recorded from the first replica on.
-        engine.data.propagation.feeds_replicas = self.upstream.is_none();
+        engine.data.propagation.feeds_replicas = !self.is_following();
         self.serve(engine, effects);
         Ok(())
     }
 
-    /// Whether a replica asks for data after writes that this server has lost in a restart.
-    fn is_ahead(&self, request: &SyncRequest) -> bool {
-        let Some(started_from) = self.offset_at_start.filter(|_| self.upstream.is_none()) else {
-            return false;
-        };
-        let (SyncRequest::Psync(Some(wanted)) | SyncRequest::Rewind(wanted)) = request else { return false };
-        wanted.offset.0 > started_from && !self.primary.history().contains(*wanted)
+    /// Whether this is a replica of another make, with a past that this primary may have lost.
+    fn guards_dataset_of(
+        &mut self,
+        engine: &mut Engine,
+        effects: &mut Effects,
+        replica: ReplicaKey,
+        request: &SyncRequest,
+    ) -> bool {
+        let &SyncRequest::Psync(Some(wanted)) = request else { return false };
+        !self.primary.history().contains(wanted)
+            && !self.primary.can_rewind(replica)
+            && self.tell(engine, effects, |rules, server| rules.refuses_foreign_replica(server, wanted))
+                == Some(true)
     }
 
     /// Handles a PSYNC that this server has sent to itself, and returns the error for it.
@@ -117,24 +119,17 @@ impl Replication {
     /// `replicaof` stays in force, because Kubernetes operators use it to start replicas whose primary they
     /// have not chosen yet.
     fn refuse_itself(&mut self, effects: &mut Effects) -> CommandError {
-        let primary_link = self.upstream.link_mut().expect("it follows itself");
-        if primary_link.is_configured() {
-            primary_link.replica.follows_itself();
-            let (host, port) = primary_link.primary_address();
+        let link = self.role.link_mut().expect("it follows itself");
+        let address = link.primary.words().to_string();
+        if link.is_configured() {
+            link.replica.follows_itself();
             effects.warning(format!(
-                "'replicaof {host} {port}' names this server itself: it takes no writes until REPLICAOF names another \
+                "'replicaof {address}' names this server itself: it takes no writes until REPLICAOF names another \
                  primary, or NO ONE"
             ));
-        } else {
-            let (host, port) = primary_link.primary_address();
-            effects.warning(format!(
-                "REPLICAOF {host} {port} names this server itself: it goes on as a primary"
-            ));
-            self.role_change = Some(if primary_link.was_primary {
-                RoleChange::ResumePrimary
-            } else {
-                RoleChange::Promote { is_by_sentinel: false }
-            });
+        } else if let Some(side) = self.authority.plain_mut() {
+            effects.warning(format!("REPLICAOF {address} names this server itself: it goes on as a primary"));
+            side.rules.stop_following_itself(link.was_primary);
         }
         CommandError::line("ERR a server cannot be the replica of itself")
     }
@@ -147,13 +142,13 @@ impl Replication {
         session: &Session,
         args: Args<'_>,
     ) -> CommandResult {
-        if self.upstream.is_none() {
+        if !self.is_following() {
             return Err(CommandError::line("ERR PSYNC FAILOVER can't be sent to a master."));
         }
         if !args.at(1).eq_ignore_ascii_case(self.primary.history().id.as_str().as_bytes()) {
             return Err(CommandError::line("ERR PSYNC FAILOVER replid must match my replid."));
         }
-        self.promote(engine, effects);
+        self.change_role(engine, effects, Order::Lead(History::Promoted));
         effects.notice(format!("MASTER MODE enabled (failover request from {})", session.peer_address));
         Ok(())
     }
@@ -171,7 +166,10 @@ impl Replication {
             self.note_primary_question(engine, args);
             return Ok(());
         }
-        if args.len() == 3 && args.at(1).eq_ignore_ascii_case(LINEAGE_OPTION.as_bytes()) && is_plain(engine) {
+        if args.len() == 3
+            && args.at(1).eq_ignore_ascii_case(LINEAGE_OPTION.as_bytes())
+            && self.rules().is_some()
+        {
             return self.answer_lineage(engine, effects, session, args.at(2), reply);
         }
         if args.len() == 4 && args.at(1).eq_ignore_ascii_case(CATCH_UP_OPTION.as_bytes()) {
@@ -203,7 +201,9 @@ impl Replication {
 
     pub fn client_closed(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) {
         self.wait_clients.forget(id);
-        self.peers.names.remove(&ReplicaKey(id.0));
+        if let Some(rules) = self.rules_mut() {
+            rules.connection_closed(ReplicaKey(id.0));
+        }
         self.giver_left(id);
         self.forget_foreign_replica(engine, effects, ReplicaKey(id.0));
         self.primary.connection_closed(ReplicaKey(id.0), engine.data.now.mono);
@@ -222,24 +222,27 @@ impl Replication {
         self.decide_on_writes(engine);
     }
 
-    /// A cluster failover of this shard begins or ends.
-    pub fn set_cluster_failover(&mut self, engine: &mut Engine, is_failing_over: bool) {
-        self.cluster_failover_started = is_failing_over;
-        self.decide_on_writes(engine);
-    }
-
     /// Holds writes back during a failover, and to let a replica catch up. These reasons share one flag, so
     /// all are evaluated together. Otherwise a slow replica that leaves would let writes in during a
     /// failover.
     pub(super) fn decide_on_writes(&mut self, engine: &mut Engine) {
-        let is_failing_over =
-            self.failover.is_some() || self.cluster_failover_started || self.holds_writers_until.is_some();
         let is_throttled = self.primary.awaited_replica().is_some();
         self.write_delay.set(engine, is_throttled);
+        engine.data.write_holds.by_node = self.role_holds_writes() || is_throttled;
+    }
+
+    /// Whether writes have to wait until it is settled who leads.
+    #[inline]
+    pub(super) fn role_holds_writes(&self) -> bool {
+        let is_failing_over = self.role.is_handing_over() || self.is_in_cluster_failover();
         // A new primary acknowledges no write while a restart would still take its promotion back, nor a
         // restarted one while it may learn that it has been replaced.
-        let is_unsure = self.decisions.is_awaited() && self.upstream.is_none() || self.awaits_first_answer();
-        engine.data.write_holds.by_node = is_failing_over || is_unsure || is_throttled;
+        is_failing_over
+            || self.authority.plain().is_some_and(|side| {
+                side.file.is_awaited() && !self.is_following()
+                    || side.rules.awaits_first_answer()
+                    || side.holds_writers_until.is_some()
+            })
     }
 
     /// The address of each replica that reads the stream, and the offset that it has acknowledged.

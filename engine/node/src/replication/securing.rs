@@ -34,7 +34,7 @@ impl Replication {
 
     /// What the primary has asked for in the part of its stream that was just applied.
     pub fn take_securing_request(&mut self) -> Option<ToSecure> {
-        self.upstream.link_mut()?.securing_wanted.take()
+        self.role.link_mut()?.securing_wanted.take()
     }
 
     /// Answers the primary, if `id` is still the connection that has brought its request. On a later
@@ -46,9 +46,7 @@ impl Replication {
         effects: &mut Effects,
         (id, offset): (LinkId, u64),
     ) {
-        if let Some(link) =
-            self.upstream.link_mut().filter(|link| link.id() == Some(id) && link.is_streaming())
-        {
+        if let Some(link) = self.role.link_mut().filter(|link| link.id() == Some(id) && link.is_streaming()) {
             link.replica.note_secured(ReplOffset(offset), engine.data.now.mono);
             self.poll_upstream(engine, persistence, effects);
         }

@@ -1,113 +1,96 @@
-//! The role that a server takes when its files are loaded.
+//! The start of a server: it continues the history of its files, and then takes its first role.
 
 use squall_base::Address;
-use squall_clock::{Nanos, UnixMs};
+use squall_clock::Nanos;
 use squall_commands::Engine;
+use squall_lineage::{DataFile, FollowReason, History, Order, Plain};
+use squall_replication::{Position, ReplId, ReplOffset};
+use squall_store::rdb::{Aux, Loaded};
 
-use super::Replication;
-use super::generation::Generation;
-use super::primary_link::FollowReason;
-use super::upstream::Upstream;
+use super::plain::{address_of, generation_of_file};
+use super::role::Role;
+use super::{Replication, dataset_id, new_id};
 use crate::effect::Effects;
-use crate::participation::is_plain;
 use crate::persistence::Persistence;
+use crate::probes::Probe;
 
 impl Replication {
-    /// The dataset is loaded. Follows the configured primary, or becomes one.
-    pub fn start(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
-        self.will_follow(engine, None);
-        self.decisions.keeps_files = persistence.keeps_files(engine);
-        let doubt = self.decisions.doubt_at_start(&engine.config.replicaof, engine.data.now.mono);
-        let is_edited = self.decisions.is_edited;
-        match (engine.config.replicaof.clone(), self.decisions.objection_to_leading()) {
-            (Some((host, port)), _) => {
-                let primary = Address { host, port };
-                self.decisions.past.source.take_if(|(source, _)| *source != primary);
-                let reason = if is_edited { FollowReason::Edited } else { FollowReason::Configured };
-                self.follow(engine, effects, primary, reason);
-            }
-            // The operator may be rescuing this server's data from a FLUSHALL, so it does not catch up.
-            (None, _) if is_edited && !self.has_started_empty => {
-                self.prepare_to_follow(engine, effects);
-                self.decisions.past.peers.clear();
-                self.promote(engine, effects);
-            }
-            (None, Some(objection)) => {
-                effects.warning(objection);
-                self.prepare_to_follow(engine, effects);
-                self.upstream = Upstream::Awaited { since: engine.data.now.mono };
-                self.apply_role(engine, effects);
-            }
-            (None, None) => self.start_as_primary(engine, effects),
+    /// Announces the primary that this server will follow when its files are loaded, or that it will follow none.
+    pub fn will_follow(&mut self, engine: &mut Engine, primary: Option<Address>) {
+        if let Role::Loading { will_follow } = &mut self.role {
+            *will_follow = primary;
+            self.publish_role(engine);
         }
-        // A server that waits for REPLICAOF has taken no role that could be doubted.
-        self.doubt = doubt.filter(|_| !self.awaits_order());
-        self.review_doubt(engine, effects);
+    }
+
+    /// Continues the history of the loaded file, if the dataset matches the file's position.
+    pub fn restore(&mut self, engine: &mut Engine, effects: &mut Effects, loaded: Option<&Loaded>) {
+        let aux = loaded.map(|loaded| &loaded.aux);
+        let generation =
+            self.tell(engine, effects, |rules, _| rules.files_loaded(aux.map(header_of).as_ref()));
+        if let Some(rules) = self.rules() {
+            engine.set_replicaof(rules.role_at_start().map(|Address { host, port }| (host, port)));
+        }
+        if let Some(cluster) = self.authority.cluster_mut() {
+            cluster.files_loaded(loaded);
+        }
+        self.dataset_id = dataset_id::of_start(engine, loaded, self.origin());
+        if let Some(loaded) = loaded {
+            if let Some(generation) = generation {
+                // This id stays if the history cannot be continued.
+                self.primary.reset_replication_id(new_id(engine, generation));
+            }
+            let is_restore = self.rules().is_some_and(Plain::leads_with_restore);
+            crate::site::note_loaded_file(engine, loaded.aux.aof_base && !is_restore);
+            // The append-only file of Redis and Valkey has no position, so a restart from it costs a full sync.
+            let forgets_position = engine.config.appendonly && engine.config.imitated.is_some();
+            if !forgets_position {
+                self.restore_position(effects, loaded);
+            }
+        }
+        self.load_lineage(engine, aux);
+    }
+
+    fn restore_position(&mut self, effects: &mut Effects, loaded: &Loaded) {
+        // If expired keys were left out, this server would have other data than a replica at the same
+        // position, and a partial sync would never mend that.
+        let Some(aux) = loaded.aux.replication.as_ref().filter(|_| loaded.expired_keys == 0) else { return };
+        if let Some(id) = ReplId::parse(aux.id.as_bytes()) {
+            effects.probe(Probe::HistoryRestored);
+            self.primary.restore(Position { id, offset: ReplOffset(aux.offset) });
+            // After a partial sync the stream does not repeat its last SELECT.
+            self.stream_db = aux.stream_db.unwrap_or(0) as usize;
+        }
+    }
+
+    /// Gives a server its role once the dataset is loaded, unless a group or a cluster names its primary.
+    pub fn start(&mut self, engine: &mut Engine, persistence: &Persistence, effects: &mut Effects) {
+        let keeps_files = persistence.keeps_files(engine);
+        if self.tell(engine, effects, |rules, server| rules.start(server, keeps_files)).is_none() {
+            let follow = |primary| Order::Follow(primary, FollowReason::Configured);
+            let order = address_of(&engine.config.replicaof).map_or(Order::Lead(History::Loaded), follow);
+            self.change_role(engine, effects, order);
+        }
+        // This may be the founder of a group that has lost its directory. The other members get time to say so, before
+        // it shows an empty dataset to their clients, and acknowledges writes that the group never gets.
+        if self.rules().is_some_and(Plain::has_unconfirmed_empty_start) && engine.config.has_proxy_port() {
+            let wait = Nanos::from_millis(2 * engine.config.group_timeout_ms);
+            engine.node_status.proxies_wait_until = engine.data.now.mono + wait;
+        }
+        while let Some(order) = self.rules_mut().and_then(Plain::poll_order) {
+            self.change_role(engine, effects, order);
+        }
+        self.tell(engine, effects, Plain::started);
         self.decide_on_writes(engine);
     }
+}
 
-    fn start_as_primary(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if self.decisions.leads_with_restore {
-            let earlier = self.decisions.restore_epoch();
-            self.lead_with_files(engine, effects);
-            let epoch = self.decide_lineage(engine, earlier);
-            self.decisions.note_restore_epoch(epoch);
-            self.record_role(engine, effects);
-            // No server can be ahead of a new restore. But one that is started again may have had writes since.
-            if earlier.is_some() {
-                self.await_peers(engine, effects);
-            }
-        } else if let Some((generation, epoch)) = self.restore_by_hand(engine) {
-            effects.warning(
-                "The files have less than this server had when it was stopped. That counts as a restore, so its replicas \
-                 discard their later writes",
-            );
-            self.prepare_to_follow(engine, effects);
-            let own = generation.new_id(engine);
-            self.promote_as(engine, effects, own);
-            self.decide_lineage(engine, Some(epoch));
-            self.await_peers(engine, effects);
-        } else {
-            self.may_have_lost_dataset = is_plain(engine);
-            // This may be the founder of a group that has lost its directory. The other members get time to say so, before
-            // it shows an empty dataset to their clients, and acknowledges writes that the group never gets.
-            if self.may_have_lost_dataset && self.has_started_empty && engine.config.has_proxy_port() {
-                let wait = Nanos::from_millis(2 * engine.config.group_timeout_ms);
-                engine.node_status.proxies_wait_until = engine.data.now.mono + wait;
-            }
-            if !self.await_peers(engine, effects) {
-                self.lead_with_files(engine, effects);
-            }
-        }
-    }
-
-    /// Leads with the loaded data. A restart does not count as a promotion. Otherwise this server's generation would
-    /// catch up with that of a replica which has replaced it, and nobody could tell that this data is older.
-    fn lead_with_files(&mut self, engine: &mut Engine, effects: &mut Effects) {
-        if self.primary.is_following() {
-            let own = self.generation_at_start.new_id(engine);
-            self.promote_as(engine, effects, own);
-        } else {
-            self.record_role(engine, effects);
-        }
-    }
-
-    /// The generation and the epoch of a restore, if the files lack writes that this primary had at a requested stop.
-    /// The epoch is only one higher than at that stop, so that any promotion since then wins.
-    fn restore_by_hand(&self, engine: &Engine) -> Option<(Generation, UnixMs)> {
-        let stopped =
-            self.decisions.past.stopped_with.as_ref().filter(|_| engine.config.replica_keep_dataset)?;
-        let own = self.lineage(engine).filter(|_| !self.has_started_empty)?;
-        let epoch = own.next_epoch(stopped.next_epoch(UnixMs(0)));
-        let generation = Generation::of(stopped.current().id).unwrap_or_default().promoted();
-        // An empty dataset that has begun since the stop shows lost files, and no restore.
-        let is_new =
-            !own.is_related_to(stopped) && own.first().began > stopped.current().began && !engine.has_data();
-        (!own.covers(stopped) && !own.is_later_than(stopped) && !is_new).then_some((generation, epoch))
-    }
-
-    /// Whether this plain server takes no role until it gets REPLICAOF.
-    pub(super) fn awaits_order(&self) -> bool {
-        self.awaits_primary() && self.catch_up.is_none()
+fn header_of(aux: &Aux) -> DataFile<'_> {
+    DataFile {
+        is_written_by_squall: aux.is_written_by_squall(),
+        is_log: aux.aof_base,
+        created: aux.created_s,
+        history: aux.replication.as_ref().map(|position| position.id.as_str()),
+        generation: generation_of_file(aux),
     }
 }

@@ -5,14 +5,14 @@ use std::fmt::Write;
 use squall_base::Address;
 use squall_clock::Mono;
 use squall_commands::administration::info::InfoFields;
-use squall_commands::{Engine, Role, Trouble};
+use squall_commands::{Engine, Trouble};
+use squall_lineage::{Fitness, Plain};
 use squall_replication::{History, LinkState, Replica, ReplicaKey};
 use squall_resp::Reply;
 
 use super::Replication;
-use super::lineage::Lineage;
-use super::upstream::Upstream;
-use crate::participation::is_plain;
+use super::plain::claims;
+use super::role::{Role, UNKNOWN_PRIMARY};
 use crate::persistence::IncomingSync;
 
 /// Status of replication, for observers outside: a summary of INFO.
@@ -74,10 +74,10 @@ impl Replication {
 
     /// Returns whether the primary's stream is being received, and if not, since when the link is down.
     pub fn stream_state(&self, now: Mono) -> (bool, Option<Mono>) {
-        match &self.upstream {
-            Upstream::None => (false, None),
-            Upstream::Awaited { since } => (false, Some(*since)),
-            Upstream::Link(link) => {
+        match &self.role {
+            Role::Loading { .. } | Role::CatchingUp { .. } | Role::Leading { .. } => (false, None),
+            Role::Waiting { since } => (false, Some(*since)),
+            Role::Following { link, .. } => {
                 let since = link.replica.down_for(now).map(|down| Mono(now.0.saturating_sub(down.0)));
                 (link.is_streaming(), since)
             }
@@ -86,7 +86,7 @@ impl Replication {
 
     /// Whether this replica has received its primary's stream since it began to follow that primary.
     pub fn has_streamed(&self) -> bool {
-        self.is_following() && self.has_streamed
+        self.role.link().is_some_and(|link| link.has_streamed)
     }
 
     /// A replica is ready while it is in sync. It stays ready when its primary becomes unreachable: it could
@@ -94,7 +94,9 @@ impl Replication {
     pub fn check_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
         // A rolling update restarts a server once it is ready. A cache need not have a writable directory.
         let needs_disk = engine.config.appendonly || !engine.config.save.is_empty();
-        if self.catch_up.is_some() {
+        let is = |fact: fn(&Plain) -> bool| self.rules().is_some_and(fact);
+        let is_failing = self.authority.plain().is_some_and(|side| side.file.is_failing());
+        if self.role.is_catching_up() {
             Err(Trouble::outage(
                 "this primary waits for its replicas, and fetches the writes that it has lost",
             ))
@@ -102,25 +104,25 @@ impl Replication {
             Err(Trouble::outage(
                 "this primary has lost most of its sentinels and a replica, and takes no writes",
             ))
-        } else if self.decisions.past.guards_foreign_replica {
+        } else if is(Plain::guards_foreign_replica) {
             Err(Trouble::outage("this primary has started empty, and a replica of Redis or Valkey has data"))
-        } else if needs_disk && self.decisions.may_forget_demotion() {
+        } else if needs_disk && is_failing && is(|rules| rules.decisions().is_configured_to_lead()) {
             Err(Trouble::unsettled(
                 "this replica cannot save its role, and may restart as a primary: the log says why",
             ))
-        } else if self.is_following() && self.awaits_files() {
+        } else if self.is_following() && is(Plain::awaits_files) {
             Err(Trouble::unsettled("this replica has not saved the data of its last sync yet"))
-        } else if !self.upstream.is_broken() {
+        } else if !self.role.lacks_stream() {
             Ok(())
-        } else if self.decisions.is_role_unknown() {
+        } else if is(|rules| rules.decisions().is_role_unknown()) {
             Err(Trouble::outage("this server could not save its role, and waits for REPLICAOF"))
-        } else if self.awaits_primary() && self.decisions.abandoned_data.is_some() {
+        } else if self.awaits_primary() && is(Plain::has_abandoned_data) {
             Err(Trouble::outage(
                 "this server has restarted with files from before its last sync, and waits for REPLICAOF",
             ))
         } else if self.refuses_dataset() {
             Err(Trouble::outage("this replica refuses the dataset of its primary"))
-        } else if !self.has_streamed || self.incoming().is_some() {
+        } else if !self.has_streamed() || self.incoming().is_some() {
             Err(Trouble::unsettled("this replica has not finished its sync with the primary"))
         } else if self.is_connected_to_primary() {
             Err(Trouble::unsettled("the link to the primary is down"))
@@ -131,7 +133,11 @@ impl Replication {
 
     /// The primary that clients are told of. A server that catches up has none.
     fn shown_upstream(&self) -> Option<((&str, u16), LinkState)> {
-        self.upstream.status().filter(|_| self.catch_up.is_none())
+        match &self.role {
+            Role::Loading { .. } | Role::CatchingUp { .. } | Role::Leading { .. } => None,
+            Role::Waiting { .. } => Some((UNKNOWN_PRIMARY, LinkState::Connect)),
+            Role::Following { link, .. } => Some((link.current_address(), link.link_state())),
+        }
     }
 
     /// How many replicas INFO calls `online`.
@@ -151,7 +157,7 @@ impl Replication {
 
     /// The dataset that is being received, if any.
     pub fn incoming(&self) -> Option<IncomingSync> {
-        let primary_link = self.upstream.link()?;
+        let primary_link = self.role.link()?;
         let since = primary_link.incoming_dataset.as_ref()?.since;
         let (received_bytes, length_bytes) = primary_link.replica.transfer_progress()?;
         Some(IncomingSync { since, received_bytes, length_bytes })
@@ -165,9 +171,9 @@ impl Replication {
     pub fn status(&self, engine: &Engine) -> ReplicationStatus {
         let history = self.primary.history();
         let stats = &engine.stats;
-        let link = self.upstream.link().map(|link| &link.replica);
+        let link = self.role.link().map(|link| &link.replica);
         ReplicationStatus {
-            is_primary: engine.data.role == Role::Primary,
+            is_primary: engine.data.role == squall_commands::Role::Primary,
             follows: self.shown_upstream().map(|((host, _), _)| host.to_owned()),
             link_is_up: link.is_some_and(|link| link.is_streaming()),
             is_syncing: link.is_some_and(|link| link.transfer_progress().is_some()),
@@ -221,21 +227,27 @@ impl Replication {
         self.foreign.info(engine.data.now.mono, &mut fields);
         fields.add("master_failover_state", self.failover_state());
         fields.add("writes_throttled_ms", self.write_delay.total(engine.data.now.mono).as_millis());
-        self.info_of_conflicts(engine, &mut fields);
+        let conflicts = self.ask(engine, |rules, server| rules.conflicts(server, &claims(engine)));
+        for (number, conflict) in
+            conflicts.into_iter().flatten().chain(self.conflict_in_cluster(engine)).enumerate()
+        {
+            fields.add(&format!("conflict{number}"), conflict.to_string());
+        }
         self.info_of_history(engine, &mut fields);
     }
 
     fn next_primary_address(&self) -> Option<(&str, u16)> {
-        self.next_primary.as_ref().map(|primary| (primary.host.as_str(), primary.port))
+        let Role::Loading { will_follow } = &self.role else { return None };
+        will_follow.as_ref().map(|primary| (primary.host.as_str(), primary.port))
     }
 
     fn info_of_upstream(&self, engine: &Engine, (host, port): (&str, u16), fields: &mut InfoFields<'_>) {
         let now = engine.data.now.mono;
-        let primary_link = self.upstream.link();
+        let primary_link = self.role.link();
         let link = primary_link.map(|link| &link.replica);
         fields.add("master_host", host);
         fields.add("master_port", port);
-        fields.add("master_link_status", if self.upstream.is_broken() { "down" } else { "up" });
+        fields.add("master_link_status", if self.role.lacks_stream() { "down" } else { "up" });
         let quiet = link.and_then(|link| link.since_last_io(now)).map_or(-1, |quiet| quiet.as_secs() as i64);
         fields.add("master_last_io_seconds_ago", quiet);
         let progress = link.and_then(Replica::transfer_progress);
@@ -264,13 +276,13 @@ impl Replication {
         fields.add("master_current_sync_attempts", history.map_or(0, |history| history.attempts));
         fields.add("master_total_sync_attempts", history.map_or(0, |history| history.attempts_total));
         fields.add("total_disconnect_time_sec", down_total.as_secs());
-        // A replica must not be promoted if it has never had the data, if its data was given up, if it refuses its
-        // primary, or if a crash would take its data back. Sentinel reads this from priority zero.
-        let is_refusing = engine.node_status.is_refusing;
-        let has_data = self.holds_dataset(engine) && self.decisions.abandoned_data.is_none();
-        // A cache that keeps no dataset prefers an empty primary to none.
-        let has_enough = has_data || !engine.config.replica_keep_dataset;
-        let may_lead = has_enough && !is_refusing && !self.awaits_files();
+        let Fitness { has_data, may_lead } = Fitness::of(
+            self.rules(),
+            self.holds_dataset(engine),
+            engine.node_status.is_refusing,
+            engine.config.replica_keep_dataset,
+        );
+        // Sentinel reads from priority zero that a replica must not be promoted.
         fields.add("slave_priority", if may_lead { engine.config.replica_priority } else { 0 });
         if !may_lead {
             // An operator's SENTINEL FAILOVER may choose this replica all the same.
@@ -279,16 +291,15 @@ impl Replication {
         if !has_data {
             fields.add("replica_lacks_data", true);
         }
-        if self.is_in_circle(engine) {
+        if self.ask(engine, Plain::is_in_circle) == Some(true) {
             fields.add("master_in_circle", true);
         }
         // Sentinels that were set up afresh cannot know whether this server's primary has replaced it, or is a stranger.
-        let has_led = |lineage: Lineage| self.decisions.past.led.iter().any(|id| lineage.find(*id).is_some());
-        if self.has_streamed && self.lineage(engine).is_some_and(has_led) {
+        if self.has_streamed() && self.rules().is_some_and(Plain::has_led_this_data) {
             fields.add("master_is_successor", true);
         }
         fields.add("slave_read_only", engine.config.replica_read_only);
-        fields.add("replica_announced", engine.config.replica_announced && !is_refusing);
+        fields.add("replica_announced", engine.config.replica_announced && !engine.node_status.is_refusing);
         fields.add("master_dataset_refused", self.refuses_dataset());
     }
 
@@ -306,14 +317,14 @@ impl Replication {
             // Sentinels recognise a former primary by this, even if it has restarted.
             fields.add("lineage_epoch", lineage.current().epoch.map_or(0, |epoch| epoch.0));
         }
-        if is_plain(engine) {
-            fields.add("keeps_files", self.decisions.keeps_files);
+        if let Some(rules) = self.rules() {
+            fields.add("keeps_files", rules.decisions().keeps_files());
         }
-        if self.catch_up.is_some() {
+        if self.role.is_catching_up() {
             fields.add("catching_up", true);
         }
-        let wanted = self.dataset_for_failover(engine);
-        if self.decisions.past.guards_foreign_replica || wanted.is_some() {
+        let wanted = self.ask(engine, Plain::dataset_for_failover).flatten();
+        if self.rules().is_some_and(Plain::guards_foreign_replica) || wanted.is_some() {
             fields.add("needs_failover", true);
         }
         if let Some(dataset) = wanted {
@@ -322,7 +333,7 @@ impl Replication {
         if let Some(stamp) = self.generation().restore_stamp() {
             fields.add("restore_stamp", stamp);
         }
-        if self.decisions.is_unsaved() {
+        if self.has_unsaved_decision() {
             fields.add("decisions_unsaved", true);
         }
         fields.add("master_repl_offset", history.offset.0);

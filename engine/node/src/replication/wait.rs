@@ -123,7 +123,7 @@ impl Replication {
         timeout: Option<Nanos>,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
-        assert!(self.upstream.is_none(), "a replica has refused to wait");
+        assert!(!self.is_following(), "a replica has refused to wait");
         let offset = ReplOffset(session.last_write_replication_offset);
         let deadline = timeout.map(|timeout| engine.data.now.mono + timeout);
         let waiter = Waiter { offset, replicas, disks, deadline };
@@ -155,7 +155,7 @@ impl Replication {
         position: Option<Position>,
     ) {
         let history = self.primary.history().id;
-        if let Some(primary_link) = self.upstream.link_mut() {
+        if let Some(primary_link) = self.role.link_mut() {
             // An offset of another history says nothing about which of this primary's writes are on the disk.
             let offset = position.filter(|position| position.id == history).map(|position| position.offset);
             primary_link.replica.set_durable_offset(offset, engine.data.now.mono);

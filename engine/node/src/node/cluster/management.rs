@@ -134,7 +134,7 @@ impl Subsystems {
             }
         }
         self.replication.set_cluster_role(AssignedRole::EmptyPrimary);
-        self.replication.change_role(engine, &mut self.persistence, &mut self.effects);
+        self.replication.obey_authority(engine, &mut self.persistence, &mut self.effects);
         self.cancel_securing(engine);
         // The old snapshot would bring the keys back at the next start, so an empty one has to replace it.
         engine.snapshot_requested |= !engine.config.appendonly;

@@ -107,7 +107,7 @@ impl Subsystems {
         cluster.set_replication(ReplicationInfo {
             offset,
             offset_at_start,
-            keys_predate_stream: self.replication.keys_predate_stream,
+            keys_predate_stream: self.replication.keys_predate_stream(),
             link_up,
             down_since,
             has_synced: *has_synced,

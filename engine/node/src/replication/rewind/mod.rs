@@ -44,7 +44,7 @@ impl Replication {
             data.observer.journal.keep_history(self.primary.has_backlog());
             let is_ahead = !data.propagation.is_empty()
                 || data.propagation.has_unfinished_request()
-                || self.upstream.link().is_some_and(PrimaryLink::is_executing);
+                || self.role.link().is_some_and(PrimaryLink::is_executing);
             if !is_ahead {
                 data.observer.journal.reached(self.offset());
             }

@@ -156,23 +156,19 @@ impl Replication {
         let Changes { position, commands, stream_db, group_records } = changes;
         self.report_discard(effects, Some(position));
         let now = engine.data.now.mono;
-        let link = self.upstream.link();
+        let link = self.role.link();
         let had_own_writes = link.is_some_and(|link| link.has_own_writes);
         let their_lineage = link.and_then(|link| link.accepted_lineage.clone());
-        let own_lineage = self.lineage(engine);
-        self.primary.adopt_history(position, now);
-        let abandoned = self.adopt_lineage(engine, own_lineage, their_lineage, position);
-        self.note_replaced_data(engine, persistence, effects, abandoned);
+        self.adopt_history(engine, persistence, effects, (position, their_lineage), false);
         engine.data.observer.journal.forget_history();
         engine.data.observer.journal.reached(position.offset.0);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
         self.advance_full_sync(engine, effects);
         self.stream_db = stream_db;
-        self.has_new_dataset = true;
         for text in &group_records {
             persistence.log.note_record(text);
         }
-        self.new_group_records = Some(group_records);
+        self.new_dataset = Some(group_records);
         // In the append-only file the changes are one transaction, so that a torn end leaves none of them.
         let mut unit = BytesMut::from(&b"*1\r\n$5\r\nMULTI\r\n"[..]);
         unit.extend_from_slice(&commands);
@@ -190,15 +186,15 @@ impl Replication {
         persistence.record(engine, effects, &recorded);
         // The lineage follows the changes, so that a torn end cannot leave it with the data from before them.
         self.log_lineage(engine, persistence);
-        if self.unsaved_sync.is_some() {
+        if self.rules().is_some_and(|rules| rules.has_unsaved_sync()) {
             persistence.log.sync_soon();
         }
         let loss = if had_own_writes { ", without the writes that the primary never got" } else { "" };
         effects.notice(format!("This server is at {position}{loss}"));
-        if let Some(link) = self.upstream.link_mut() {
+        if let Some(link) = self.role.link_mut() {
             link.data_replaced(stream_db, now);
         }
-        self.note_sync(engine);
+        self.note_sync(engine, effects);
         self.poll_upstream(engine, persistence, effects);
         self.serve(engine, effects);
     }
