@@ -22,6 +22,7 @@
 
 pub mod anomalies;
 pub mod datasets;
+pub mod key_names;
 pub mod node_config;
 pub mod observed_run;
 pub mod outage;

@@ -7,7 +7,6 @@
 //! - [`programs`]: what the user's programs find around them; [`guests`]: real programs in a simulated world;
 //! - `tls`: TLS between those programs and simulated servers;
 //! - `backups`: backups and restores in a simulated world, and their check;
-//! - [`suite_world`]: the world in which `squall test` runs a test suite;
 //! - [`measures`]: what a run means; [`excuses`]: what the checkers let pass;
 //! - [`comparison`]: how a run compares with that of another server;
 //! - [`rules`]: the measures and the checks of configurations with which a scenario is read.
@@ -22,7 +21,6 @@ pub mod nodes;
 pub mod programs;
 pub mod rules;
 pub mod run;
-pub mod suite_world;
 mod tls;
 
 /// A hunt runs thousands of worlds, each on a thread of its own. With the C library's allocator, fragmentation

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use squall_analysis::traffic::{Access, define};
 use squall_resp::{Args, Value};
 
 use crate::data::Key;
@@ -11,54 +12,6 @@ use crate::mask::{is_binary, masked, one_line, shown};
 
 const WORDS_SHOWN_MAX: usize = 7;
 const ELEMENTS_SHOWN_MAX: usize = 4;
-
-/// What the server's command table says about a command.
-#[derive(Clone, Debug, Default)]
-pub struct Definition {
-    /// In lower case, with its subcommand: `get`, `script|load`. Empty if the command is unknown.
-    pub name: &'static str,
-    pub access: Access,
-    pub may_block: bool,
-    /// The positions of its keys among its words.
-    pub keys: Vec<usize>,
-}
-
-/// Looks a command up in the command table.
-pub type Define = fn(Args<'_>) -> Definition;
-
-/// How a command uses the server's keys and channels.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Access {
-    Read,
-    Write,
-    /// It may read and write, also keys that it does not name.
-    Script,
-    Publish,
-    Subscribe,
-    /// The other commands of Pub/Sub, which end subscriptions or count them.
-    OtherPubSub,
-    /// It touches no data itself, but a replay needs it: MULTI, WATCH, SCRIPT LOAD and the like.
-    Support,
-    /// A greeting, PING, INFO and the like.
-    #[default]
-    None,
-}
-
-impl Access {
-    pub fn is_pubsub(self) -> bool {
-        matches!(self, Access::Publish | Access::Subscribe | Access::OtherPubSub)
-    }
-
-    pub fn uses_keys_or_channels(self) -> bool {
-        !matches!(self, Access::Support | Access::None)
-    }
-
-    /// Whether a recording needs such a command. The others are neither replayed nor shown, which also keeps the
-    /// passwords of AUTH and HELLO out of reports.
-    pub(crate) fn is_recorded(self) -> bool {
-        !matches!(self, Access::OtherPubSub | Access::None)
-    }
-}
 
 #[derive(Clone, Debug)]
 pub(crate) struct Command {
@@ -72,7 +25,7 @@ pub(crate) struct Command {
 }
 
 impl Command {
-    pub(crate) fn parse(args: Args<'_>, database: u32, define: Define) -> Command {
+    pub(crate) fn parse(args: Args<'_>, database: u32) -> Command {
         let definition = define(args);
         let words: Vec<Bytes> = args.iter().map(Bytes::copy_from_slice).collect();
         let access = definition.access;
@@ -133,6 +86,12 @@ impl Command {
 
     pub(crate) fn deletes(&self, key: &Key) -> bool {
         matches!(self.name, "del" | "unlink") && self.keys.contains(key)
+    }
+
+    /// Whether a recording needs this command. The others are neither replayed nor shown, which also keeps the
+    /// passwords of AUTH and HELLO out of reports.
+    pub(crate) fn is_recorded(&self) -> bool {
+        !matches!(self.access, Access::OtherPubSub | Access::None)
     }
 
     pub(crate) fn may_write(&self) -> bool {

@@ -4,7 +4,7 @@
 //! A failing test says little, since correct code also fails its tests under a fault. So the rules judge the data in
 //! Redis after each *operation*, which is an outermost call from a test into the project's code.
 //!
-//! 1. `session` runs one test at a time in a simulated world. A plugin in the test runner (`plugins/`) reports the
+//! 1. `session` runs one test at a time in a simulated [`world`]. A plugin in the test runner (`plugins/`) reports the
 //!    operations and their source lines, and a proxy in front of Redis makes a `recording` and injects a `fault`.
 //! 2. `plan` finds the points of the recordings at which a fault can do harm, and keeps one for each source line.
 //! 3. `rules` inject one fault for each point, and [`compare`] the data with that of runs without it.
@@ -19,7 +19,7 @@
 
 pub mod accepted;
 pub mod campaign;
-pub mod command;
+mod command;
 pub mod compare;
 pub mod data;
 pub mod direct;
@@ -28,9 +28,10 @@ mod fault;
 pub mod finding;
 pub mod mask;
 pub mod outcome;
-pub mod patterns;
+mod patterns;
 mod plan;
 mod recording;
 pub mod report;
 mod rules;
 pub mod session;
+pub mod world;

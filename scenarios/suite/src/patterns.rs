@@ -10,14 +10,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_analysis::key_names::{has_lock_name, has_word};
+use squall_analysis::traffic::Access;
 use squall_resp::Value;
 
-use crate::command::{Access, Command, leaves};
+use crate::command::{Command, leaves};
 use crate::data::{Change, Key, Shape, has_ttl};
 use crate::mask::tokens;
 use crate::recording::{Operation, Recording, Request};
 
-const LOCK_WORDS: [&str; 7] = ["lock", "locks", "redlock", "mutex", "lease", "leader", "semaphore"];
 const ID_WORDS: [&str; 10] =
     ["id", "ids", "nextid", "lastid", "next", "seq", "sequence", "serial", "fence", "fencing"];
 
@@ -62,20 +63,6 @@ pub(crate) struct Transient {
     pub(crate) deleted: usize,
     /// It had a TTL, so it would have gone by itself.
     pub(crate) is_lease: bool,
-}
-
-fn words_of(name: &[u8]) -> impl Iterator<Item = &[u8]> {
-    name.split(|byte| !byte.is_ascii_alphabetic())
-}
-
-fn has_word(name: &[u8], wanted: &[&str]) -> bool {
-    words_of(name).any(|word| wanted.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes())))
-}
-
-/// Whether a word of the key's name says that it is a lock.
-pub fn has_lock_name(key: &[u8]) -> bool {
-    // The capital letter tells `orderLock` from `block` and `clock`.
-    has_word(key, &LOCK_WORDS) || words_of(key).any(|word| word.ends_with(b"Lock"))
 }
 
 /// Whether a word of the key's name says that it holds work which has failed, as a dead-letter queue does.

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use squall_analysis::traffic::Access;
 use squall_clock::{Mono, Nanos};
 
-use crate::command::{Access, Command};
+use crate::command::Command;
 use crate::data::{Change, Data, Key};
 use crate::mask::{family, shown};
 use crate::outcome::{TOO_MANY_REQUESTS, TOO_MUCH_DATA};
@@ -273,9 +274,7 @@ impl Request {
 
     /// The commands that touch data or channels.
     pub(crate) fn data_commands(&self) -> impl Iterator<Item = &Command> {
-        self.commands
-            .iter()
-            .filter(|command| command.access.is_recorded() && command.access != Access::Support)
+        self.commands.iter().filter(|command| command.is_recorded() && command.access != Access::Support)
     }
 
     pub(crate) fn has(&self, access: Access) -> bool {

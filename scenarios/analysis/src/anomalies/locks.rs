@@ -17,11 +17,11 @@ use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 use squall_scenario_format::amount::Amount;
 use squall_sim::checkers::{LockHold, lock_overlaps};
-use squall_suite::patterns::has_lock_name;
 
 use super::calls::{Call, Calls, grouped};
 use super::findings::{Anomaly, Findings, Step, counted};
 use super::judged::Question;
+use crate::key_names::has_lock_name;
 use crate::traffic::{Access, MILLISECONDS, Script, shown};
 
 const CONCLUSION: &str = "Both were told that they hold the lock. A failover or restart can lose it, and \

@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
-use squall_suite::patterns::has_lock_name;
 
 use super::calls::{Call, Calls, Key, grouped};
 use super::findings::{Anomaly, Findings, counted};
 use super::judged::Question;
 use super::reads::{returned, written};
+use crate::key_names::has_lock_name;
 use crate::traffic::{Access, shown};
 
 const CONCLUSION: &str = "The second write does not know of the first. Let the server do it in one step: \

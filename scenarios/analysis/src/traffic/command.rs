@@ -1,5 +1,4 @@
-//! A program's command and its reply. The server's command table says what the command does, and which of its
-//! words are keys.
+//! A program's command and its reply.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -8,10 +7,11 @@ use bytes::Bytes;
 use sha1::{Digest, Sha1};
 use squall_clock::{Mono, Nanos};
 use squall_commands::Flag;
-use squall_commands::table::{CommandLookup, CommandTable, Row};
+use squall_commands::table::{CommandLookup, CommandTable};
 use squall_resp::{Args, Value};
-use squall_suite::command::{Access, Definition};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::definition::{Access, definition_of};
 
 /// The units for [`Command::duration`], in nanoseconds.
 pub(crate) const MILLISECONDS: f64 = 1e6;
@@ -63,32 +63,6 @@ pub struct Command {
     pub(crate) follows_reset: bool,
     /// Whether the program had been told that this script is missing, and has not loaded it.
     pub(crate) ignores_noscript: bool,
-}
-
-/// Classifies a command by the server's command table, for the checkers of this crate and for `squall test`.
-pub fn define(args: Args<'_>) -> Definition {
-    match CommandTable::shared().find(args) {
-        CommandLookup::Row(row) => definition_of(row, args),
-        _ => Definition::default(),
-    }
-}
-
-fn definition_of(row: &'static Row, args: Args<'_>) -> Definition {
-    let has = |flag| row.command.flags.has(flag);
-    let name = row.full_name.as_str();
-    let access = match name {
-        "eval" | "evalsha" | "fcall" => Access::Script,
-        "publish" | "spublish" => Access::Publish,
-        "subscribe" | "psubscribe" | "ssubscribe" => Access::Subscribe,
-        "multi" | "exec" | "discard" | "watch" | "unwatch" | "script|load" => Access::Support,
-        _ if has(Flag::PubSub) => Access::OtherPubSub,
-        _ if has(Flag::Write) => Access::Write,
-        _ if has(Flag::ReadOnly) => Access::Read,
-        _ => Access::None,
-    };
-    let keys = if row.command.accepts(args.len()) { row.command.find_keys(args) } else { None };
-    let keys = keys.unwrap_or_default().iter().map(|key| key.index).collect();
-    Definition { name, access, may_block: has(Flag::Blocking), keys }
 }
 
 /// What a script may do, by the commands that its text quotes.

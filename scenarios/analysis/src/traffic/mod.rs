@@ -29,6 +29,7 @@ pub mod claims;
 mod command;
 pub mod connection_log;
 mod consumers;
+mod definition;
 pub(crate) mod queues;
 pub(crate) mod routines;
 
@@ -41,9 +42,9 @@ use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::Scenario;
 
 use activity::{Activity, DELAY_MAX};
-pub use command::{Command, define};
+pub use command::Command;
 pub(crate) use command::{MILLISECONDS, Script, elements, normalize, pairs, shown};
-pub use squall_suite::command::Access;
+pub use definition::{Access, Definition, define};
 
 /// The most memory that one program's record may take. Later traffic is reported as not judged.
 const RECORD_BYTES_MAX: usize = 512 << 20;

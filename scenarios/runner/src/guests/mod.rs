@@ -7,7 +7,6 @@
 mod program;
 pub mod project;
 mod server;
-pub(crate) mod suite_machine;
 mod supervision;
 mod wiretap;
 
@@ -36,7 +35,7 @@ use crate::tls::TlsPorts;
 const START_DELAY_MAX: Nanos = Nanos::from_millis(20);
 
 /// What a run with guests needs from this computer. It is looked up before the world begins.
-pub(crate) struct GuestSetup {
+pub struct GuestSetup {
     options: TracerOptions,
     watchdog: Watchdog,
     inherited: BTreeMap<String, String>,
@@ -51,7 +50,7 @@ type LoadFiles = BTreeMap<String, Vec<(String, Vec<u8>)>>;
 
 /// The guests of one run.
 #[derive(Clone)]
-pub(crate) struct Guests(Rc<Shared>);
+pub struct Guests(Rc<Shared>);
 
 struct Shared {
     world: World,
@@ -67,12 +66,12 @@ struct Shared {
     waker: RefCell<Option<Waker>>,
 }
 
-pub(crate) fn cannot_run(text: String) -> Halt {
+pub fn cannot_run(text: String) -> Halt {
     Halt { kind: HaltKind::CannotRun, text }
 }
 
 impl GuestSetup {
-    pub(crate) fn find(scenario: &Scenario, notes_inputs: bool) -> Result<GuestSetup, Halt> {
+    pub fn find(scenario: &Scenario, notes_inputs: bool) -> Result<GuestSetup, Halt> {
         if let Some(lack) = scenario.variables.lack() {
             return Err(cannot_run(lack));
         }
@@ -123,7 +122,7 @@ fn load_files(scenario: &Scenario, project: &Path) -> Result<LoadFiles, String> 
 }
 
 impl Guests {
-    pub(crate) fn new(world: &World, scenario: &Scenario, setup: GuestSetup) -> Result<Guests, Halt> {
+    pub fn new(world: &World, scenario: &Scenario, setup: GuestSetup) -> Result<Guests, Halt> {
         let GuestSetup { options, watchdog, inherited, servers, loads, secrets } = setup;
         let tracer = Tracer::new(options, watchdog)?;
         let installed = InstalledServers::default();
@@ -146,12 +145,24 @@ impl Guests {
     }
 
     /// Completes when a guest has made it impossible to go on.
-    pub(crate) async fn halted(&self) {
+    pub async fn halted(&self) {
         poll_fn(|context| {
             self.0.waker.replace(Some(context.waker().clone()));
             if self.0.record.borrow().halt.is_some() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
+    }
+
+    pub fn world(&self) -> &World {
+        &self.0.world
+    }
+
+    pub fn scenario(&self) -> &Scenario {
+        &self.0.scenario
+    }
+
+    pub fn tracer(&self) -> &Tracer {
+        &self.0.tracer
     }
 
     pub(crate) fn tls(&self) -> TlsPorts {
@@ -172,7 +183,7 @@ impl Guests {
         self.0.installed.clone()
     }
 
-    pub(crate) fn record(&self) -> GuestRecord {
+    pub fn record(&self) -> GuestRecord {
         GuestRecord { inputs: self.0.tracer.inputs(), ..self.0.record.borrow().clone() }
     }
 
@@ -182,7 +193,7 @@ impl Guests {
     }
 
     /// `who` names the guest that has caused it.
-    fn halt_of(&self, who: &str, Halt { kind, text }: Halt) {
+    pub fn halt_of(&self, who: &str, Halt { kind, text }: Halt) {
         let text = if kind == HaltKind::CannotRun { text } else { format!("{who} {text}") };
         self.halt(Halt { kind, text });
     }
@@ -207,14 +218,15 @@ impl Guests {
         std::future::pending().await
     }
 
-    fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
+    /// The names that every guest can resolve.
+    pub fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
         let world = &self.0.world;
         let machines = world.machine_ids().into_iter().map(|id| (world.machine_name(id), world.address(id)));
         [("localhost".to_owned(), Ipv4Addr::LOCALHOST)].into_iter().chain(machines).collect()
     }
 
     /// The machine that has this address, or had it before a `change-address`.
-    fn machine_at(&self, address: SocketAddrV4) -> Option<MachineId> {
+    pub fn machine_at(&self, address: SocketAddrV4) -> Option<MachineId> {
         // A change of address alters only the second octet.
         let lasting = |ip: Ipv4Addr| [0, 2, 3].map(|at| ip.octets()[at]);
         let mut machines = self.0.world.machine_ids().into_iter();

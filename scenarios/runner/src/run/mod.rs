@@ -28,7 +28,7 @@ pub(crate) mod sentinel_process;
 mod server_directory;
 pub mod simulation;
 mod site_review;
-pub(crate) mod start_order;
+pub mod start_order;
 pub mod strain;
 mod stray_start;
 pub mod trace_clock;

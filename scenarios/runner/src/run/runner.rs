@@ -111,7 +111,7 @@ impl Runner<World> {
     }
 
     /// The same with real programs, and real servers on some nodes.
-    pub(crate) fn with_guests(
+    pub fn with_guests(
         world: World,
         scenario: &Scenario,
         samples: &Samples,

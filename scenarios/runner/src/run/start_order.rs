@@ -12,7 +12,7 @@ const POLL_INTERVAL: Nanos = Nanos::from_millis(10);
 
 /// Completes when all programs have started and the faults need not wait for any. Fails if a program that something
 /// waits for ends, or does not get ready in time. `guests` begins with the scenario's own programs, in their order.
-pub(crate) async fn start_in_order(
+pub async fn start_in_order(
     world: &impl Testbed,
     scenario: &Scenario,
     guests: &[Rc<dyn Guest>],

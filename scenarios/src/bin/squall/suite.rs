@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use squall_base::text::decode_string;
-use squall_runner::suite_world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 use squall_scenarios::report::artefacts::prepare_output;
 use squall_scenarios::report::recording::VERSION;
 use squall_scenarios::{HaltKind, Scenario};
@@ -22,6 +21,7 @@ use squall_suite::campaign::{self, Forecast, Options, Phase, Progress, Worlds};
 use squall_suite::finding::{Finding, Selector};
 use squall_suite::outcome::{Outcome, Status};
 use squall_suite::report::{Report, shell_line};
+use squall_suite::world::{DirectWorlds, SuiteRequest, SuiteWorlds};
 
 use crate::additions::exit_status;
 use crate::progress::{status_line, style};

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use squall_analysis::traffic::Access;
 use squall_clock::{Mono, Nanos};
 
 use super::points::{Kind, Point};
-use crate::command::Access;
 use crate::recording::{Recording, Request};
 
 /// The server sends a message or wakes a blocked client at once, and a request through the proxy takes about a

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::command::{Access, Command};
+use squall_analysis::traffic::Access;
+
+use crate::command::Command;
 use crate::data::{Change, Entry, Shape};
 use crate::mask::{family, shown};
 use crate::recording::Request;

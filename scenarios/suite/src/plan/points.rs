@@ -9,17 +9,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use squall_analysis::key_names::has_lock_name;
+use squall_analysis::traffic::Access;
 use squall_clock::Nanos;
 
 use super::common_depth;
 use super::consumers::consumer_points;
 use super::races::{expiry_points, race_points};
 use super::writers::Writer;
-use crate::command::Access;
 use crate::data::{Entry, Key};
 use crate::finding::Rule;
 use crate::mask::{is_generated, is_time, tokens};
-use crate::patterns::{claims, has_lock_name, id_counters};
+use crate::patterns::{claims, id_counters};
 use crate::recording::{Operation, Recording, Request};
 
 /// Without a plugin, a TTL that follows its key within this time is taken to come from the same operation. That is

@@ -11,13 +11,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_analysis::key_names::has_lock_name;
+use squall_analysis::traffic::Access;
+
 use super::points::{Kind, Point};
-use crate::command::{Access, Command};
+use crate::command::Command;
 use crate::data::{Key, changes, has_ttl};
 use crate::mask::is_generated;
-use crate::patterns::{
-    auxiliary_keys, claims, has_cache_name, has_lock_name, transients, writes_after_a_miss,
-};
+use crate::patterns::{auxiliary_keys, claims, has_cache_name, transients, writes_after_a_miss};
 use crate::recording::{Operation, Recording};
 
 /// An operation is raced against at most this many of the operations that follow it. Otherwise a test with a long

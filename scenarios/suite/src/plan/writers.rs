@@ -9,9 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use squall_analysis::traffic::Access;
+
 use super::LINE_AND_CALLER;
 use super::sites::lines_and_names;
-use crate::command::Access;
 use crate::data::{Change, Data, Entry, Key, Shape};
 use crate::fault::Replay;
 use crate::mask::{family, tokens};

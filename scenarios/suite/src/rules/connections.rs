@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use squall_analysis::traffic::Access;
 use squall_clock::Nanos;
 
 use super::comparing::{ONLY_A_COUNTER, ONLY_OVERWRITTEN, Told};
 use super::evidence::{Harm, ending, event, operation_frame, operation_name, wrong_data};
 use super::{Abort, Judged, Reason, Trial, Verdict, hit_of};
-use crate::command::Access;
 use crate::compare::{Difference, compare_exactly};
 use crate::data::{Data, Entry, Key, Shape, apply, changes};
 use crate::fault::Fault;

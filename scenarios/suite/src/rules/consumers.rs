@@ -4,11 +4,12 @@
 //! is the strings by which the write is recognised in a reply. `session::consumers` finds out the consumer's fate.
 
 use bytes::Bytes;
+use squall_analysis::traffic::Access;
 
 use super::connections::FAKE_TIMERS;
 use super::evidence::{Harm, event, wrong};
 use super::{Abort, Reason, Trial, Verdict, hit_of};
-use crate::command::{Access, masked_leaves};
+use crate::command::masked_leaves;
 use crate::fault::{Consumer, Fault};
 use crate::finding::{Rule, Severity};
 use crate::mask::masked;

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use squall_analysis::key_names::has_lock_name;
 use squall_clock::Nanos;
 
 use super::comparing::ONLY_A_COUNTER;
@@ -21,8 +22,8 @@ use crate::fault::Fault;
 use crate::finding::{Rule, Severity};
 use crate::mask::{ID, is_generated, masked};
 use crate::patterns::{
-    cache_fills, has_cache_name, has_failure_name, has_lock_name, id_counters, leases, moves_a_member,
-    moves_an_amount, statistics,
+    cache_fills, has_cache_name, has_failure_name, id_counters, leases, moves_a_member, moves_an_amount,
+    statistics,
 };
 use crate::recording::{Operation, Recording};
 

@@ -4,11 +4,11 @@
 //! earlier request that has checked or taken it. The second client is a replay, which *diverges* if it gets another
 //! reply than the recorded one.
 
+use squall_analysis::traffic::Access;
 use squall_resp::Value;
 
 use super::evidence::{Harm, event, wrong};
 use super::{Abort, DIVERGED, INCOMPLETE_POINT, NOT_REACHED, Reason, Trial, Verdict, hit_of};
-use crate::command::Access;
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity};
 use crate::recording::Injection;

@@ -13,6 +13,8 @@
 
 use std::collections::BTreeSet;
 
+use squall_analysis::key_names::has_lock_name;
+
 use super::comparing::{ONLY_OVERWRITTEN, Told};
 use super::evidence::{Harm, event, operation_name, wrong, wrong_data};
 use super::{Abort, DIVERGED, INCOMPLETE_POINT, Judged, NOT_REACHED, Reason, Trial, Verdict, injected};
@@ -22,8 +24,8 @@ use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity, Step, WrongData};
 use crate::mask::tokens;
 use crate::patterns::{
-    cache_fills, checks_own_token, counters, has_cache_name, has_lock_name, id_counters, leases,
-    overwritten_keys, transients,
+    cache_fills, checks_own_token, counters, has_cache_name, id_counters, leases, overwritten_keys,
+    transients,
 };
 use crate::plan::Kind;
 use crate::recording::{Answer, Injection, Label, Operation, Recording, Request};

@@ -8,10 +8,11 @@
 //! says what its `neighbour` is. `reader` is the call as the test has it, `found` the call that meets the writer, and
 //! `opposite` the call on the other side of the writer.
 
+use squall_analysis::traffic::Access;
+
 use super::evidence::{Harm, event, operation_name, wrong};
 use super::races::Call;
 use super::{Abort, DIVERGED, Judged, NOT_REACHED, Reason, Trial, Verdict};
-use crate::command::Access;
 use crate::fault::{Fault, Replay};
 use crate::finding::{Rule, Severity};
 use crate::plan::Kind;

@@ -9,12 +9,13 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
+use squall_analysis::traffic::Access;
 use squall_clock::{Mono, Nanos};
 
 use super::proxy::Signal;
 use super::run::Run;
 use super::shared::POLL_INTERVAL;
-use crate::command::{Access, masked_leaves};
+use crate::command::masked_leaves;
 use crate::fault::Consumer;
 use crate::mask::masked;
 use crate::plan::common_depth;

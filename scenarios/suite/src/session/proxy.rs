@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use bytes::BytesMut;
+use squall_analysis::traffic::Access;
 use squall_clock::Nanos;
 use squall_resp::{Value, decode, encode_command};
 use squall_sim::SimStream;
@@ -20,7 +21,7 @@ use super::inspector::{Words, words};
 use super::run::Run;
 use super::shared::Shared;
 use super::wire::{Batch, Splitter};
-use crate::command::{Access, assign_replies, elements};
+use crate::command::{assign_replies, elements};
 use crate::recording::{Label, Request};
 
 /// Each request takes at least this long. Reading the data after it takes less, so that a test sees the same times
@@ -77,7 +78,7 @@ pub(super) async fn serve(shared: Rc<Shared>, client: SimStream) {
     let (sender, signals) = unbounded_channel();
     let number = shared.add_connection(sender);
     let mut connection = Connection {
-        requests: Splitter::new(shared.stage.define),
+        requests: Splitter::default(),
         shared: Rc::clone(&shared),
         number,
         client,
@@ -187,7 +188,7 @@ impl Connection {
         };
         self.note_modes(&request);
         // AUTH, PING and the like get no faults. Their number depends on when a client reconnects.
-        let is_greeting = request.commands.iter().all(|command| !command.access.is_recorded());
+        let is_greeting = request.commands.iter().all(|command| !command.is_recorded());
         // What an earlier repetition still sends goes to the first server, where it disturbs nothing.
         let number = request.origin.repetition.filter(|_| !is_greeting);
         let is_sender = |run: &Rc<Run>| run.repetition.as_ref().map(|it| it.number) == number;

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use serde_json::json;
+use squall_analysis::traffic::Access;
 use squall_clock::Nanos;
 use squall_net::Host;
 
@@ -20,7 +21,6 @@ use super::inspector::{Checkpoint, Inspector, Words, words};
 use super::run::Run;
 use super::shared::POLL_INTERVAL;
 use super::{Begun, Interruption, LOADING_TIME, Session, patience_for, unreadable};
-use crate::command::Access;
 use crate::data::Key;
 use crate::fault::{Fault, Replay, SecondCall};
 use crate::recording::{End, Injection, Label, Recording, Request, TestStatus};

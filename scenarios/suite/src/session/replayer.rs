@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use squall_analysis::traffic::Access;
 use squall_clock::Nanos;
 use squall_net::Address;
 use squall_resp::Value;
 use squall_sim::{Client, SimHost};
 
 use super::inspector::{Words, call, words};
-use crate::command::{Access, Command, assign_replies, leaves, masked_leaves};
+use crate::command::{Command, assign_replies, leaves, masked_leaves};
 use crate::fault::Replay;
 use crate::mask::{is_time, masked};
 use crate::recording::Request;
@@ -52,7 +53,7 @@ impl Replayer {
             // has done nothing, and its repetition follows in the recording.
             let is_needed = |command: &&Command| {
                 command.name == "select"
-                    || command.access.is_recorded()
+                    || command.is_recorded()
                         && command.access != Access::Subscribe
                         && !command.lacked_script()
             };

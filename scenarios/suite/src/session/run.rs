@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use squall_analysis::traffic::Access;
 use squall_clock::{Mono, Nanos};
 use squall_net::Address;
 use squall_sim::World;
@@ -17,7 +18,7 @@ use super::injection::Progress;
 use super::inspector::{Inspector, Scope};
 use super::repetition::{Beginning, Repetition};
 use super::shared::{POLL_INTERVAL, SecondServer, Shared};
-use crate::command::{Access, leaves};
+use crate::command::leaves;
 use crate::data::{Change, Data, Key, changes};
 use crate::fault::Fault;
 use crate::recording::{Delivery, End, Injection, Label, Operation, Recording, Request, TestStatus, Unseen};

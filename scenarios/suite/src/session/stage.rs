@@ -1,4 +1,4 @@
-//! What a session needs from the simulated world around it. The scenarios provide it.
+//! What a session needs from the simulated world around it. The module `world` provides it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitStatus;
@@ -8,8 +8,6 @@ use squall_clock::Mono;
 use squall_guest::Variable;
 use squall_net::Address;
 use squall_sim::SimHost;
-
-use crate::command::Define;
 
 /// The port of the proxy, to which all of the suite's connections to Redis have to lead.
 pub const PROXY_PORT: u16 = 6379;
@@ -30,7 +28,6 @@ pub struct Stage {
     pub date_micros: u64,
     /// Other programs reach the node directly, so its data can change unseen.
     pub has_services: bool,
-    pub define: Define,
     pub suite: Rc<dyn Machine>,
     /// The machine for the command of `--repair`.
     pub repair: Option<Rc<dyn Machine>>,

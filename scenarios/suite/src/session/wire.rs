@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use squall_resp::{Limits, Parsed, RequestParser};
 
-use crate::command::{Command, Define};
+use crate::command::Command;
 use crate::recording::Origin;
 
 const MARKER: &[u8] = b"SQUALL";
@@ -22,8 +22,8 @@ pub(super) struct Batch {
     pub(super) bytes: BytesMut,
 }
 
+#[derive(Default)]
 pub(super) struct Splitter {
-    define: Define,
     pub(super) input: BytesMut,
     parser: RequestParser,
     origin: Arc<Origin>,
@@ -32,17 +32,6 @@ pub(super) struct Splitter {
 }
 
 impl Splitter {
-    pub(super) fn new(define: Define) -> Splitter {
-        Splitter {
-            define,
-            input: BytesMut::new(),
-            parser: RequestParser::new(),
-            origin: Arc::default(),
-            database: 0,
-            batches: VecDeque::new(),
-        }
-    }
-
     /// The next request that has arrived whole. The error is the server's text for bytes that are no RESP.
     pub(super) fn next(&mut self) -> Result<Option<Batch>, Bytes> {
         loop {
@@ -74,7 +63,7 @@ impl Splitter {
             drop(self.input.split_to(len));
             return;
         }
-        let command = Command::parse(args, self.database, self.define);
+        let command = Command::parse(args, self.database);
         let database = self.database;
         if command.name == "select" {
             let number = command.words.get(1).and_then(|word| std::str::from_utf8(word).ok()?.parse().ok());

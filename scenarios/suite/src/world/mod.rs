@@ -1,5 +1,6 @@
 //! The worlds in which `squall test` runs a suite: a node, the services of a scenario, and a machine for the tests.
-//! `squall-suite` does the rest.
+
+mod machine;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddrV4;
@@ -10,28 +11,27 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::{Either, select};
-use squall_analysis::traffic::define;
 use squall_clock::Nanos;
 use squall_guest::Halt;
 use squall_net::Address;
 use squall_resp::Value;
+use squall_runner::guests::{GuestSetup, Guests, cannot_run};
+use squall_runner::nodes::sampler::Samples;
+use squall_runner::programs::{Services, environment};
+use squall_runner::rules::SquallRules;
+use squall_runner::run::operator::run_on_machine;
+use squall_runner::run::program::{Guest, ProgramEnd};
+use squall_runner::run::runner::Runner;
+use squall_runner::run::start_order::start_in_order;
 use squall_scenario_format::access::DEFAULT_PORT;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::programs::{ENDPOINT_NAMES, PROGRAM, ProgramSpec};
 use squall_sim::{Client, Latency, LinkChange, MachineId, SimHost, Span, Testbed, World, WorldOptions};
-use squall_suite::campaign::{Worker, Worlds};
-use squall_suite::direct::{Machines, RealTime, Setup, current_minute, is_occupied};
-use squall_suite::session::{SECOND_NODE, Stage};
 
-use crate::guests::suite_machine::RedisRoute;
-use crate::guests::{GuestSetup, Guests, cannot_run};
-use crate::nodes::sampler::Samples;
-use crate::programs::{Services, environment};
-use crate::rules::SquallRules;
-use crate::run::operator::run_on_machine;
-use crate::run::program::{Guest, ProgramEnd};
-use crate::run::runner::Runner;
-use crate::run::start_order::start_in_order;
+use crate::campaign::{Worker, Worlds};
+use crate::direct::{Machines, RealTime, Setup, current_minute, is_occupied};
+use crate::session::{SECOND_NODE, Stage};
+use machine::RedisRoute;
 
 const ONE_NODE: &str = "[[node]]\nname = \"redis\"\n";
 /// These differ from shell to shell, and would shift the memory of the suite's processes.
@@ -166,7 +166,7 @@ impl SuiteWorlds {
             destination: SocketAddrV4::new(world.address(node), address.port),
         };
         let machine =
-            |spec: &ProgramSpec, route| guests.suite_machine(spec, self.environment(world, spec), route);
+            |spec: &ProgramSpec, route| machine::add(guests, spec, self.environment(world, spec), route);
         let suite = machine(&self.suite, direct.through(world.address(proxy)));
         // Tests with short TTLs count on a server that is as near as one on their own machine.
         let local =
@@ -228,7 +228,6 @@ impl SuiteWorlds {
                 redis_ports: ports.clone(),
                 date_micros,
                 has_services,
-                define,
                 suite,
                 repair,
                 contact,

@@ -9,11 +9,11 @@ use std::rc::Rc;
 use bytes::BytesMut;
 use squall_guest::{Command, Surroundings, Tap, Variable};
 use squall_resp::{Limits, Parsed, RequestParser};
+use squall_runner::guests::Guests;
 use squall_scenario_format::programs::ProgramSpec;
 use squall_sim::{ConnectionId, MachineId, Process, SimHost, World};
-use squall_suite::session::{Additions, Machine, OtherConnections, PROXY_PORT};
 
-use super::Guests;
+use crate::session::{Additions, Machine, OtherConnections, PROXY_PORT};
 
 const LINES_KEPT: usize = 100;
 /// Compose files and CI services usually give Redis one of these names.
@@ -23,11 +23,11 @@ const NOWHERE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 1);
 
 /// Where connections to Redis lead.
 #[derive(Clone)]
-pub(crate) struct RedisRoute {
-    pub(crate) node: MachineId,
+pub(super) struct RedisRoute {
+    pub(super) node: MachineId,
     /// The ports at which programs look for it.
-    pub(crate) ports: Vec<u16>,
-    pub(crate) destination: SocketAddrV4,
+    pub(super) ports: Vec<u16>,
+    pub(super) destination: SocketAddrV4,
 }
 
 #[derive(Clone)]
@@ -58,36 +58,34 @@ struct CommandCounter {
 
 impl RedisRoute {
     /// The same route, but through the proxy on this machine.
-    pub(crate) fn through(&self, proxy: Ipv4Addr) -> RedisRoute {
+    pub(super) fn through(&self, proxy: Ipv4Addr) -> RedisRoute {
         RedisRoute { destination: SocketAddrV4::new(proxy, PROXY_PORT), ..self.clone() }
     }
 }
 
-impl Guests {
-    /// Adds a machine for the command of `spec`.
-    pub(crate) fn suite_machine(
-        &self,
-        spec: &ProgramSpec,
-        environment: BTreeMap<String, String>,
-        redis: RedisRoute,
-    ) -> Rc<dyn Machine> {
-        Rc::new(SuiteMachine(Rc::new(State {
-            guests: self.clone(),
-            machine: self.0.world.add_machine(&spec.name),
-            spec: spec.clone(),
-            environment,
-            variables: RefCell::default(),
-            redis,
-            other_connections: RefCell::default(),
-            output: RefCell::default(),
-            exit_status: Cell::new(None),
-        })))
-    }
+/// Adds a machine for the command of `spec`.
+pub(super) fn add(
+    guests: &Guests,
+    spec: &ProgramSpec,
+    environment: BTreeMap<String, String>,
+    redis: RedisRoute,
+) -> Rc<dyn Machine> {
+    Rc::new(SuiteMachine(Rc::new(State {
+        guests: guests.clone(),
+        machine: guests.world().add_machine(&spec.name),
+        spec: spec.clone(),
+        environment,
+        variables: RefCell::default(),
+        redis,
+        other_connections: RefCell::default(),
+        output: RefCell::default(),
+        exit_status: Cell::new(None),
+    })))
 }
 
 impl SuiteMachine {
     fn world(&self) -> &World {
-        &self.0.guests.0.world
+        self.0.guests.world()
     }
 
     fn command(&self, files: Vec<(String, Vec<u8>)>) -> Command {
@@ -102,7 +100,7 @@ impl SuiteMachine {
 
     async fn run(self, host: SimHost, command: Command) {
         // `Guests::run` would begin with a random delay, and each run of a test has to see the same times.
-        match self.0.guests.0.tracer.run(&host, &command, Rc::new(self.clone())).await {
+        match self.0.guests.tracer().run(&host, &command, Rc::new(self.clone())).await {
             Ok(status) => self.0.exit_status.set(Some(status)),
             Err(halt) => self.0.guests.halt_of(&format!("`{}`", self.0.spec.run), halt),
         }
@@ -132,7 +130,7 @@ impl Machine for SuiteMachine {
     }
 
     fn reseed(&self, stream: u64) {
-        self.0.guests.0.tracer.reseed(self.0.machine, stream);
+        self.0.guests.tracer().reseed(self.0.machine, stream);
     }
 
     fn output(&self) -> Vec<String> {
@@ -156,7 +154,7 @@ impl Surroundings for SuiteMachine {
     fn hosts(&self) -> Vec<(String, Ipv4Addr)> {
         let mut hosts = self.0.guests.hosts();
         let node = self.world().address(self.0.redis.node);
-        for (alias, machine) in &self.0.guests.0.scenario.hosts {
+        for (alias, machine) in &self.0.guests.scenario().hosts {
             // Nothing fails over here, so an endpoint always stands for the node.
             let ip = self.world().machine_by_name(machine).map_or(node, |id| self.world().address(id));
             hosts.push((alias.clone(), ip));
@@ -186,7 +184,7 @@ impl Surroundings for SuiteMachine {
         }
         // Tests expect a service at localhost, as if its container had published the port.
         let services =
-            self.0.guests.0.scenario.program_machines().filter_map(|(name, _)| world.machine_by_name(&name));
+            self.0.guests.scenario().program_machines().filter_map(|(name, _)| world.machine_by_name(&name));
         let mut machines = std::iter::once(self.0.machine).chain(services);
         let listener =
             machines.find(|id| world.listens_at(*id, to.port())).filter(|id| *id != self.0.machine);
