@@ -1,4 +1,4 @@
-//! The tests of `squall-suite` that need no simulated world. Those of the rules are in `scenarios/tests`.
+//! The tests of `squall-suite` that need no simulated world. Those of the rules are in `end-to-end`.
 
 mod comparison;
 mod reports;

@@ -3,7 +3,7 @@
 
 use super::browser::{Browser, ESCAPE};
 use super::page_in;
-use crate::test_suites::{PYTEST, project, squall_test};
+use crate::test_command::test_suites::{PYTEST, project, squall_test};
 
 #[test]
 #[ignore = "needs ptrace, Python and Chromium"]

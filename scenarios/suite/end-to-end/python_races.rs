@@ -1,12 +1,10 @@
 //! The second client of a race in Python: where real code plays it, what it must not touch, and when there can be none.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
 
 use std::collections::BTreeSet;
 
+use super::suite_verdicts::not_judged;
+use super::test_suites::{PYTEST, finding, ids, project, result, write};
 use crate::guests::require;
-use crate::suite_verdicts::not_judged;
-use crate::test_suites::{PYTEST, finding, ids, project, result, write};
 
 const RACES: &[&str] = &["--only", "race"];
 

@@ -1,12 +1,10 @@
 //! The verdicts of `squall test` on Python: what it must find behind ordinary code, what it must not accuse, and what it must
 //! name because it cannot judge it. Each project has several functions, since starting the runner is most of a test's time.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
 
 use serde_json::Value;
 
+use super::test_suites::{PYTEST, finding, ids, project, result, squall_test, write};
 use crate::guests::{require, text};
-use crate::test_suites::{PYTEST, finding, ids, project, result, squall_test, write};
 
 /// A function with this name that loses an update of the key with the same name.
 fn lost_update(name: &str) -> String {

@@ -1,15 +1,13 @@
 //! The plugins of `squall test` for Node.js, through the binary: each runner, and the shapes of code that they have to judge.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::suite_verdicts::not_judged;
+use super::test_suites::{finding, ids, result, write};
 use crate::guests::{command, require};
-use crate::suite_verdicts::not_judged;
-use crate::test_suites::{finding, ids, result, write};
 
 const PACKAGES: &str = r#"node -e '["async-retry", "ioredis", "ioredis-mock", "jest", "mocha", "redis", "tsx", "vitest"]
     .map((name) => require.resolve(name))'"#;

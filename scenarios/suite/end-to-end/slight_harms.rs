@@ -1,10 +1,8 @@
 //! Where `squall test` draws the line between a note and a finding, and between two severities. Each test has a function on
 //! either side of one such line.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
 
+use super::test_suites::{PYTEST, finding, ids, project, result};
 use crate::guests::require;
-use crate::test_suites::{PYTEST, finding, ids, project, result};
 
 /// One test for each of these functions, which begins with the statement `arrange`.
 fn tests_of(functions: &[&str], arrange: &str) -> String {

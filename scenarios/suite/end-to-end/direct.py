@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests the direct mode of `squall test`, as a user without privileges for whom ptrace and namespaces are forbidden.
 
-usage: tests/direct.py SQUALL [-k PATTERN]
+usage: scenarios/suite/end-to-end/direct.py SQUALL [-k PATTERN]
 
 It needs redis-server, uvloop and the packages of examples/suites. NODE_PATH is the folder with ioredis, redis and jest.
 `.ci/weekly` compares the mode with the simulator.
@@ -27,7 +27,7 @@ import unittest
 from pathlib import Path
 from typing import Any
 
-EXAMPLES = Path(__file__).resolve().parents[1] / "examples" / "suites"
+EXAMPLES = Path(__file__).resolve().parents[3] / "examples" / "suites"
 NOBODY = 65534
 # This only ends a test that has failed.
 SECONDS_MAX = 600

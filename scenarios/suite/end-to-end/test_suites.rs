@@ -1,6 +1,4 @@
 //! `squall test`, through the binary: the pairs of `examples/suites`, and small projects that each show one behaviour.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#![allow(clippy::disallowed_methods, reason = "suites are real processes with real files")]
 
 use std::collections::BTreeSet;
 use std::path::Path;
