@@ -189,6 +189,7 @@ def write_npm_package(
         "version": version,
         "description": SUMMARY,
         "license": workspace_setting("license"),
+        "engines": {"node": ">=26"},
         **fields,
         # Yarn would keep the package in a zip file, from which no program can be started.
         "preferUnplugged": True,

@@ -7,7 +7,7 @@ set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-micromamba create --quiet --yes --channel conda-forge --prefix "$work/node" nodejs
+micromamba create --quiet --yes --channel conda-forge --prefix "$work/node" 'nodejs>=26'
 export PATH=$work/node/bin:$PATH
 # In CI, Yarn would refuse to write the first lock file.
 export YARN_ENABLE_IMMUTABLE_INSTALLS=false

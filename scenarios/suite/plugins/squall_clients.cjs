@@ -217,12 +217,9 @@ class Clients {
     const clients = this;
     const { prototype } = exported.default;
     const { addCommand, addBatch } = prototype;
-    const chains = new Map();
     const withOrigin = (words, options) => {
-      // The ID of a chain is a symbol, which older versions of Node.js do not take as the key of a WeakMap.
-      if (options?.chainId && !chains.has(options.chainId)) chains.set(options.chainId, {});
       const own = Object.assign([...words], words);
-      own.squallOrigin = clients.origin('node-redis', words[0], chains.get(options?.chainId));
+      own.squallOrigin = clients.origin('node-redis', words[0], options?.chainId);
       return own;
     };
     prototype.addCommand = function (words, options, ...rest) {

@@ -192,7 +192,7 @@ function takeOver(Runner, runnerModule) {
   const { runTests } = Runner.prototype;
   Runner.prototype.runTests = async function (tests, watcher, ...rest) {
     if (!process.env.SQUALL_PLUGIN) return runTests.call(this, tests, watcher, ...rest);
-    const settings = takeSettings();
+    const settings = await takeSettings();
     const { version } = require(runnerModule.replace(/build\/\w+\.js$/, 'package.json'));
     const major = parseInt(version, 10);
     const isAllJasmine = tests.every((test) => isJasmine(test.context.config.testRunner));

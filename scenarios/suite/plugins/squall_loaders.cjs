@@ -31,16 +31,14 @@ class Loaders {
       const hasPorts = !tool && parameters.some((it) => it?.transferList?.length > 0);
       if (hasPorts || isNew(`register ${tool ?? inspect(parameters, { depth: null })}`)) register(...parameters);
     };
-    if (Module.registerHooks) {
-      Module.registerHooks = (hooks) => {
-        // A compiler is evaluated once for all runs, so its hooks have to stay.
-        const tool = callingTool();
-        if (tool && !isNew(`registerHooks ${tool}`)) return { deregister() {} };
-        const registration = registerHooks(hooks);
-        if (!tool) this.registrations.push(registration);
-        return registration;
-      };
-    }
+    Module.registerHooks = (hooks) => {
+      // A compiler is evaluated once for all runs, so its hooks have to stay.
+      const tool = callingTool();
+      if (tool && !isNew(`registerHooks ${tool}`)) return { deregister() {} };
+      const registration = registerHooks(hooks);
+      if (!tool) this.registrations.push(registration);
+      return registration;
+    };
     Module.syncBuiltinESMExports();
   }
 

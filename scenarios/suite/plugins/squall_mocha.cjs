@@ -6,8 +6,8 @@ const fs = require('fs');
 const Module = require('module');
 const path = require('path');
 const { Globals } = require('./squall_isolation.cjs');
-const { ModuleHooks, Modules, versionProblem } = require('./squall_modules.cjs');
-const { Session, refuse, takeSettings } = require('./squall_session.cjs');
+const { ModuleHooks, Modules } = require('./squall_modules.cjs');
+const { Session, takeSettings } = require('./squall_session.cjs');
 
 const HOOKS = ['beforeAll', 'beforeEach', 'afterEach', 'afterAll'];
 
@@ -28,7 +28,7 @@ class Mocha {
     this.files = original.files.map((file) => fs.realpathSync(file));
     this.sharedFiles = new Set(firstFiles.map((file) => fs.realpathSync(file)));
     this.extensions = { ...Module._extensions };
-    this.modules.useHooks(new ModuleHooks(this.session.settings, { testFiles: [...this.files, ...this.requires] }));
+    this.modules.useHooks(new ModuleHooks(this.session.sources));
     return this.session.serve(this);
   }
 
@@ -166,9 +166,7 @@ function takeOver(helpers, helpersFile) {
   };
   let plugin;
   const open = async (requires = [], ...rest) => {
-    const settings = takeSettings();
-    const problem = versionProblem('mocha');
-    if (problem) await refuse(settings, problem);
+    const settings = await takeSettings();
     plugin = new Mocha(await Session.open(settings), requires, resolve);
     return handleRequires(requires, ...rest);
   };

@@ -1,26 +1,21 @@
 'use strict';
 // The hooks through which `squall test` instruments ES modules and has each run evaluate them anew. `squall_modules.cjs`
-// registers them, and describes their data. They run in the main thread, or in older versions of Node.js in the thread of
-// the loader, where the next hook returns a promise.
+// registers them, and describes their data.
 
 const { existsSync, readFileSync } = require('fs');
 const Module = require('module');
 const { TOOL } = require('./squall_isolation.cjs');
-const { Sources, pathOf } = require('./squall_sources.cjs');
+const { pathOf } = require('./squall_sources.cjs');
 
 const GENERATION = /([?&])squall-run=\d+(&?)/;
 const REPLACEMENT = 'squall:';
 
 const withoutGeneration = (url) => url.replace(GENERATION, (_, before, after) => after && before);
-const whenReady = (result, next) => (typeof result.then === 'function' ? result.then(next) : next(result));
-// Hooks in the main thread also see `require`, which `squall_modules.cjs` handles.
+// The hooks also see `require`, which `squall_modules.cjs` handles.
 const isRequire = ({ conditions }) => conditions !== undefined && ![...conditions].includes('import');
 const textOnDisk = (file) => existsSync(file) && new TextDecoder().decode(readFileSync(file));
 
 function makeHooks(data) {
-  const sources = new Sources(data.folders, data.root);
-  sources.addTestFiles(data.testFiles);
-
   // The next hooks, such as compilers, never see the generation.
   function resolve(specifier, context, next) {
     if (isRequire(context)) return next(specifier, context);
@@ -28,15 +23,14 @@ function makeHooks(data) {
     // Node.js merges what is passed to the next hook into this context.
     const importer = context.parentURL;
     const parentURL = importer && withoutGeneration(importer);
-    return whenReady(next(withoutGeneration(specifier), { ...context, parentURL }), (result) => {
-      // A tool imports its dependencies by name, and must keep the instances that it has. It imports the tests' modules by path.
-      const isInRun = GENERATION.test(importer) || /^(file:|\/)/.test(specifier) || !parentURL?.includes('/node_modules/');
-      return { ...result, url: isInRun ? withGeneration(result.url) : result.url, shortCircuit: true };
-    });
+    const result = next(withoutGeneration(specifier), { ...context, parentURL });
+    // A tool imports its dependencies by name, and must keep the instances that it has. It imports the tests' modules by path.
+    const isInRun = GENERATION.test(importer) || /^(file:|\/)/.test(specifier) || !parentURL?.includes('/node_modules/');
+    return { ...result, url: isInRun ? withGeneration(result.url) : result.url, shortCircuit: true };
   }
 
   function withGeneration(plainUrl) {
-    const generation = Atomics.load(data.generation, 0);
+    const generation = data.generation();
     if (generation === 0 || TOOL.test(plainUrl) || !plainUrl.startsWith('file:')) return plainUrl;
     const url = new URL(plainUrl);
     url.search += `${url.search ? '&' : '?'}squall-run=${generation}`;
@@ -49,7 +43,7 @@ function makeHooks(data) {
       return { format: 'module', source: data.replacements[ownUrl.slice(REPLACEMENT.length)], shortCircuit: true };
     }
     const url = withoutGeneration(ownUrl);
-    return whenReady(next(url, context), (result) => ({ ...change(url, result), responseURL: ownUrl, shortCircuit: true }));
+    return { ...change(url, next(url, context)), responseURL: ownUrl, shortCircuit: true };
   }
 
   function change(url, { format, source }) {
@@ -65,9 +59,7 @@ function makeHooks(data) {
     const file = pathOf(url);
     const code = format === 'module-typescript' ? Module.stripTypeScriptTypes(text()) : text();
     const patch = data.patches.find((it) => it.folders.some((folder) => file.includes(folder)) && code.includes(it.contains));
-    const changed = patch ? `${code}\n${patch.text}` : sources.change(file, code);
-    if (sources.files.has(file)) data.port.postMessage(sources.files.get(file).record);
-    return { format: 'module', source: changed };
+    return { format: 'module', source: patch ? `${code}\n${patch.text}` : data.sources.change(file, code) };
   }
 
   return { resolve, load };

@@ -8,41 +8,27 @@ const fs = require('fs');
 const Module = require('module');
 const path = require('path');
 const { pathToFileURL } = require('url');
-const { MessageChannel } = require('worker_threads');
 const { TOOL } = require('./squall_isolation.cjs');
 const { Loaders } = require('./squall_loaders.cjs');
 const { makeHooks } = require('./squall_module_hooks.cjs');
 
 const MODULE_SYNTAX = /^\s*(import\s*[\s{*'"]|export\s)/m;
-const { register, registerHooks } = Module;
-// Hooks in the main thread see what those in the loader's thread have compiled, but not the other way round. So the plugin
-// has to use the former wherever a compiler may. Before these releases, the two kinds do not work together.
-const FIRST_WITH_MAIN_THREAD_HOOKS = { 22: '22.22.3', 23: '24', 24: '24.11.1', 25: '25.1.0' };
-const HAS_MAIN_THREAD_HOOKS = Boolean(registerHooks) && isAtLeast(FIRST_WITH_MAIN_THREAD_HOOKS[parseInt(process.versions.node, 10)]);
+const { registerHooks } = Module;
 
-function isAtLeast(version = '0') {
-  return process.versions.node.localeCompare(version, 'en', { numeric: true }) >= 0;
-}
-
-/** The hooks for ES modules. Those that are registered last see what the others have compiled. */
+/**
+ * The hooks for ES modules. Those that are registered last see what the others have compiled. They run in the main thread,
+ * where they also see what the hooks in the loader's thread have compiled.
+ */
 class ModuleHooks {
   /** The modules of `patches` get a text appended if they contain another: each entry has `folders`, `contains` and `text`. */
-  constructor(settings, { testFiles = [], replacements = {}, patches = [] }) {
+  constructor(sources, { replacements = {}, patches = [] } = {}) {
     // The hooks append this number to each URL, since Node.js evaluates a URL only once.
-    this.generation = new Int32Array(new SharedArrayBuffer(4));
-    const { port1, port2 } = new MessageChannel();
-    this.port = port1;
-    const project = { folders: settings.sources, root: process.cwd(), testFiles };
-    const data = { ...project, replacements, patches, generation: this.generation, port: port2 };
+    this.generation = 0;
     // The hooks that tests have registered since.
     this.inner = new Set();
-    if (HAS_MAIN_THREAD_HOOKS) {
-      const own = makeHooks(data);
-      const around = (name) => (value, context, next) => own[name](value, context, this.chain(name, context, next));
-      registerHooks({ resolve: around('resolve'), load: around('load') });
-    } else {
-      register(pathToFileURL(path.join(__dirname, 'squall_loader_thread.mjs')), { data, transferList: [port2] });
-    }
+    const own = makeHooks({ sources, replacements, patches, generation: () => this.generation });
+    const around = (name) => (value, context, next) => own[name](value, context, this.chain(name, context, next));
+    registerHooks({ resolve: around('resolve'), load: around('load') });
   }
 
   /** Registers hooks as if that had happened before. They must not see instrumented code, or the generation in a URL. */
@@ -62,9 +48,7 @@ class Modules {
   constructor(sources) {
     this.sources = sources;
     this.hooks = undefined;
-    this.loaders = new Loaders(sources, (hooks) =>
-      HAS_MAIN_THREAD_HOOKS && this.hooks ? this.hooks.registerInside(hooks) : registerHooks(hooks),
-    );
+    this.loaders = new Loaders(sources, (hooks) => this.hooks?.registerInside(hooks) ?? registerHooks(hooks));
     this.entry = undefined;
     const modules = this;
     const { _compile: compile, load } = Module.prototype;
@@ -74,9 +58,7 @@ class Modules {
       if (!modules.isEsModule(code, file, rest[0])) return compile.call(this, changed, file, ...rest);
       // An import is the better way for a file that the plugin loads itself, since it allows `await` at the top level.
       if (file === modules.entry) throw Object.assign(new Error(`${file} is an ES module`), { code: 'ERR_REQUIRE_ESM' });
-      if (HAS_MAIN_THREAD_HOOKS && modules.hooks) return modules.requireAnew(this, file, compile);
-      modules.sources.keptModules.add(modules.sources.nameOf(file));
-      return compile.call(this, changed, file, ...rest);
+      return modules.hooks ? modules.requireAnew(this, file, compile) : compile.call(this, changed, file, ...rest);
     };
     const started = new WeakSet();
     // The file that each request has loaded. A compiler's hooks may resolve a request without `_resolveFilename`.
@@ -115,7 +97,6 @@ class Modules {
 
   useHooks(hooks) {
     this.hooks = hooks;
-    this.sources.port = hooks.port;
     this.loaders.save();
   }
 
@@ -132,7 +113,7 @@ class Modules {
 
   /** `require` evaluates an ES module only once. So each run requires a new module, which imports it through the hooks. */
   requireAnew(module, file, compile) {
-    const importer = new Module(`${file}.${this.hooks.generation[0]}.mjs`);
+    const importer = new Module(`${file}.${this.hooks.generation}.mjs`);
     compile.call(importer, `export * as all from ${JSON.stringify(pathToFileURL(file))};`, importer.id, 'module');
     module.exports = exportsForRequire(importer.exports.all);
   }
@@ -144,7 +125,7 @@ class Modules {
       else delete Module._cache[file];
     }
     this.loaders.restore();
-    Atomics.add(this.hooks.generation, 0, 1);
+    this.hooks.generation++;
   }
 
   /** Loads a test or a setup file, and returns its exports. */
@@ -180,11 +161,4 @@ function isInModulePackage(file) {
   return false;
 }
 
-/** Why this version of Node.js cannot run `runner` under the plugin, if it cannot. */
-function versionProblem(runner) {
-  return register
-    ? undefined
-    : `this is Node.js ${process.version}, but the plugin for ${runner} needs 18.19, 20.6 or later`;
-}
-
-module.exports = { ModuleHooks, Modules, versionProblem };
+module.exports = { ModuleHooks, Modules };

@@ -11,8 +11,8 @@ const fs = require('fs');
 const Module = require('module');
 const { setImmediate: nextTurn } = require('timers/promises');
 const { Globals } = require('./squall_isolation.cjs');
-const { ModuleHooks, Modules, versionProblem } = require('./squall_modules.cjs');
-const { Session, refuse, takeSettings } = require('./squall_session.cjs');
+const { ModuleHooks, Modules } = require('./squall_modules.cjs');
+const { Session, takeSettings } = require('./squall_session.cjs');
 
 // These would apply to the tests that stand for the session and the run. The plugin applies the filters itself.
 const OWN_OPTION =
@@ -117,7 +117,7 @@ class Execution {
   test(block, options, body) {
     if (!this.kept.has(block.path)) return undefined;
     const isChosen = block.path === this.run.chosen;
-    // Since Node.js 24, `only: false` would leave the test out.
+    // `only: false` would leave the test out.
     const own = { ...options, only: undefined, timeout: (isChosen && this.run.timeoutMilliseconds) || options.timeout };
     const ownBody = isChosen ? (context) => this.runBody(body, context) : body;
     return this.define(block.titles.length === 1, () => this.real.test(block.titles.at(-1), own, ownBody));
@@ -173,7 +173,7 @@ class NodeTest {
     this.listings = new Map();
     const standIn = this.makeStandIn();
     const source = `const all = __squall.nodeTest; export default all; export const { ${Object.keys(standIn)} } = all;`;
-    const hooks = new ModuleHooks(session.settings, { testFiles: files, replacements: { 'node:test': source } });
+    const hooks = new ModuleHooks(session.sources, { replacements: { 'node:test': source } });
     // The first mock of a module replaces `Module._load` for good, and would drop what the plugin has put there.
     real.mock.module?.('node:os').restore();
     const load = Module._load;
@@ -257,9 +257,7 @@ class NodeTest {
 }
 
 async function main() {
-  const settings = takeSettings();
-  const problem = versionProblem('node:test');
-  if (problem) await refuse(settings, problem);
+  const settings = await takeSettings();
   const real = require('node:test');
   const input = JSON.parse(fs.readFileSync(0, 'utf8'));
   const session = await Session.open(settings);

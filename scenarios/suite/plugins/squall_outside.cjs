@@ -50,9 +50,7 @@ class Outside {
 
   /** Whether the process has loaded code that reaches the outside unseen. That lasts for all its runs. */
   hasUnwatchedWay() {
-    // A module that outlives its run could send in the next one what a repeated call has left in it.
-    const hasKeptModule = this.sources.keptModules.size > 0;
-    return this.hasNativeWay || hasKeptModule || process.moduleLoadList.includes('NativeModule sqlite');
+    return this.hasNativeWay || process.moduleLoadList.includes('NativeModule sqlite');
   }
 
   /** Whether each contact of the present run would be noticed, and could be refused without harm. */

@@ -20,6 +20,7 @@ const { Repetitions } = require('./squall_repetitions.cjs');
 const { wellFormed } = require('./squall_results.cjs');
 const { Sources } = require('./squall_sources.cjs');
 
+const NODE_VERSION_MIN = 26;
 const LINGER_POLL_MILLISECONDS = 100;
 const CONNECTING_MILLISECONDS_MAX = 200;
 // A client that has connected needs a few more round trips until it is ready.
@@ -148,11 +149,6 @@ class Run {
     if (this.chosen === undefined)
       this.fail('its file no longer has a test of this name. Does the name have a random part?');
     if (!this.outcome && !this.error) notePluginError('a test that its runner did not start');
-    const [kept] = this.session.sources.keptModules;
-    if (this.error && kept) {
-      this.error += `\nsquall test cannot evaluate ${kept} anew for each run, because this ES module is loaded with \`require\`.`;
-      this.error += '\nImport it, or use Node.js 22.22.3, 24.11.1 or later.';
-    }
     const failure = this.session.tracker.clients.needsSimulator() ? 'needs-simulator' : 'failed';
     return { outcome: this.error || !this.outcome ? failure : this.outcome, message: this.error ?? '' };
   }
@@ -160,7 +156,7 @@ class Run {
 
 class Session {
   /** Connects to the session that `takeSettings` has described, and begins to track this process. */
-  static async open(settings) {
+  static async open(settings, sources = new Sources(settings.sources)) {
     try {
       parser();
     } catch (error) {
@@ -173,13 +169,13 @@ class Session {
     await control.connect(settings);
     const clockControl = settings.is_simulated ? undefined : new Control();
     await clockControl?.connect({ host: settings.host, port: require('./squall_direct.cjs').clockPort });
-    return new Session(settings, control, clockControl);
+    return new Session(settings, sources, control, clockControl);
   }
 
-  constructor(settings, control, clockControl) {
+  constructor(settings, sources, control, clockControl) {
     this.settings = settings;
     this.control = control;
-    this.sources = new Sources(settings.sources);
+    this.sources = sources;
     this.tracker = new Tracker(settings, this.sources, control);
     this.direct = this.tracker.clients.direct;
     this.clockControl = clockControl;
@@ -304,10 +300,17 @@ class Session {
 }
 
 /** The settings of the session. A test runner that a test starts is no part of it, and finds the variable empty. */
-function takeSettings() {
+async function takeSettings() {
   const settings = JSON.parse(process.env.SQUALL_PLUGIN);
   process.env.SQUALL_PLUGIN = '';
+  await requireVersion(settings, 'Node.js', process.versions.node, NODE_VERSION_MIN);
   return settings;
+}
+
+/** Refuses the run if the major version of Node.js or of a runner is too low. */
+async function requireVersion(settings, name, version, majorMin) {
+  if (parseInt(version, 10) >= majorMin) return;
+  await refuse(settings, `this is ${name} ${version}, but the plugin needs ${majorMin} or later`);
 }
 
 /** Makes the whole run inconclusive, and ends the process. */

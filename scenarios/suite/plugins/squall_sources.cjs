@@ -6,7 +6,6 @@ const fs = require('fs');
 const { SourceMap } = require('module');
 const path = require('path');
 const { fileURLToPath } = require('url');
-const { receiveMessageOnPort } = require('worker_threads');
 const { patchClient } = require('./squall_clients.cjs');
 const { divertFake } = require('./squall_fakes.cjs');
 const { instrument } = require('./squall_instrumenter.cjs');
@@ -32,10 +31,6 @@ class Sources {
     this.roles = new Map();
     this.files = new Map();
     this.functions = new Map();
-    // ES modules may be instrumented in the thread of the loader, which reports them at this port.
-    this.port = undefined;
-    // The ES modules that this Node.js can evaluate only once for all runs.
-    this.keptModules = new Set();
   }
 
   addTestFiles(files) {
@@ -95,18 +90,12 @@ class Sources {
     for (const it of record.functions) this.functions.set(it.key, { ...it, file, role: record.role });
   }
 
-  receive() {
-    for (let next; this.port && (next = receiveMessageOnPort(this.port)); ) this.add(next.message);
-  }
-
   functionOf(key) {
-    if (!this.functions.has(key)) this.receive();
     return this.functions.get(key);
   }
 
   /** The calls on the stack that lie outside of Node.js and of this plugin, from the innermost on. */
   stack() {
-    this.receive();
     return callSites().flatMap((site) => {
       const file = pathOf(site.getFileName() ?? '');
       if (!path.isAbsolute(file) || path.dirname(file) === __dirname) return [];
@@ -140,7 +129,6 @@ class Sources {
 
   /** The project's files in which a compiler has moved lines without saying where. */
   unmappedFiles() {
-    this.receive();
     const records = [...this.files.values()].map((file) => file.record);
     return records.filter((it) => it.role === 'project' && it.map === 'missing').map((it) => it.name);
   }

@@ -11,8 +11,9 @@ const path = require('path');
 const { pathToFileURL } = require('url');
 const vm = require('vm');
 const { Globals } = require('./squall_isolation.cjs');
-const { ModuleHooks, Modules, versionProblem } = require('./squall_modules.cjs');
+const { ModuleHooks, Modules } = require('./squall_modules.cjs');
 const { Session, refuse, takeSettings } = require('./squall_session.cjs');
+const { Sources } = require('./squall_sources.cjs');
 
 // The worker sends this when it is done. Vitest would take its mere end for a crash.
 const QUIT_SIGNAL = 'SIGUSR2';
@@ -40,12 +41,11 @@ const SOURCE_MAP_PATCH = {
 
 /** Takes the place of vitest's command line. */
 async function launch(script) {
-  const settings = takeSettings();
+  const settings = await takeSettings();
   const requireInVitest = Module.createRequire(script);
   const { version } = requireInVitest('./package.json');
   const { parseCLI, startVitest } = await import(pathToFileURL(path.join(path.dirname(script), 'dist/node.js')));
-  const problem = parseCLI ? versionProblem('vitest') : `this is vitest ${version}, but the plugin needs 1.6 or later`;
-  if (problem) await refuse(settings, problem);
+  if (!parseCLI) await refuse(settings, `this is vitest ${version}, but the plugin needs 1.6 or later`);
 
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'squall-'));
   const planFile = path.join(folder, 'plan.json');
@@ -104,7 +104,8 @@ class Vitest {
     this.name = 'vitest';
     this.settings = settings;
     this.planFile = planFile;
-    this.hooks = new ModuleHooks(settings, { patches: [RUNNER_PATCH, SOURCE_MAP_PATCH] });
+    this.sources = new Sources(settings.sources);
+    this.hooks = new ModuleHooks(this.sources, { patches: [RUNNER_PATCH, SOURCE_MAP_PATCH] });
     // Whether the chosen test is between the set-up of its fixtures and its end.
     this.isInTest = false;
   }
@@ -139,8 +140,8 @@ class Vitest {
     // Before version 3, a specification is a path.
     this.specify = (filepath) => (typeof specification === 'string' ? filepath : { filepath });
     this.runner = runner;
-    this.session = await Session.open(this.settings);
-    const { sources } = this.session;
+    const { sources } = this;
+    this.session = await Session.open(this.settings, sources);
     sources.addTestFiles(runner.config.setupFiles);
     this.modules = new Modules(sources);
     this.modules.useHooks(this.hooks);

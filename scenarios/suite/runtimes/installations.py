@@ -14,7 +14,7 @@ NODE_PACKAGES = "jest mocha vitest vite tsx ioredis ioredis-mock redis-mock redi
 
 @dataclasses.dataclass(frozen=True)
 class Runtime:
-    # A package of conda-forge, such as `nodejs=24`, and those of pip or npm.
+    # A package of conda-forge, such as `nodejs=26`, and those of pip or npm.
     interpreter: str
     packages: str
 
@@ -36,10 +36,6 @@ class Installation:
     def run(self, *words: str | Path) -> str:
         return subprocess.run(words, env=self.environment(), check=True, stdout=subprocess.PIPE, text=True).stdout
 
-    def version(self) -> tuple[int, ...]:
-        text = self.run("python" if self.runtime.is_python else "node", "--version")
-        return tuple(int(part) for part in text.removeprefix("Python ").removeprefix("v").split(".")[:2])
-
     def describe(self) -> str:
         """The versions that were chosen, which a failure of the weekly run needs."""
         if self.runtime.is_python:
@@ -55,22 +51,17 @@ class Installation:
 # The oldest and the newest that are supported. All versions are fixed, so that the verdict depends only on the change.
 OLDEST_PYTHON = Runtime("python=3.8.20", "pytest==8.3.5 redis==6.1.1 fakeredis==2.42.1 httpx==0.28.1 mock==5.2.0")
 NEWEST_PYTHON = Runtime("python=3.15.1", "pytest==9.2.0 redis==8.2.1 fakeredis==2.42.1 httpx==0.28.1 mock==5.2.0")
-OLDEST_NODE = Runtime(
-    "nodejs=18.20.5",
-    "jest@29.7.0 mocha@10.8.2 vitest@1.6.1 vite@5.4.21 tsx@4.23.18 ioredis@5.11.1 ioredis-mock@8.13.1 "
-    "redis-mock@0.56.3 redis@3.1.2 redis-with-promises@npm:redis@4.7.1",
-)
-NEWEST_NODE = Runtime(
+NODE = Runtime(
     "nodejs=26.10.0",
     "jest@30.5.2 mocha@12.0.3 vitest@5.1.2 vite@8.4.6 tsx@4.23.18 ioredis@6.2.0 ioredis-mock@9.0.0 "
     "redis-mock@0.56.3 redis@3.1.2 redis-with-promises@npm:redis@6.4.0",
 )
-FIXED = [OLDEST_PYTHON, NEWEST_PYTHON, OLDEST_NODE, NEWEST_NODE]
+FIXED = [OLDEST_PYTHON, NEWEST_PYTHON, NODE]
 # Each supported series, and whatever is the newest. pip and npm choose the newest packages that support it.
 UNPINNED = [
     *(Runtime(f"python=3.{minor}", PYTHON_PACKAGES) for minor in range(8, 16)),
     Runtime("python", PYTHON_PACKAGES),
-    *(Runtime(f"nodejs={major}", NODE_PACKAGES) for major in (18, 20, 22, 24, 26)),
+    Runtime("nodejs=26", NODE_PACKAGES),
     Runtime("nodejs", NODE_PACKAGES),
 ]
 

@@ -19,7 +19,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from installations import FIXED, NEWEST_NODE, NEWEST_PYTHON, OLDEST_NODE, OLDEST_PYTHON, UNPINNED, Installation, install
+from installations import FIXED, NEWEST_PYTHON, NODE, OLDEST_PYTHON, UNPINNED, Installation, install
 
 PROJECTS = Path(__file__).resolve().parent
 PYTHON_RACES = "add add_after_thread add_after_pool add_in_coroutine add_around add_in_fake add_in_async_fake"
@@ -42,7 +42,6 @@ class Check:
     notes: tuple[str, ...] = ()
     # The file of a test that is meant to fail.
     failing_file: str = ""
-    major_version_min: int = 0
 
 
 def found(rule: str, functions: str) -> frozenset[str]:
@@ -79,7 +78,7 @@ NODE_CHECKS = [
     of_runner("node --test tests/node.test.mjs", NODE_RACES, "real.cjs"),
     Check("node_modules/.bin/mocha --import=tsx modules/mocha.test.ts", found("race", "addPoints")),
     Check("node --import tsx --test modules/node.test.ts", found("race", "addPoints")),
-    Check("node_modules/.bin/mocha modules/required.test.cjs", found("race", "addPoints"), major_version_min=22),
+    Check("node_modules/.bin/mocha modules/required.test.cjs", found("race", "addPoints")),
     Check(
         "node_modules/.bin/mocha tests/verdicts.test.cjs",
         found("silent-failure", "countInSilence"),
@@ -92,8 +91,7 @@ NODE_CHECKS = [
 BRIEF = {
     OLDEST_PYTHON: ["pytest test_shop"],
     NEWEST_PYTHON: ["pytest"],
-    OLDEST_NODE: ["--test tests/"],
-    NEWEST_NODE: ["vitest", "tsx --test", "required"],
+    NODE: ["vitest", "tsx --test", "required"],
 }
 
 
@@ -147,9 +145,7 @@ def check_all(options: argparse.Namespace, folder: Path) -> bool:
         installation = install(runtime, folder)
         print(installation.describe(), flush=True)
         for check in PYTHON_CHECKS if runtime.is_python else NODE_CHECKS:
-            if installation.version()[0] < check.major_version_min:
-                print(f"  left out, since it needs version {check.major_version_min}: {check.command}")
-            elif options.brief and not any(part in check.command for part in BRIEF[runtime]):
+            if options.brief and not any(part in check.command for part in BRIEF[runtime]):
                 print(f"  left out by --brief: {check.command}")
             elif options.command in check.command:
                 results += [passes(check, installation, options.squall.resolve(), mode) for mode in modes]

@@ -40,8 +40,7 @@ function install() {
   setDate(globalThis);
   const prototype = Object.getPrototypeOf(performance);
   const elapsed = performance.now.bind(performance);
-  // In Node.js 18, an assignment to this property throws.
-  Object.defineProperty(prototype, 'now', { value: () => elapsed() + skippedMilliseconds, writable: true });
+  prototype.now = () => elapsed() + skippedMilliseconds;
   // Programs add these two to get a precise date, so their sum has to follow `Date.now()`.
   const { timeOrigin } = performance;
   const movedOrigin = () => {

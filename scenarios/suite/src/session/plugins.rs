@@ -59,7 +59,6 @@ pub(crate) const PLUGIN_FILES: &[(&str, &str)] = plugin_files![
     "squall_jasmine.cjs",
     "squall_jest.cjs",
     "squall_mocha.cjs",
-    "squall_loader_thread.mjs",
     "squall_loaders.cjs",
     "squall_module_hooks.cjs",
     "squall_modules.cjs",
