@@ -151,25 +151,6 @@ fn jest_is_judged_with_es_modules() {
     assert_findings(&result(&folder, RACES, line), &["race:add"]);
 }
 
-const JASMINE_TEST: &str = r"describe.only('a sum', () => {
-  test.concurrent('grows', () => app.add(db));
-  test.skip('is not ready', () => expect(1).toBe(2));
-  test('is wrong', () => expect(1).toBe(2));
-});
-test('is out of focus', () => expect(1).toBe(2));
-";
-
-#[test]
-#[ignore = "needs ptrace and Node.js"]
-fn jest_is_judged_with_jasmine() {
-    require(&format!("{PACKAGES} && node -e 'require.resolve(\"jest-jasmine2\")'"));
-    let line = "node_modules/.bin/jest --testRunner jest-jasmine2 --transform '{}'";
-    let result = result(mocha_project(LOST_UPDATE, JASMINE_TEST), RACES, line);
-    assert_eq!(ids(&result), ["race:add"], "{result:#}");
-    assert_eq!(result["coverage"]["tests"], 2);
-    assert_eq!(result["failed_tests"][0]["test"], "app.test.js > a sum > is wrong");
-}
-
 const SHAPES: &str = r"const prefix = (() => 'sum:')();
 exports.callback = (db, done) => {
   db.get(prefix + 1, (error, old) => (error ? done(error) : db.set(prefix + 1, Number(old) + 1, done)));
@@ -553,32 +534,6 @@ fn an_accepted_finding_hides_no_other_function_of_the_same_name() {
     assert_eq!(requests(&later), ["GET balance"], "{later:#}");
     write(&folder, "squall-accepted.toml", "");
     assert_eq!(requests(&result(&folder, RACES, MOCHA)), ["GET balance", "GET likes"]);
-}
-
-/// Jest 28 hands each global of its process to the sandbox in this way.
-const ENVIRONMENT_WITH_GETTERS: &str = r"module.exports = class extends require('jest-environment-node').TestEnvironment {
-  constructor(...parameters) {
-    super(...parameters);
-    const sandbox = require('vm').runInContext('this', (this.context = require('vm').createContext()));
-    for (const name of Object.getOwnPropertyNames(this.global).filter((it) => !(it in sandbox))) {
-      const { configurable = true } = Object.getOwnPropertyDescriptor(globalThis, name) ?? {};
-      const value = this.global[name];
-      const set = (other) => Object.defineProperty(sandbox, name, { value: other, writable: true });
-      Object.defineProperty(sandbox, name, { configurable, get: () => value, set });
-    }
-    this.global = sandbox.global = sandbox;
-  }
-};
-";
-
-#[test]
-#[ignore = "needs ptrace and Node.js"]
-fn jest_is_judged_in_a_sandbox_that_has_getters_for_the_globals() {
-    require(PACKAGES);
-    let folder = mocha_project(LOST_UPDATE, "it('adds', () => app.add(db));");
-    write(&folder, "jest.environment.js", ENVIRONMENT_WITH_GETTERS);
-    let line = "node_modules/.bin/jest --env ./jest.environment.js --transform '{}'";
-    assert_findings(&result(folder, RACES, line), &["race:add"]);
 }
 
 /// The files in which ioredis 4.9 and redis-mock 0.17 differ from later versions, around the installed ioredis.

@@ -15,7 +15,7 @@ const tls = require('tls');
 
 // The test runners and compilers. They outlive the runs, and so do their modules, processes and threads.
 const TOOL_PACKAGES = [
-  'jest[^/]*|@jest|mocha|vitest|@vitest|vite|vite-node|tinypool|nyc',
+  'jest[^/]*|@jest|mocha|vitest|@vitest|vite|vite-node|nyc',
   'typescript|ts-node|tsx|tsconfig-paths|esbuild|esbuild-register|@swc|@swc-node|@babel/(?!runtime|polyfill)[^/]+',
   'pirates|source-map-support|@cspotcode',
 ];

@@ -6,21 +6,9 @@ const fs = require('fs');
 const Module = require('module');
 const { format } = require('util');
 const vm = require('vm');
-const { followJasmine } = require('./squall_jasmine.cjs');
-const { Session, refuse, takeSettings } = require('./squall_session.cjs');
+const { Session, refuse, requireVersion, takeSettings } = require('./squall_session.cjs');
 
-const VERSION_MIN = 23;
-const CIRCUS_VERSION_MIN = 27;
-// From this version on, jest's consoles are a package of their own.
-const VERSION_WITH_CONSOLE = 24;
-// From this version on, jest's transformer returns code. Before, it returns a compiled script.
-const VERSION_WITH_CODE = 25;
-// From this version on, jest's runner reports through events. Before, it takes callbacks.
-const VERSION_WITH_EVENTS = 28;
-// What jest puts around the code of a module.
-const WRAPPED_MODULE = /^(\(\{"Object\.<anonymous>":function\([^)]*\)\{)([^]*)(\n\}\}\);)$/;
-
-const isJasmine = (framework) => /jest-jasmine2/.test(framework);
+const VERSION_MIN = 30;
 
 /** Reading and compiling the libraries again would be most of a run. A script, unlike a function, fits any sandbox. */
 function cacheLibraries() {
@@ -75,17 +63,6 @@ class Jest {
     this.runFile = runFile;
   }
 
-  /** An old jest shows the code of a module only when it compiles that. */
-  instrumentScripts() {
-    const { sources } = this.session;
-    vm.Script = new Proxy(vm.Script, {
-      construct(Script, [code, options]) {
-        const [, opening, inner, closing] = WRAPPED_MODULE.exec(code) ?? [];
-        return new Script(opening ? opening + sources.change(options.filename, inner) + closing : code, options);
-      },
-    });
-  }
-
   async instrumentSources(runnerModule) {
     // Jest also uses its transformers for code outside of the tests' sandbox, such as a custom environment.
     const change = (file, result) =>
@@ -93,10 +70,8 @@ class Jest {
         ? { ...result, code: this.session.sources.change(file, result.code, result.sourceMapPath) }
         : result;
     const [{ context }] = this.tests.values();
-    const { createScriptTransformer, ScriptTransformer } = Module.createRequire(runnerModule)('@jest/transform');
-    const prototype = createScriptTransformer
-      ? Object.getPrototypeOf(await createScriptTransformer(context.config))
-      : ScriptTransformer.prototype;
+    const { createScriptTransformer } = Module.createRequire(runnerModule)('@jest/transform');
+    const prototype = Object.getPrototypeOf(await createScriptTransformer(context.config));
     const { transform, transformAsync } = prototype;
     prototype.transform = function (file, ...rest) {
       return change(file, transform.call(this, file, ...rest));
@@ -113,14 +88,13 @@ class Jest {
   }
 
   /** Jest has made the sandbox for a file. */
-  enter(environment, runtime, framework) {
+  enter(environment) {
     const { run, tracker, entropy } = this.session;
     this.isInSandbox = true;
     Object.defineProperty(environment.global, '__squall', { value: tracker });
     environment.global.Math.random = () => entropy.fraction();
     tracker.clients.watchTimers(environment.global);
     this.session.direct?.clock.setDate(environment.global);
-    if (isJasmine(framework)) return followJasmine(this.session, environment.global, runtime);
     const own = environment.handleTestEvent?.bind(environment);
     environment.handleTestEvent = async (event, state) => {
       // Jest does not wait for the handlers of some events, so this one comes first.
@@ -154,7 +128,7 @@ class Jest {
   }
 }
 
-/** Jest 29 calls the function of a concurrent test long before the event that announces it. */
+/** Jest's event `test_fn_start` also comes for a test that does not run, because one of its hooks has failed. */
 function watchBody(run, test) {
   test.timeout = run.timeoutMilliseconds ?? test.timeout;
   test.fn = new Proxy(test.fn, {
@@ -194,45 +168,39 @@ function takeOver(Runner, runnerModule) {
     if (!process.env.SQUALL_PLUGIN) return runTests.call(this, tests, watcher, ...rest);
     const settings = await takeSettings();
     const { version } = require(runnerModule.replace(/build\/\w+\.js$/, 'package.json'));
-    const major = parseInt(version, 10);
-    const isAllJasmine = tests.every((test) => isJasmine(test.context.config.testRunner));
-    if (major < (isAllJasmine ? VERSION_MIN : CIRCUS_VERSION_MIN)) {
-      const needed = `jest ${VERSION_MIN} or later, and with jest-circus ${CIRCUS_VERSION_MIN} or later`;
-      await refuse(settings, `this is jest ${version}, but the plugin needs ${needed}`);
+    await requireVersion(settings, 'jest', version, VERSION_MIN);
+    if (tests.some((test) => test.context.config.testRunner.includes('jest-jasmine2'))) {
+      await refuse(settings, "the plugin for jest needs jest's default test framework, and not jasmine2");
     }
     // Concurrent companions take turns, or their calls would count as those of the chosen test.
     const overrides = { collectCoverage: false, detectOpenHandles: false, silent: true, maxConcurrency: 1 };
     // Nobody listens to this runner, so nothing is reported.
     const runner = new Runner({ ...this._globalConfig, ...overrides }, this._context);
     let failure;
-    const onFailure = async (_test, error) => void (failure = error);
-    const onResult = async (_test, result) => void (failure = result.testExecError);
-    const callbacks = major < VERSION_WITH_EVENTS ? [async () => {}, onResult, onFailure] : [];
-    runner.on?.('test-file-failure', (details) => onFailure(...details));
-    runner.on?.('test-file-success', (details) => onResult(...details));
+    runner.on('test-file-failure', ([, error]) => void (failure = error));
+    runner.on('test-file-success', ([, result]) => void (failure = result.testExecError));
     const configs = new Map();
     const runFile = async (test) => {
       const { config } = test.context;
       if (!configs.has(config)) configs.set(config, { ...config, testRunner: __filename });
       framework = config.testRunner;
       const context = { ...test.context, config: configs.get(config) };
-      await runTests.call(runner, [{ ...test, context }], watcher, ...callbacks, { serial: true });
+      await runTests.call(runner, [{ ...test, context }], watcher, { serial: true });
       return failure;
     };
     const session = await Session.open(settings);
     jest = new Jest(session, tests, runFile);
-    if (major < VERSION_WITH_CODE) jest.instrumentScripts();
-    else await jest.instrumentSources(runnerModule);
-    if (major >= VERSION_WITH_CONSOLE) printSilencedOutput(runnerModule, session.tracker);
+    await jest.instrumentSources(runnerModule);
+    printSilencedOutput(runnerModule, session.tracker);
     cacheLibraries();
     return session.serve(jest);
   };
 }
 
 // Jest calls this as its test framework, with the sandbox of each file.
-module.exports = (globalConfig, config, environment, runtime, ...rest) => {
-  jest.enter(environment, runtime, framework);
+module.exports = (globalConfig, config, environment, ...rest) => {
+  jest.enter(environment);
   const exported = require(framework);
-  return (exported.default ?? exported)(globalConfig, config, environment, runtime, ...rest);
+  return (exported.default ?? exported)(globalConfig, config, environment, ...rest);
 };
 module.exports.takeOver = takeOver;

@@ -7,8 +7,9 @@ const Module = require('module');
 const path = require('path');
 const { Globals } = require('./squall_isolation.cjs');
 const { ModuleHooks, Modules } = require('./squall_modules.cjs');
-const { Session, takeSettings } = require('./squall_session.cjs');
+const { Session, requireVersion, takeSettings } = require('./squall_session.cjs');
 
+const VERSION_MIN = 12;
 const HOOKS = ['beforeAll', 'beforeEach', 'afterEach', 'afterAll'];
 
 class Mocha {
@@ -108,8 +109,7 @@ class Mocha {
       runner.on('fail', (it, error) => (it === test || it.type !== 'test') && run.fail(error));
     });
     process.exit = exit;
-    // Mocha has this since version 7.2.
-    mocha.dispose?.();
+    mocha.dispose();
   }
 }
 
@@ -165,19 +165,15 @@ function takeOver(helpers, helpersFile) {
     return requireInMocha.resolve(isFile ? path.resolve(name) : name);
   };
   let plugin;
-  const open = async (requires = [], ...rest) => {
+  helpers.handleRequires = async (requires = [], ...rest) => {
     const settings = await takeSettings();
+    await requireVersion(settings, 'mocha', requireInMocha('../../package.json').version, VERSION_MIN);
     plugin = new Mocha(await Session.open(settings), requires, resolve);
     return handleRequires(requires, ...rest);
   };
-  let opened;
-  helpers.handleRequires = (...parameters) => (opened ??= open(...parameters));
   helpers.runMocha = async (original, options, ...rest) => {
-    // Before version 7.2, mocha does not wait for `handleRequires`.
-    await opened;
-    // When mocha calls either of these, it has found the files. Before version 7.1, it has only the second.
-    const serve = () => plugin.serve(original, options.file ?? []);
-    Object.assign(original, { loadFilesAsync: serve, run: serve });
+    // When mocha calls this, it has found the files.
+    original.loadFilesAsync = () => plugin.serve(original, options.file ?? []);
     return runMocha(original, { ...options, parallel: false, watch: false }, ...rest);
   };
 }

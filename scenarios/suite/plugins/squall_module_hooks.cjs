@@ -58,7 +58,7 @@ function makeHooks(data) {
     if (!isFile || !format?.startsWith('module')) return { format, source };
     const file = pathOf(url);
     const code = format === 'module-typescript' ? Module.stripTypeScriptTypes(text()) : text();
-    const patch = data.patches.find((it) => it.folders.some((folder) => file.includes(folder)) && code.includes(it.contains));
+    const patch = data.patches.find((it) => file.includes(it.folder) && code.includes(it.contains));
     return { format: 'module', source: patch ? `${code}\n${patch.text}` : data.sources.change(file, code) };
   }
 

@@ -20,7 +20,7 @@ const { registerHooks } = Module;
  * where they also see what the hooks in the loader's thread have compiled.
  */
 class ModuleHooks {
-  /** The modules of `patches` get a text appended if they contain another: each entry has `folders`, `contains` and `text`. */
+  /** The modules of `patches` get a text appended if they contain another: each entry has `folder`, `contains` and `text`. */
   constructor(sources, { replacements = {}, patches = [] } = {}) {
     // The hooks append this number to each URL, since Node.js evaluates a URL only once.
     this.generation = 0;

@@ -63,7 +63,7 @@ function definesTests(file) {
 if (!threads.isMainThread) {
   const connections = threads.getEnvironmentData('squall');
   if (connections) require('./squall_threads.cjs').markCommands(connections);
-} else if (process.env.SQUALL_VITEST && /\/(tinypool|vitest)\/dist\//.test(process.argv[1])) {
+} else if (process.env.SQUALL_VITEST && process.argv[1]?.includes('/vitest/dist/')) {
   require('./squall_vitest.cjs').takeOverWorker();
 } else if (process.env.SQUALL_PLUGIN) {
   watchForRunners();

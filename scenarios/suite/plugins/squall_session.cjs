@@ -187,8 +187,7 @@ class Session {
     this.tracker.repetitions = new Repetitions(this);
     this.run = undefined;
     this.fromThreads = new threads.BroadcastChannel(THREAD_CHANNEL);
-    // Jest 28 copies each global into its sandbox as a getter, and can replace that only if the original is configurable.
-    Object.defineProperty(globalThis, '__squall', { value: this.tracker, configurable: true });
+    Object.defineProperty(globalThis, '__squall', { value: this.tracker });
     onPluginError((message) => this.notePluginError(message));
     // Between two runs, the runner has no handlers for what the last one still throws.
     for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, () => this.noteUncaught());
@@ -354,4 +353,4 @@ function listenWithoutIpv6() {
   };
 }
 
-module.exports = { Session, refuse, takeSettings };
+module.exports = { Session, refuse, requireVersion, takeSettings };

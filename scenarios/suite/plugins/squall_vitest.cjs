@@ -12,24 +12,24 @@ const { pathToFileURL } = require('url');
 const vm = require('vm');
 const { Globals } = require('./squall_isolation.cjs');
 const { ModuleHooks, Modules } = require('./squall_modules.cjs');
-const { Session, refuse, takeSettings } = require('./squall_session.cjs');
+const { Session, refuse, requireVersion, takeSettings } = require('./squall_session.cjs');
 const { Sources } = require('./squall_sources.cjs');
 
+const VERSION_MIN = 5;
 // The worker sends this when it is done. Vitest would take its mere end for a crash.
 const QUIT_SIGNAL = 'SIGUSR2';
 // What vitest puts around the code of a module.
 const WRAPPED_MODULE = /^('use strict';\s*async \([^)]*\)\s*=>\s*\{\{)([^]*)(\n\}\})$/;
 // Vitest has no hooks for these three functions, so this is appended to the module that defines them.
 const RUNNER_PATCH = {
-  // Before version 5, the runner is a package of its own.
-  folders: ['/vitest/dist/', '/@vitest/runner/dist/'],
+  folder: '/vitest/dist/',
   contains: 'async function startTests(',
   text: `({ startTests, withFixtures, withTimeout } =
     globalThis[Symbol.for('squall.vitest')]({ startTests, withFixtures, withTimeout, getFn, setFn }));`,
 };
-// Since version 5, a module has its source map only under a debugger. Findings need it for their lines.
+// A module has its source map only under a debugger. Findings need it for their lines.
 const SOURCE_MAP_PATCH = {
-  folders: ['/vitest/dist/'],
+  folder: '/vitest/dist/',
   contains: 'this.options.inlineSourceMap ?',
   text: `VitestTransport.prototype.invoke = new Proxy(VitestTransport.prototype.invoke, {
     apply(invoke, transport, parameters) {
@@ -44,8 +44,8 @@ async function launch(script) {
   const settings = await takeSettings();
   const requireInVitest = Module.createRequire(script);
   const { version } = requireInVitest('./package.json');
+  await requireVersion(settings, 'vitest', version, VERSION_MIN);
   const { parseCLI, startVitest } = await import(pathToFileURL(path.join(path.dirname(script), 'dist/node.js')));
-  if (!parseCLI) await refuse(settings, `this is vitest ${version}, but the plugin needs 1.6 or later`);
 
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'squall-'));
   const planFile = path.join(folder, 'plan.json');
@@ -83,8 +83,7 @@ async function launch(script) {
 /** One worker has the configuration of one project, and one environment. */
 async function makePlan(settings, specifications) {
   const all = specifications.map((specification) => {
-    // Before version 2.1, a specification is a pair.
-    const [project, file] = specification.moduleId ? [specification.project, specification.moduleId] : specification;
+    const { project, moduleId: file } = specification;
     const named = /@(?:vitest|jest)-environment\s+([\w-]+)/.exec(fs.readFileSync(file, 'utf8'))?.[1];
     return { specification, config: project.config, file, environment: named ?? project.config.environment };
   });
@@ -124,21 +123,16 @@ class Vitest {
       // Vitest reads which fixtures a function needs from its text, and from properties that are not enumerable.
       return Object.assign(Object.setPrototypeOf(own, body), { toString: () => body.toString() });
     };
-    // The versions pass the body at different positions. Before version 4, the context of a test is a function too.
-    const isBody = (it) => typeof it === 'function' && !it.task;
     return {
-      startTests: (specifications, runner) => this.serve(specifications[0], runner),
-      withFixtures: (...parameters) =>
-        internals.withFixtures(...parameters.map((it) => (isBody(it) ? asBody(it) : it))),
+      startTests: (_specifications, runner) => this.serve(runner),
+      withFixtures: (body, options) => internals.withFixtures(asBody(body), options),
       withTimeout: (body, timeout, isHook, ...rest) =>
         internals.withTimeout(body, (!isHook && this.session?.run.timeoutMilliseconds) || timeout, isHook, ...rest),
     };
   }
 
-  async serve(specification, runner) {
+  async serve(runner) {
     Object.assign(this, JSON.parse(fs.readFileSync(this.planFile, 'utf8')));
-    // Before version 3, a specification is a path.
-    this.specify = (filepath) => (typeof specification === 'string' ? filepath : { filepath });
     this.runner = runner;
     const { sources } = this;
     this.session = await Session.open(this.settings, sources);
@@ -166,11 +160,9 @@ class Vitest {
       __vitest_index__: { vi },
     } = globalThis;
     vi.useRealTimers().restoreAllMocks().unstubAllGlobals().unstubAllEnvs().resetConfig();
-    worker.mockMap?.clear();
-    mocker.reset?.();
+    mocker.reset();
     vi.resetModules();
-    const evaluated = worker.evaluatedModules?.idToModuleMap ?? worker.moduleCache;
-    for (const [id, module] of evaluated) {
+    for (const [id, module] of worker.evaluatedModules.idToModuleMap) {
       if (id.startsWith('mock:')) Object.assign(module, { promise: undefined, exports: undefined, evaluated: false });
     }
     this.globals.restore();
@@ -180,7 +172,7 @@ class Vitest {
 
   async load(file, run) {
     this.reset(file);
-    const [task] = await this.internals.startTests([this.specify(file)], this.runner);
+    const [task] = await this.internals.startTests([{ filepath: file }], this.runner);
     // A file or a suite fails by itself if it cannot be loaded, or if one of its hooks fails.
     const failSuite = (suite) => {
       const errors = suite.result?.errors?.filter((error) => !/^No test (suite )?found in/.test(error.message));

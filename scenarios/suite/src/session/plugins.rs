@@ -56,7 +56,6 @@ pub(crate) const PLUGIN_FILES: &[(&str, &str)] = plugin_files![
     "squall_fakes.cjs",
     "squall_instrumenter.cjs",
     "squall_isolation.cjs",
-    "squall_jasmine.cjs",
     "squall_jest.cjs",
     "squall_mocha.cjs",
     "squall_loaders.cjs",
