@@ -536,38 +536,6 @@ fn an_accepted_finding_hides_no_other_function_of_the_same_name() {
     assert_eq!(requests(&result(&folder, RACES, MOCHA)), ["GET balance", "GET likes"]);
 }
 
-/// The files in which ioredis 4.9 and redis-mock 0.17 differ from later versions, around the installed ioredis.
-const OLD_PACKAGES: [(&str, &str); 8] = [
-    ("ioredis/package.json", r#"{"version": "4.9.0", "main": "built/redis.js"}"#),
-    (
-        "ioredis/built/redis.js",
-        "module.exports = class extends require('../../../../real').Redis { static default; };",
-    ),
-    ("ioredis/built/command.js", "exports.default = require('../../../../real').Command;"),
-    ("ioredis/built/pipeline.js", "exports.default = require('../../../../real').Pipeline;"),
-    ("ioredis-mock/lib/index.js", "module.exports = class {};"),
-    ("redis/index.js", "exports.createClient = () => new (require('../../../real').Redis)();"),
-    ("redis/lib/createClient.js", ""),
-    ("redis-mock/lib/redis-mock.js", "exports.createClient = () => ({});"),
-];
-
-#[test]
-#[ignore = "needs ptrace and Node.js"]
-fn old_versions_of_the_fakes_are_led_to_the_server() {
-    require(PACKAGES);
-    for client in [
-        "new (require('./old/node_modules/ioredis-mock/lib'))()",
-        "require('./old/node_modules/redis-mock/lib/redis-mock').createClient()",
-    ] {
-        let folder = mocha_project(LOST_UPDATE, &format!("it('adds', () => app.add({client}));"));
-        write(&folder, "real.js", "module.exports = require('ioredis');");
-        for (name, content) in OLD_PACKAGES {
-            write(&folder, &format!("old/node_modules/{name}"), content);
-        }
-        assert_findings(&result(folder, RACES, MOCHA), &["race:add"]);
-    }
-}
-
 /// Without a queue, the client refuses each command until it has connected.
 const EAGER_TEST: &str = r"const db = new (require('ioredis'))({ enableOfflineQueue: false }).on('error', () => {});
 it('takes some time', () => {});

@@ -2,11 +2,9 @@
 // Patches ioredis, iovalkey and node-redis for `squall test`: each command gets a marker that says where it comes from, and
 // connections to other servers are led to the proxy or counted. `src/session/wire.rs` reads the markers.
 
-const { AsyncResource } = require('async_hooks');
 const { createHash } = require('crypto');
 const net = require('net');
 const timers = require('timers');
-const { setTimeout: sleep } = require('timers/promises');
 const tls = require('tls');
 const { contain } = require('./squall_errors.cjs');
 
@@ -18,24 +16,19 @@ const GREETING = /^(auth|client|cluster|hello|info|ping|quit|select|shutdown)$/i
 const LOCAL_HOST = /^(localhost|127\.[\d.]+|0\.0\.0\.0|::1?|redis|valkey)$/;
 // The modules that are patched, and the method of `Clients` for each.
 const PATCHES = [
-  [/\/built\/(Redis|redis|redis\/index)\.js$/, 'patchIoredis'],
+  [/\/built\/Redis\.js$/, 'patchIoredis'],
   [/\/client\/dist\/lib\/client\/commands-queue\.js$/, 'patchNodeRedisQueue'],
-  [/\/client\/dist\/lib\/(client\/RESP2|RESP)\/encoder\.js$/, 'patchNodeRedisEncoder'],
+  [/\/client\/dist\/lib\/RESP\/encoder\.js$/, 'patchNodeRedisEncoder'],
 ];
 const CONNECTOR =
   /\/built\/connectors\/(StandaloneConnector|SentinelConnector\/index)\.js$|\/client\/dist\/lib\/client\/socket\.js$/;
-// An alias in package.json gives a package another folder, such as `ioredis4`.
-const CLIENT_PACKAGE =
-  /\/(io(redis|valkey)[^/]*\/built\/|@(redis|valkey)\/client\/dist\/|node_modules\/redis[-v\d]*\/(index\.js$|lib\/))/;
-// Before version 4, one module of node-redis has the client and opens its connections.
-const CALLBACK_CLIENT = /^function RedisClient ?\(/m;
-const MULTI_METHODS = ['exec', 'EXEC', 'exec_atomic', 'exec_batch', 'exec_transaction'];
-// The options of ioredis, and of node-redis before version 4, that decide what follows a broken connection.
-const RETRY_OPTION = /retry|retries|resend|offline|commandTimeout|max_attempts/i;
-// Where ioredis, and node-redis before version 4, set and clear the timer after which they reconnect.
-const RECONNECTION_TIMER =
-  /(?<=\.(?:reconnectTimeout|retry_timer) = )setTimeout(?=\()|clearTimeout(?=\(\w+\.(?:reconnectTimeout|retry_timer)\))/g;
-// Where node-redis since version 4 refuses a command before it has queued that.
+// An alias in package.json gives a package another folder, such as `ioredis5`.
+const CLIENT_PACKAGE = /\/(io(redis|valkey)[^/]*\/built\/|@(redis|valkey)\/client\/dist\/)/;
+// The options of ioredis that decide what follows a broken connection.
+const RETRY_OPTION = /retry|retries|resend|offline|commandTimeout/i;
+// Where ioredis sets and clears the timer after which it reconnects.
+const RECONNECTION_TIMER = /(?<=\.reconnectTimeout = )setTimeout(?=\()|clearTimeout(?=\(\w+\.reconnectTimeout\))/g;
+// Where node-redis refuses a command before it has queued that.
 const REFUSING_MODULE = /\/client\/dist\/lib\/client\/index\.js$/;
 const REFUSAL = /new errors_1\.Client(?:Closed|Offline)Error\(\)/g;
 const NEVER_SENT = 'they never reach the server, since their client is not connected';
@@ -48,11 +41,8 @@ function patchClient(file, original) {
   const code = original
     .replace(RECONNECTION_TIMER, '(globalThis.__squall?.clients.timers?.$& ?? $&)')
     .replace(/\bprocess(?=\.nextTick\()/g, '(globalThis.__squall?.clients.timers ?? process)');
-  const redirected = () =>
-    code.replace(/require\(["'](?:node:)?(net|tls)["']\)/g, '(globalThis.__squall?.clients.$1 ?? $&)');
   if (REFUSING_MODULE.test(file)) return code.replace(REFUSAL, '(globalThis.__squall?.clients.origin("node-redis"), $&)');
-  if (CONNECTOR.test(file)) return redirected();
-  if (CALLBACK_CLIENT.test(code)) return `${redirected()}\n;globalThis.__squall?.clients.patchCallbackClient(exports);`;
+  if (CONNECTOR.test(file)) return code.replace(/require\(["'](?:node:)?(net|tls)["']\)/g, '(globalThis.__squall?.clients.$1 ?? $&)');
   const method = PATCHES.find(([pattern]) => pattern.test(file))?.[1];
   return method ? `${code}\n;globalThis.__squall?.clients.${method}(module.exports);` : code;
 }
@@ -68,7 +58,7 @@ class Clients {
     this.lastPipeline = 0;
     this.watchTimers(globalThis);
     // The clients get these in place of the modules of Node.js, so that no other connection is touched.
-    const plain = (...parameters) => this.connect(net, optionsOf(...parameters));
+    const plain = (options) => this.connect(net, options);
     this.net = { ...net, connect: plain, createConnection: plain };
     this.tls = { ...tls, connect: (options) => this.connect(tls, options) };
     this.reset(false);
@@ -109,8 +99,6 @@ class Clients {
     }
     this.hasRedirected = true;
     const socket = net.connect({ host: proxyHost, port: proxyPort, noDelay: true, signal: options.signal });
-    // The oldest versions of node-redis connect the same socket again, to the address that they were given.
-    socket.connect = () => net.Socket.prototype.connect.call(socket, proxyPort, proxyHost);
     if (transport === tls) socket.once('connect', () => socket.emit('secureConnect'));
     let login = '';
     return rewriteCommands(socket, (text) =>
@@ -192,8 +180,7 @@ class Clients {
 
   patchIoredis(exported) {
     const clients = this;
-    // Early versions of ioredis 4 export the class itself.
-    const { prototype } = exported.default ?? exported;
+    const { prototype } = exported.default;
     const { sendCommand } = prototype;
     prototype.sendCommand = function (command, stream, ...rest) {
       if (!command.squallOrigin) {
@@ -216,7 +203,8 @@ class Clients {
   patchNodeRedisQueue(exported) {
     const clients = this;
     const { prototype } = exported.default;
-    const { addCommand, addBatch } = prototype;
+    const { addCommand, addBatch, commandsToWrite } = prototype;
+    if (!commandsToWrite) throw new Error('the plugin needs node-redis 5 or later');
     const withOrigin = (words, options) => {
       const own = Object.assign([...words], words);
       own.squallOrigin = clients.origin('node-redis', words[0], options?.chainId);
@@ -227,7 +215,7 @@ class Clients {
       clients.tracker.awaitReply(reply);
       return reply;
     };
-    // Newer versions queue a pipeline or a transaction at once. Older ones never call this.
+    // This queues a whole pipeline or transaction.
     prototype.addBatch = function (commands, options, ...rest) {
       const own = commands.map((command) => ({ ...command, args: withOrigin(command.args, options) }));
       const replies = addBatch.call(this, own, options, ...rest);
@@ -253,69 +241,10 @@ class Clients {
       return [this.marker(origin) + first, ...rest];
     };
   }
-
-  /** node-redis before version 4. A command passes through here again when it leaves the offline queue, or is resent. */
-  patchCallbackClient({ RedisClient: { prototype }, Multi }) {
-    const clients = this;
-    const origins = new WeakMap();
-    let pipeline;
-    const track = (client, command, callback) => {
-      const origin = this.origin('node-redis', command, pipeline, client.options);
-      if (!callback) {
-        // A callback of the plugin's own would keep the client from throwing or emitting the error.
-        if (origin.operation) this.tracker.awaitReply(whenIdle(client));
-        return [origin, callback];
-      }
-      let noteReply;
-      this.tracker.awaitReply(new Promise((resolve) => (noteReply = resolve)));
-      // The client would call it in the context of whoever has opened the connection.
-      const bound = AsyncResource.bind(function (...values) {
-        noteReply();
-        return callback.apply(this, values);
-      });
-      origins.set(bound, origin);
-      return [origin, bound];
-    };
-
-    const name = prototype.internal_send_command ? 'internal_send_command' : 'send_command';
-    const send = prototype[name];
-    prototype[name] = function (command, words, callback, ...rest) {
-      if (typeof command === 'object') {
-        let origin = origins.get(command);
-        if (!origin) [origin, command.callback] = track(this, command.command, command.callback);
-        origins.set(command, origin);
-        return withMarker(clients, this, origin, () => send.call(this, command));
-      }
-      // Older versions make an object for the command later, and pass its words and its callback again.
-      const isValid = Array.isArray(words) && (!callback || typeof callback === 'function');
-      if (!isValid) return send.call(this, command, words, callback, ...rest);
-      let origin = origins.get(callback || words);
-      const own = [...words];
-      if (!origin) {
-        if (!callback && typeof own.at(-1) === 'function') callback = own.pop();
-        [origin, callback] = track(this, command, callback);
-      }
-      origins.set(own, origin);
-      return withMarker(clients, this, origin, () => send.call(this, command, own, callback, ...rest));
-    };
-
-    for (const method of MULTI_METHODS.filter((it) => Multi.prototype[it])) {
-      const execute = Multi.prototype[method];
-      Multi.prototype[method] = function (...parameters) {
-        const outer = pipeline;
-        pipeline ??= {};
-        try {
-          return execute.apply(this, parameters);
-        } finally {
-          pipeline = outer;
-        }
-      };
-    }
-  }
 }
 
 // A version of a client that is built in another way must still load.
-contain(Clients, [...PATCHES.map(([, method]) => method), 'patchCallbackClient']);
+contain(Clients, PATCHES.map(([, method]) => method));
 
 const retryDigests = new WeakMap();
 
@@ -329,49 +258,13 @@ function retrySettings(options) {
   return retryDigests.get(options);
 }
 
-/** The oldest versions of node-redis pass a port and a host, or a path, to `net.createConnection`. */
-function optionsOf(first, host) {
-  if (typeof first === 'object') return first;
-  return Number.isNaN(Number(first)) ? { path: first } : { port: first, host };
-}
-
-/** Calls `send`, and puts a marker before the first thing that it writes for a node-redis before version 4. */
-function withMarker(clients, client, origin, send) {
-  // Since version 2, the client collects the writes of a pipeline before it passes them to the socket.
-  const writer = client.write ? client : client.stream;
-  const before = writer.write;
-  // If the command is refused, its callback may send another one at once, which must not get both markers.
-  const write = before.unmarked ?? before;
-  const marking = (text, ...rest) => {
-    const marked = clients.marker(origin) + text;
-    origin.resent = true;
-    writer.write = write;
-    return write.call(writer, marked, ...rest);
-  };
-  writer.write = Object.assign(marking, { unmarked: write });
-  try {
-    return send();
-  } finally {
-    writer.write = before;
-  }
-}
-
-/** Resolves when a node-redis before version 4 waits for no reply. */
-async function whenIdle(client) {
-  do await sleep(1);
-  while (client.command_queue.length > 0 && !client.stream.destroyed);
-}
-
 /** Passes what is written with markers through `rewrite`, as Latin-1, which keeps all bytes. */
 function rewriteCommands(socket, rewrite) {
-  const { write, connect } = socket;
-  const rewriting = function (chunk, ...rest) {
+  const { write } = socket;
+  socket.write = function (chunk, ...rest) {
     const text = Buffer.from(chunk).toString('latin1');
     return write.call(this, text.startsWith(MARKER_START) ? Buffer.from(rewrite(text), 'latin1') : chunk, ...rest);
   };
-  socket.write = rewriting;
-  // Node.js puts its own `write` back if the socket is connected again.
-  socket.connect = (...parameters) => Object.assign(connect.apply(socket, parameters), { write: rewriting });
   return socket;
 }
 

@@ -1,34 +1,23 @@
 'use strict';
-// Puts real clients in the place of ioredis-mock and redis-mock, so that their commands reach the server and get faults.
+// Puts the real client in the place of ioredis-mock, so that its commands reach the server and get faults.
 //
-// The fakes stay in a run that leaves connections alone. That happens after a test has failed, perhaps because it looks
-// into its fake. `squall_operations.cjs` then names their commands as not judged.
+// The fake stays in a run that leaves connections alone. That happens after a test has failed, perhaps because it looks
+// into its fake. `squall_operations.cjs` then names its commands as not judged, as it always does for other fakes.
 
-const fs = require('fs');
 const { createRequire } = require('module');
 const path = require('path');
-const { patchClient, retrySettings } = require('./squall_clients.cjs');
+const { retrySettings } = require('./squall_clients.cjs');
 const { contain } = require('./squall_errors.cjs');
 
-// Tests may replace this with a mock.
-const { readFileSync } = fs;
-
-// The main file of each fake, and the method of `Fakes` that makes its replacement.
-const ENTRIES = [
-  [/\/node_modules\/ioredis-mock\/lib\/index\.js$/, 'replaceIoredisMock'],
-  [/\/node_modules\/redis-mock\/lib\/(index|redis-mock)\.js$/, 'replaceRedisMock'],
-];
+const MAIN_FILE = /\/node_modules\/ioredis-mock\/lib\/index\.js$/;
 // A server has these unless it is configured otherwise.
 const DATABASES = Array.from({ length: 16 }, (_, number) => number);
 
-/** The code of a fake's module. That of a main file first asks for a replacement, in its first line. */
+/** The code of a fake's module. That of the main file first asks for a replacement, in its first line. */
 function divertFake(file, code) {
-  const method = ENTRIES.find(([pattern]) => pattern.test(file))?.[1];
-  if (!method) return code;
-  const replacement = `globalThis.__squall?.fakes?.${method}({ require, file: __filename, realm: globalThis })`;
-  // A directive counts only at the beginning, and an old fake may not work in the strict mode.
-  const directive = /^['"]use strict['"]/m.test(code) ? "'use strict';" : '';
-  return `${directive}{const real = ${replacement}; if (real) { module.exports = real; return; }}${code}`;
+  if (!MAIN_FILE.test(file)) return code;
+  const replacement = 'globalThis.__squall?.fakes?.replaceIoredisMock({ require, file: __filename })';
+  return `{const real = ${replacement}; if (real) { module.exports = real; return; }}${code}`;
 }
 
 class Fakes {
@@ -60,18 +49,13 @@ class Fakes {
   replaceIoredisMock({ require: requireInFake, file }) {
     if (!this.clients.redirects) return undefined;
     const built = path.dirname(createRequire(file).resolve('ioredis'));
-    const { version } = createRequire(file)(path.join(built, '../package.json'));
-    const hasCapitals = parseInt(version, 10) >= 5;
-    const load = (name) => {
-      const exported = requireInFake(path.join(built, hasCapitals ? name : name.toLowerCase()));
-      // Early versions of ioredis 4 export the class itself.
-      return exported.default ?? exported;
-    };
+    const load = (name) => requireInFake(path.join(built, name)).default;
     const fakes = this;
     class RedisMock extends load('Redis') {
       constructor(...parameters) {
         super(...parameters);
-        ignoreErrors(this);
+        // A fake never loses its connection, so a test that makes one has had no reason to listen for errors.
+        this.on('error', () => {});
         // The settings are noted now, since `sendCommand` changes one of them for a moment.
         retrySettings(this.options);
         this.once('ready', () => Object.defineProperty(this, 'squallWasReady', { value: true }));
@@ -97,11 +81,6 @@ class Fakes {
           options.enableOfflineQueue = enableOfflineQueue;
         }
       }
-
-      /** Older versions of the fake have this for a second client of the same data. */
-      createConnectedClient(options) {
-        return ignoreErrors(this.duplicate(options));
-      }
     }
     class Cluster extends RedisMock {
       constructor(_nodes, options) {
@@ -117,36 +96,9 @@ class Fakes {
     // Once the main file of ioredis is loaded, the real class has getters of these names, which refuse an assignment.
     return Object.defineProperties(RedisMock, Object.getOwnPropertyDescriptors(exported));
   }
-
-  /** The fake imitates node-redis before version 4. It stays if the project has no such version. */
-  replaceRedisMock({ file, realm }) {
-    const entry = this.clients.redirects && findCallbackClient(file);
-    if (!entry) return undefined;
-    const real = loadPrivately(entry, realm, new Map());
-    const createClient = (...parameters) => {
-      const client = real.createClient(...parameters);
-      // The fake has one server for all addresses. The client selects its database once it has connected.
-      client.selected_db = this.databaseFor('redis-mock', client.selected_db) || undefined;
-      // The fake is connected at once, so commands wait for the first connection.
-      const { enable_offline_queue: ownSetting } = client;
-      client.enable_offline_queue = true;
-      client.once('ready', () => (client.enable_offline_queue = ownSetting));
-      return ignoreErrors(client);
-    };
-    this.clients.hasRedirected = true;
-    return { ...real, createClient };
-  }
 }
 
-contain(
-  Fakes,
-  ENTRIES.map(([, method]) => method),
-);
-
-/** A fake never loses its connection, so a test that makes one has had no reason to listen for errors. */
-function ignoreErrors(client) {
-  return client.on('error', () => {});
-}
+contain(Fakes, ['replaceIoredisMock']);
 
 /** Stores a value of the option `data` of ioredis-mock, whose type says what the key holds. */
 function store(client, key, value) {
@@ -160,31 +112,6 @@ function store(client, key, value) {
   const [name, ...words] = commands[type]?.() ?? ['set', value];
   client.del(key);
   if (words.length > 0) client[name](key, ...words);
-}
-
-/** The main file of the project's node-redis, if that is a version with callbacks. */
-function findCallbackClient(fakeFile) {
-  const folders = [fakeFile, path.resolve('package.json')].flatMap((from) => createRequire(from).resolve.paths('redis'));
-  const installed = folders.map((folder) => path.join(folder, 'redis')).find((it) => fs.existsSync(it));
-  const isOld = installed && fs.existsSync(path.join(installed, 'lib/createClient.js'));
-  return isOld ? fs.realpathSync(path.join(installed, 'index.js')) : undefined;
-}
-
-/**
- * Evaluates a module and those that it requires by path, with the global object `realm`. The runner's loader cannot do
- * that: the files of node-redis require their own main file, which the tests have mapped to the fake.
- */
-function loadPrivately(file, realm, modules) {
-  if (!modules.has(file)) {
-    const module = { exports: {} };
-    modules.set(file, module);
-    const requireInFile = createRequire(file);
-    const own = (name) =>
-      name.startsWith('.') ? loadPrivately(requireInFile.resolve(name), realm, modules) : requireInFile(name);
-    const code = patchClient(file, readFileSync(file, 'utf8'));
-    new realm.Function('exports', 'require', 'module', code)(module.exports, own, module);
-  }
-  return modules.get(file).exports;
 }
 
 module.exports = { Fakes, divertFake };

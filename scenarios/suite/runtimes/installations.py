@@ -8,8 +8,8 @@ import subprocess
 from pathlib import Path
 
 PYTHON_PACKAGES = "pytest redis fakeredis httpx mock"
-# redis-mock imitates version 3 of node-redis, so the current one needs another name. vitest leaves vite to the project.
-NODE_PACKAGES = "jest mocha vitest vite tsx ioredis ioredis-mock redis-mock redis@3 redis-with-promises@npm:redis"
+# vitest leaves vite to the project.
+NODE_PACKAGES = "jest mocha vitest vite tsx ioredis ioredis-mock redis"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -53,8 +53,7 @@ OLDEST_PYTHON = Runtime("python=3.8.20", "pytest==8.3.5 redis==6.1.1 fakeredis==
 NEWEST_PYTHON = Runtime("python=3.15.1", "pytest==9.2.0 redis==8.2.1 fakeredis==2.42.1 httpx==0.28.1 mock==5.2.0")
 NODE = Runtime(
     "nodejs=26.10.0",
-    "jest@30.5.2 mocha@12.0.3 vitest@5.1.2 vite@8.4.6 tsx@4.23.18 ioredis@6.2.0 ioredis-mock@9.0.0 "
-    "redis-mock@0.56.3 redis@3.1.2 redis-with-promises@npm:redis@6.4.0",
+    "jest@30.5.2 mocha@12.0.3 vitest@5.1.2 vite@8.4.6 tsx@4.23.18 ioredis@6.2.0 ioredis-mock@9.0.0 redis@6.4.0",
 )
 FIXED = [OLDEST_PYTHON, NEWEST_PYTHON, NODE]
 # Each supported series, and whatever is the newest. pip and npm choose the newest packages that support it.

@@ -23,7 +23,7 @@ from installations import FIXED, NEWEST_PYTHON, NODE, OLDEST_PYTHON, UNPINNED, I
 
 PROJECTS = Path(__file__).resolve().parent
 PYTHON_RACES = "add add_after_thread add_after_pool add_in_coroutine add_around add_in_fake add_in_async_fake"
-NODE_RACES = "addWithIoredis addWithNodeRedis addWithIoredisMock addWithRedisMock"
+NODE_RACES = "addWithIoredis addWithNodeRedis addWithIoredisMock"
 OBSTACLES = ("they go to a fake", "plugin has failed")
 UNSENT = "never reach the server"
 GAPS = ("only fixtures call", "a generator yields")

@@ -13,13 +13,6 @@ exports.addWithIoredisMock = async (db) => {
   await db.set('ioredis-mock', Number(await db.get('ioredis-mock')) + 1);
 };
 
-exports.addWithRedisMock = (db, done) => {
-  db.get('redis-mock', (error, old) => {
-    if (error) done(error);
-    else db.set('redis-mock', Number(old) + 1, done);
-  });
-};
-
 exports.openShop = async (db) => {
   await db.set('open', 1);
 };

@@ -209,7 +209,7 @@ impl Tally {
         } else if let Some(limit) = exceeded_limit.filter(|_| coverage.faults.is_empty()) {
             limit.to_owned()
         } else if self.commands_sent == 0 && self.ledger.is_empty() {
-            "the suite has sent no command to Redis. It has to use a real client, fakeredis, ioredis-mock or redis-mock"
+            "the suite has sent no command to Redis. It has to use a real client, fakeredis or ioredis-mock"
                 .to_owned()
         } else if self.ledger.is_empty() {
             "no test has called project code that sends a command. Commands of fixtures and of the tests themselves \

@@ -2,14 +2,13 @@
 // Tests for any runner, with fakes. `run.py` says what `squall test` has to make of them.
 
 const assert = require('assert');
-const { promisify } = require('util');
 const shop = require('../shop.cjs');
 
-module.exports = (test, names = { ioredis: 'ioredis-mock', redis: 'redis-mock' }) => {
+module.exports = (test, fake = 'ioredis-mock') => {
   test('two servers of ioredis-mock', async () => {
     // The main file of the real client adds properties to the class on which the replacement builds.
     require('ioredis');
-    const Redis = require(names.ioredis);
+    const Redis = require(fake);
     const other = new Redis({ port: 7001, data: { 'ioredis-mock': '7', user: { name: 'ada' } } });
     await shop.addWithIoredisMock(new Redis());
     assert.equal(await new Redis().get('ioredis-mock'), '1');
@@ -17,10 +16,8 @@ module.exports = (test, names = { ioredis: 'ioredis-mock', redis: 'redis-mock' }
     assert.equal(await other.hget('user', 'name'), 'ada');
   });
 
-  test('redis-mock', () => promisify(shop.addWithRedisMock)(require(names.redis).createClient()));
-
   test('looks into its fake', async () => {
-    const db = new (require(names.ioredis))();
+    const db = new (require(fake))();
     await shop.openShop(db);
     assert.ok(db.data.has('open'));
   });

@@ -13,7 +13,7 @@ module.exports = (test) => {
   test('ioredis', () => withIoredis(shop.addWithIoredis));
 
   test('node-redis', async () => {
-    const db = require('redis-with-promises').createClient({ url: process.env.REDIS_URL });
+    const db = require('redis').createClient({ url: process.env.REDIS_URL });
     await db.on('error', () => {}).connect();
     await shop.addWithNodeRedis(db);
     await db.quit();

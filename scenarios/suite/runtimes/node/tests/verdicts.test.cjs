@@ -4,7 +4,7 @@
 const assert = require('assert');
 const verdicts = require('../verdicts.cjs');
 
-const db = require('redis-with-promises').createClient({ url: process.env.REDIS_URL });
+const db = require('redis').createClient({ url: process.env.REDIS_URL });
 
 before(async () => {
   await db.on('error', () => {}).connect();
