@@ -151,6 +151,17 @@ fn jest_is_judged_with_es_modules() {
     assert_findings(&result(&folder, RACES, line), &["race:add"]);
 }
 
+#[test]
+#[ignore = "needs ptrace and Node.js"]
+fn an_old_version_of_node_is_refused_by_name() {
+    require(PACKAGES);
+    let folder = mocha_project(LOST_UPDATE, "it('adds', () => app.add(db));");
+    write(&folder, "old.js", "Object.defineProperty(process.versions, 'node', { value: '24.11.1' });");
+    let result = result(folder, RACES, &format!("node --require ./old.js {MOCHA}"));
+    let reason = result["inconclusive"].to_string();
+    assert!(reason.contains("this is Node.js 24.11.1, but the plugin needs 26 or later"), "{result:#}");
+}
+
 const SHAPES: &str = r"const prefix = (() => 'sum:')();
 exports.callback = (db, done) => {
   db.get(prefix + 1, (error, old) => (error ? done(error) : db.set(prefix + 1, Number(old) + 1, done)));
