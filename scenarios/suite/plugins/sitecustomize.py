@@ -42,7 +42,7 @@ def enter_direct_mode() -> None:
     except Exception as error:
         try:
             with open(os.path.join(os.path.dirname(__file__), "refusal"), "w") as file:
-                file.write(f"the direct mode needs CPython 3.8 or later, and fails in {sys.executable}: {error!r}")
+                file.write(f"the direct mode needs CPython 3.11 or later, and fails in {sys.executable}: {error!r}")
         finally:
             os._exit(1)
 

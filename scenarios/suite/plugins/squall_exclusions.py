@@ -37,7 +37,7 @@ def takes_outer_lock(frame: FrameType, kind: Kind) -> bool:
     return any(map(is_locking_statement, frame.f_locals.values()))
 
 
-@functools.lru_cache(maxsize=None)  # noqa: UP033 (Python 3.8 has no `cache`)
+@functools.cache
 def mentions_outer_lock(code: CodeType) -> bool:
     """The arguments of a native driver cannot be traced, but the function that calls it has the statement."""
     return not LOCKING_FUNCTIONS.isdisjoint(code.co_names) or any(map(is_locking_statement, code.co_consts))

@@ -105,7 +105,7 @@ def keep_retry_settings(fake_class: Any, real_class: Any) -> None:
     @functools.wraps(original)
     def initialize(client: Any, *arguments: Any, **options: Any) -> None:
         original(client, *arguments, **options)
-        given = {**dict(zip(list(parameters)[1:], arguments)), **options}  # noqa: B905 (Python 3.8 has no `strict`)
+        given = {**dict(zip(list(parameters)[1:], arguments, strict=False)), **options}
         # A real client takes the settings of a pool that it is given.
         if Routes.redirects and not given.get("connection_pool"):
             configure(client.connection_pool, {name: given.get(name, default) for name, default in defaults.items()})

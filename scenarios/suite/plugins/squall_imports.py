@@ -1,7 +1,7 @@
 """Patches modules right after the user's code has imported them.
 
 Importing a client library earlier could load another copy than the project would, or come before its monkey patches.
-The plugins run in the user's interpreter, so they need nothing but the standard library of Python 3.8.
+The plugins run in the user's interpreter, so they need nothing but the standard library of Python 3.11.
 """
 
 from __future__ import annotations
@@ -79,6 +79,4 @@ def watch_clients() -> None:
     for package in CLIENTS:
         after_import(f"{package}.connection", patch)
         after_import(f"{package}.asyncio.connection", patch)
-    # Older versions import their asynchronous part only on demand.
     after_import("fakeredis", override_fakes)
-    after_import("fakeredis.aioredis", override_fakes)

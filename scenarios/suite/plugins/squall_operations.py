@@ -22,7 +22,7 @@ import types
 from collections import Counter
 from collections.abc import Callable, Iterator
 from types import CodeType, FrameType
-from typing import Any, Tuple
+from typing import Any
 
 from squall_answers import describe_result, describe_state, describe_value
 from squall_errors import contained
@@ -43,7 +43,7 @@ CALLBACK_ARGUMENTS_MAX = 20
 GENERATORS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 # A function, its file, and a line.
-Position = Tuple[str, str, int]  # noqa: UP006 (Python 3.8 evaluates an alias, and cannot subscript `tuple`)
+Position = tuple[str, str, int]
 
 
 @dataclasses.dataclass
@@ -551,8 +551,6 @@ def library_entry(stack: list[FrameType]) -> FrameType:
 
 def is_at_start(frame: FrameType) -> bool:
     """Python reports the resumption of a coroutine as a call, too."""
-    if frame.f_lasti < 0:
-        return True
     instruction, argument = frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 2]
     return dis.opname[instruction] == "RESUME" and argument & 3 == 0
 
@@ -561,8 +559,7 @@ def is_at_yield(frame: FrameType) -> bool:
     """Python reports a suspension as a return. The instruction at which the frame stands differs between versions."""
     if not frame.f_code.co_flags & GENERATORS:
         return False
-    names = [dis.opname[number] for number in frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 4 : 2]]
-    return names[0] in ("YIELD_VALUE", "YIELD_FROM", "RESUME") or names[1:] == ["YIELD_FROM"]
+    return dis.opname[frame.f_code.co_code[frame.f_lasti]] in ("YIELD_VALUE", "RESUME")
 
 
 def is_awaiting(frame: FrameType, yielded: Any) -> bool:

@@ -23,8 +23,6 @@ CONTACTS = {
     *("os.exec", "os.fork", "os.forkpty", "os.kill", "os.killpg", "os.posix_spawn", "os.system", "subprocess.Popen"),
     *("socket.bind", "socket.sendmsg", "socket.sendto", "sqlite3.connect", "syslog.syslog"),
 }
-# Earlier versions do not report most of them.
-VERSION_MIN = (3, 8, 2)
 WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC
 # The native modules of these packages only compute. Any other may be the driver of a database.
 HARMLESS_PACKAGES = {
@@ -42,7 +40,7 @@ def cut_off(own_ports: Collection[int], kept: Collection[int]) -> bool:
     `own_ports` are those of the session. A call that lacked any other connection, or a file that it writes, would fail,
     and that would pass for its way of reporting a conflict.
     """
-    can_repeat = sys.version_info >= VERSION_MIN and threading.active_count() == 1 and not has_native_way()
+    can_repeat = threading.active_count() == 1 and not has_native_way()
     nothing = os.open(os.devnull, os.O_RDWR)
     for descriptor in map(int, os.listdir("/proc/self/fd" if sys.platform == "linux" else "/dev/fd")):
         if descriptor in kept or descriptor == nothing:

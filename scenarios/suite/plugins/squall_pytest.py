@@ -49,7 +49,7 @@ class Collector:
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> None:
         prepare(session.config)
-        tests = [Test(item.nodeid, str(getattr(item, "path", None) or item.fspath), item) for item in session.items]
+        tests = [Test(item.nodeid, str(item.path), item) for item in session.items]
         serve("pytest", tests, self.errors, run_tests)
 
 
@@ -71,7 +71,7 @@ def run_tests(run: Run, test: Test, tests: list[Test]) -> None:
     items = [each.item for each in tests]
     config = test.item.config
     config.pluginmanager.register(Observer(run, test))
-    for item, following in zip(items, [*items[1:], None]):  # noqa: B905 (Python 3.8 has no `strict`)
+    for item, following in zip(items, [*items[1:], None], strict=True):
         config.hook.pytest_runtest_protocol(item=item, nextitem=following)
 
 

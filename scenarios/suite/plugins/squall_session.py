@@ -29,6 +29,7 @@ from squall_operations import TRACKER
 from squall_repetitions import Repetitions
 from squall_sources import Sources
 
+VERSION_MIN = (3, 11)
 LINGER_POLL_SECONDS = 0.1
 TRACEBACK_LINES_MAX = 20
 # Compiling so many modules takes seconds.
@@ -220,6 +221,9 @@ def serve(
         gc.freeze()
     test_files = {test.file for test in tests}
     control = Control()
+    if sys.version_info < VERSION_MIN:
+        control.ask("problem", message=f"this is Python {sys.version.split()[0]}, but the plugin needs 3.11 or later")
+        os._exit(1)
     order = control.ask("hello", name=runner, isolation="fork" if forks else "restart")
     while order["order"] != "quit":
         if order["order"] == "list":

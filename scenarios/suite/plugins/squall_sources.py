@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import ast
 import enum
 import functools
 import os
 import sysconfig
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from types import CodeType
 
 TEST_FOLDERS = {"test", "tests", "testing", "__tests__"}
@@ -95,14 +94,13 @@ class Sources:
                 self.on_problem(f"tox has an old copy of {in_package}. Install the project again with `tox --notest`")
         return None
 
-    @functools.lru_cache(maxsize=None)  # noqa: B019, UP033 (there is one instance, and Python 3.8 has no `cache`)
+    @functools.cache  # noqa: B019 (there is one instance)
     def describe(self, code: CodeType, file: str) -> tuple[str, str]:
         """The function and the file. A lambda or a comprehension counts as the function that contains it.
 
         `file` is that of the code. Two code objects with the same content are equal, even if their files differ.
         """
-        qualified = getattr(code, "co_qualname", None) or qualified_name(code)
-        scopes = qualified.split(".<locals>.")
+        scopes = code.co_qualname.split(".<locals>.")
         named = [scope for scope in scopes if "<" not in scope] or scopes
         return ".".join(named), self.file_of(code)[1]
 
@@ -110,28 +108,3 @@ class Sources:
 def content_of(path: str) -> bytes:
     with open(path, "rb") as file:
         return file.read()
-
-
-def qualified_name(code: CodeType) -> str:
-    """Before Python 3.11, a code object knows only its own name, such as `__enter__`. Its source has the class."""
-    enclosing = [name for first, last, name in functions_of(code.co_filename) if first <= code.co_firstlineno <= last]
-    return enclosing[-1] if enclosing and code.co_name != "<module>" else code.co_name
-
-
-@functools.lru_cache(maxsize=None)  # noqa: UP033 (Python 3.8 has no `cache`)
-def functions_of(path: str) -> list[tuple[int, int, str]]:
-    """The first line, the last line and the qualified name of each function, with outer ones before inner ones."""
-
-    def visit(node: ast.AST, scopes: list[str]) -> Iterator[tuple[int, int, str]]:
-        for child in ast.iter_child_nodes(node):
-            if isinstance(child, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                first = min(part.lineno for part in [child, *child.decorator_list])
-                yield first, child.end_lineno or first, ".".join([*scopes, child.name])
-            is_scope = isinstance(child, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef))
-            yield from visit(child, [*scopes, getattr(child, "name", "")] if is_scope else scopes)
-
-    try:
-        return list(visit(ast.parse(content_of(path)), []))
-    except (OSError, SyntaxError, ValueError):
-        # The function keeps its short name, and is judged all the same.
-        return []

@@ -49,7 +49,7 @@ class Installation:
 
 
 # The oldest and the newest that are supported. All versions are fixed, so that the verdict depends only on the change.
-OLDEST_PYTHON = Runtime("python=3.8.20", "pytest==8.3.5 redis==6.1.1 fakeredis==2.42.1 httpx==0.28.1 mock==5.2.0")
+OLDEST_PYTHON = Runtime("python=3.11.17", "pytest==9.2.0 redis==8.2.1 fakeredis==2.42.1 httpx==0.28.1 mock==5.2.0")
 NEWEST_PYTHON = Runtime("python=3.15.1", "pytest==9.2.0 redis==8.2.1 fakeredis==2.42.1 httpx==0.28.1 mock==5.2.0")
 NODE = Runtime(
     "nodejs=26.10.0",
@@ -58,7 +58,7 @@ NODE = Runtime(
 FIXED = [OLDEST_PYTHON, NEWEST_PYTHON, NODE]
 # Each supported series, and whatever is the newest. pip and npm choose the newest packages that support it.
 UNPINNED = [
-    *(Runtime(f"python=3.{minor}", PYTHON_PACKAGES) for minor in range(8, 16)),
+    *(Runtime(f"python=3.{minor}", PYTHON_PACKAGES) for minor in range(11, 16)),
     Runtime("python", PYTHON_PACKAGES),
     Runtime("nodejs=26", NODE_PACKAGES),
     Runtime("nodejs", NODE_PACKAGES),

@@ -87,7 +87,7 @@ class Clock:
             return kind.fromtimestamp(self.time(), tz)
 
         def utcnow(kind: Any, /) -> Any:
-            return now(kind, datetime.timezone.utc).replace(tzinfo=None)
+            return now(kind, datetime.UTC).replace(tzinfo=None)
 
         # The interpreter's caches hold no references of their own, so these have to stay alive.
         self.of_datetime: dict[str, Any] = {"now": classmethod(now), "utcnow": classmethod(utcnow)}
@@ -114,14 +114,13 @@ class Clock:
 
     def give_way_to(self, time_machine: ModuleType) -> None:
         """time-machine writes into the memory of the built-in functions, and would crash on any others."""
-        name = "patch" if hasattr(time_machine, "patch") else "patch_if_needed"
-        patch = getattr(time_machine, name)
+        patch = time_machine.patch
 
         def restore_and_patch() -> None:
             self.restore_originals()
             patch()
 
-        setattr(time_machine, name, restore_and_patch)
+        vars(time_machine).update(patch=restore_and_patch)
         self.replace_originals()
 
 

@@ -149,7 +149,7 @@ def follow_receiving(name: str) -> None:
             poller = select.poll()
             poller.register(connection, select.POLLIN)
             if not WAITS.wait(lambda left: poller.poll(1000 * left) or connection.fileno() < 0, timeout):
-                raise socket.timeout("timed out")
+                raise TimeoutError("timed out")
         return original(connection, *arguments, **options)
 
     setattr(socket.socket, name, receive)
