@@ -17,8 +17,8 @@ from pathlib import Path
 from chart_release import CHART, REPOSITORY, Release, until
 from kubelet import Kubelet, Pod
 
-# 0.5.0
-PREVIOUS_RELEASE = "e77df1933e269c331c817f5f02c1848b1b6462f4"
+# 0.6.0
+PREVIOUS_RELEASE = "e7a5a388842942dd3266ae340dd8ff495e7478ee"
 TESTS_AT_ONCE = 4
 TYPO: dict[str, object] = {"config.maxmemory-polcy": "allkeys-lru"}
 
