@@ -292,7 +292,6 @@ impl Engine {
 pub(super) const FORMAT: &[u8] = b"2";
 /// In the place of [`FORMAT`], it asks for the statistics of a query instead of its result.
 pub(super) const STATISTICS_FORMAT: &[u8] = b"2-statistics";
-pub(super) const OTHER_VERSION: &str = "The query comes from a node of another version";
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request {
@@ -337,16 +336,10 @@ impl Round<'_, '_> {
                     shard.view.statistics(&scored, &request)
                 })
             },
-        );
-        match parts {
-            // A shard of the previous release cannot count. Until it is upgraded, each scores by its own documents.
-            Err(error) if error.text().ends_with(OTHER_VERSION.as_bytes()) => Ok(None),
-            parts => {
-                let mut sum = Statistics::default();
-                parts?.into_iter().for_each(|part| sum.add(part));
-                Ok(Some(sum))
-            }
-        }
+        )?;
+        let mut sum = Statistics::default();
+        parts.into_iter().for_each(|part| sum.add(part));
+        Ok(Some(sum))
     }
 
     /// The results of all shards, in the order of their slots.

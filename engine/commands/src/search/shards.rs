@@ -14,7 +14,7 @@ use squall_search::execute::Statistics;
 
 use super::options::accepts_partial;
 use super::query::{
-    FORMAT, IndexId, OTHER_VERSION, Request, STATISTICS_FORMAT, ShardedQuery, on_own_shard, own_result,
+    FORMAT, IndexId, Request, STATISTICS_FORMAT, ShardedQuery, on_own_shard, own_result,
     part_with_statistics, score_by,
 };
 use super::{ARITY, index, versions};
@@ -32,7 +32,7 @@ pub(super) fn answer(context: &mut Context<'_>) -> CommandResult {
     use super::vocabulary::{SpellCheck, TagValues};
 
     ARITY.check(context.args, 4..)?;
-    let unreadable = || CommandError::line(format!("ERR {OTHER_VERSION}"));
+    let unreadable = || CommandError::line("ERR The query comes from a node of another version");
     if context.arg(3) == versions::NAME {
         return versions::answer(context);
     }
