@@ -324,7 +324,7 @@ impl Message {
 }
 
 /// Parses the reports of a heartbeat, such as `2:1000:1,3:900:0`: each member's number, its offset, and
-/// whether it votes or is `stalled`. Releases up to 0.4 take a stalled member for one without a vote.
+/// whether it votes or is `stalled`.
 fn reports(text: &str) -> Option<Vec<MemberReport>> {
     let report = |text: &str| {
         let mut parts = text.splitn(3, ':');

@@ -145,7 +145,7 @@ impl Stored {
         if let Some(end) = self.ended_at {
             writeln!(text, "stopped {} {}", end.term.0, end.offset).expect("writing to a string");
         }
-        // Releases up to 0.4 refuse unknown lines, but take those of the next two kinds for comments.
+        // The lines of the next two kinds look like comments, but are read again.
         if let Some(end) = self.held {
             writeln!(text, "#held {} {}", end.term.0, end.offset).expect("writing to a string");
         }

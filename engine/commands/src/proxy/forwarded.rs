@@ -39,8 +39,7 @@ pub const ANYWHERE: &[u8] = b"@anywhere";
 pub const TRUSTED: &[u8] = b"@trusted";
 /// `@slot number`: the next request needs all keys of this slot, although it names none.
 ///
-/// `@slot number history offset`: it is a read for a replica that has reached this position. A replica of release 0.5.0
-/// ignores the position, and refuses the request as it does any other.
+/// `@slot number history offset`: it is a read for a replica that has reached this position.
 pub const SLOT: &[u8] = b"@slot";
 /// `@owns digest`: the next request needs this node to own exactly the slots with that digest.
 pub const OWNS: &[u8] = b"@owns";
@@ -52,7 +51,7 @@ pub const PARTS: &[u8] = b"@parts";
 /// A request that does nothing.
 ///
 /// `@sync digest` asks the primary of these slots for its position, which it gives as a history and an offset if it can
-/// vouch for it. A server of release 0.5.0 never does, so its replicas get no reads.
+/// vouch for it.
 pub const SYNC: &[u8] = b"@sync";
 /// A request: `@receivers channel` counts who gets a message on the channel here.
 pub const RECEIVERS: &[u8] = b"@receivers";
@@ -61,7 +60,7 @@ pub const PATTERNS: &[u8] = b"@patterns";
 
 /// A whole push, which says that the last request has blocked, as BLPOP does at an empty list.
 pub const BLOCKED_PUSH: &[u8] = b">1\r\n$7\r\nblocked\r\n";
-/// The reply to PROXY LINK. A proxy of release 0.5.0 waits for [`BLOCKED_PUSH`] only after exactly this text.
+/// The reply to PROXY LINK.
 pub const LINK_ACCEPTED: &str = "OK reports-blocking";
 
 /// The first word of a refusal: an earlier request was refused.

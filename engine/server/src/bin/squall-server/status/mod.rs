@@ -229,7 +229,7 @@ impl Page {
     fn health(&mut self, info: Info<'_>, not_ready: Option<&str>) {
         let health = info.get("squall_health");
         let cause = info.get("squall_health_cause");
-        // Releases up to 0.4 have no such field.
+        // Redis and Valkey have no such field.
         let is_troubled = !matches!(health, "" | "ok");
         if is_troubled {
             self.line("health", &format!("{health}: {cause}"));
