@@ -32,8 +32,8 @@ const TICKS_PER_REVIEW: u64 = 10;
 /// A refused node dials again and again, so the log names a host only once in this time.
 const REFUSAL_LOG_PERIOD: Nanos = Nanos::from_secs(60);
 const LOGGED_HOSTS_MAX: usize = 64;
-const WAYS_OUT: &str = "Give all nodes the same 'masterauth'. Nodes of Redis or Valkey, and new nodes of Squall 0.5, \
-    cannot prove a password: for them, set 'cluster-bus-auth no' at all other nodes";
+const WAYS_OUT: &str = "Give all nodes the same 'masterauth'. Nodes of Redis or Valkey cannot prove a password: \
+    for them, set 'cluster-bus-auth no' at all other nodes";
 
 /// The passwords of a node's bus.
 #[derive(Clone, PartialEq, Eq, Default)]
