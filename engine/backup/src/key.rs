@@ -40,11 +40,8 @@ pub enum Unreadable {
 impl Key {
     /// Reads the content of a key file: 64 hexadecimal digits. A password would be too easy to guess.
     pub fn parse(text: &str) -> Option<Key> {
-        let digits: Vec<u32> = text.trim().chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
-        if digits.len() != 2 * KEY_BYTES {
-            return None;
-        }
-        let bytes: Vec<u8> = digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect();
+        let mut bytes = [0; KEY_BYTES];
+        hex::decode_to_slice(text.trim(), &mut bytes).ok()?;
         let secret = Salt::new(HKDF_SHA256, b"squall backup").extract(&bytes);
         let naming = hmac::Key::from(secret.expand(&[b"piece ids"], hmac::HMAC_SHA256).ok()?);
         let identifying = hmac::Key::from(secret.expand(&[b"key id"], hmac::HMAC_SHA256).ok()?);
@@ -98,7 +95,7 @@ fn nonce() -> Nonce {
 pub fn piece_id(content: &[u8], key: Option<&Key>) -> String {
     let digest = hash(content);
     match key {
-        Some(key) => hexadecimal(hmac::sign(&key.naming, digest.as_bytes()).as_ref()),
+        Some(key) => hex::encode(hmac::sign(&key.naming, digest.as_bytes())),
         None => digest,
     }
 }
@@ -112,10 +109,5 @@ pub fn hash(bytes: &[u8]) -> String {
         }
         context.update(step);
     }
-    hexadecimal(context.finish().as_ref())
-}
-
-pub fn hexadecimal(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+    hex::encode(context.finish())
 }

@@ -12,7 +12,7 @@
 use jiff::Timestamp;
 
 use crate::host::DynHost;
-use crate::key::{hash, hexadecimal};
+use crate::key::hash;
 
 pub const INDEXES: &str = "backups";
 pub const PIECES: &str = "pieces";
@@ -102,7 +102,7 @@ impl PieceName<'_> {
 pub fn fresh_session(host: &dyn DynHost) -> String {
     let mut random = [0; SESSION_DIGITS / 2];
     host.entropy(&mut random);
-    hexadecimal(&random)
+    hex::encode(random)
 }
 
 pub fn is_index(name: &str) -> bool {

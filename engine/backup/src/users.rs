@@ -10,7 +10,6 @@ use squall_node::Config;
 
 use crate::error::{BackupError, Result};
 use crate::host::DynDisk;
-use crate::key::hexadecimal;
 use crate::ownership::{Owner, lock_file_of};
 use crate::source::{Source, read_small_file};
 
@@ -65,13 +64,11 @@ impl SmallFile {
     async fn read(disk: &dyn DynDisk, path: &str) -> Result<Option<SmallFile>> {
         let name = path.rsplit('/').next().unwrap_or(path).to_owned();
         let content = read_small_file(disk, path).await?;
-        Ok(content.map(|content| SmallFile { name, content: hexadecimal(&content) }))
+        Ok(content.map(|content| SmallFile { name, content: hex::encode(content) }))
     }
 
     pub(crate) fn content(&self) -> Result<Bytes> {
-        let byte_at = |at: usize| u8::from_str_radix(self.content.get(at..at + 2)?, 16).ok();
-        let bytes: Option<Bytes> = (0..self.content.len()).step_by(2).map(byte_at).collect();
-        bytes
-            .ok_or_else(|| BackupError::Damaged(format!("the backup's copy of {} cannot be read", self.name)))
+        let damaged = |_| BackupError::Damaged(format!("the backup's copy of {} cannot be read", self.name));
+        hex::decode(&self.content).map(Bytes::from).map_err(damaged)
     }
 }
