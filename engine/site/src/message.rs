@@ -40,7 +40,7 @@ impl Protocol {
     pub const NEWEST: Protocol = Protocol::Eighth;
     /// A site that knows only an earlier version is refused. The rules of those versions remain for stored datasets,
     /// which follow them until they are upgraded.
-    pub const OLDEST_ADMITTED: Protocol = Protocol::Seventh;
+    pub const OLDEST_ADMITTED: Protocol = Protocol::Eighth;
 
     /// Reads a version. One from a later release counts as the newest that this release knows, which is the
     /// most that the two can use together.

@@ -18,10 +18,10 @@ fn refusal_of(protocol: Protocol) -> Option<String> {
 }
 
 #[test]
-fn a_site_below_the_seventh_protocol_is_refused_and_told_why() {
-    for protocol in [Protocol::First, Protocol::Sixth] {
-        let reason = "nyc runs a release before 0.4.0, which fra cannot work with: upgrade nyc";
+fn a_site_below_the_eighth_protocol_is_refused_and_told_why() {
+    for protocol in [Protocol::First, Protocol::Seventh] {
+        let reason = "nyc runs a release before 0.6.0, which fra cannot work with: upgrade nyc";
         assert_eq!(refusal_of(protocol).as_deref(), Some(reason));
     }
-    assert_eq!(refusal_of(Protocol::Seventh), None);
+    assert_eq!(refusal_of(Protocol::Eighth), None);
 }

@@ -89,7 +89,7 @@ impl Exchange {
         let site = &status.site;
         if status.protocol < Protocol::OLDEST_ADMITTED {
             return Some(format!(
-                "{site} runs a release before 0.4.0, which {own} cannot work with: upgrade {site}"
+                "{site} runs a release before 0.6.0, which {own} cannot work with: upgrade {site}"
             ));
         }
         if site == own {
