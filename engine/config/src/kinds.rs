@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use squall_base::parse_memory;
+
 use crate::choices::Choice;
 
 /// The words of a value. Most types take exactly one.
@@ -254,23 +256,6 @@ impl Kind<MemoryShare> for MemoryOrPercent {
             MemoryShare::Percent(percent) => format!("{percent}%"),
         }
     }
-}
-
-/// Parses `123`, `10mb` or `1G`.
-pub fn parse_memory(word: &[u8]) -> Option<u64> {
-    let digits = word.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    let number: u64 = std::str::from_utf8(&word[..digits]).ok()?.parse().ok()?;
-    let unit: u64 = match word[digits..].to_ascii_lowercase().as_slice() {
-        b"" | b"b" => 1,
-        b"k" => 1000,
-        b"kb" => 1 << 10,
-        b"m" => 1_000_000,
-        b"mb" => 1 << 20,
-        b"g" => 1_000_000_000,
-        b"gb" => 1 << 30,
-        _ => return None,
-    };
-    number.checked_mul(unit)
 }
 
 /// Any text without line breaks.

@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 
-use crate::kinds::{Kind, Text, Words, parse_memory};
+use squall_base::parse_memory;
+
+use crate::kinds::{Kind, Text, Words};
 
 /// `save <seconds> <changes>`: save after this time if there were at least this many changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

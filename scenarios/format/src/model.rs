@@ -10,6 +10,7 @@
 
 use std::borrow::Cow;
 
+use squall_base::parse_memory;
 use squall_clock::Nanos;
 use squall_sim::{Fault, LinkChange, Rate, Size, Span, Workload, WorkloadKind};
 use toml::Spanned;
@@ -319,7 +320,7 @@ impl Scenario {
     }
 
     fn memory_setting(&self, node: &str, name: &str) -> Option<u64> {
-        parse_memory(&self.directive(node, name)?)
+        parse_memory(self.directive(node, name)?)
     }
 
     /// Returns the time that a node takes for each changed key. With `[system]`, all its work is charged that way,
@@ -380,15 +381,4 @@ impl OutputLimit {
         let soft = parse_memory(class[2])?;
         Some(OutputLimit { hard, soft, soft_seconds: class[3].parse().ok()? })
     }
-}
-
-/// Reads a size of redis.conf, in which `1k` is 1,000 bytes and `1kb` 1,024.
-pub fn parse_memory(word: &str) -> Option<u64> {
-    let word = word.to_ascii_lowercase();
-    for (unit, factor) in [('k', 1_000), ('m', 1_000_000), ('g', 1_000_000_000)] {
-        if let Some(number) = word.strip_suffix(unit) {
-            return number.parse::<u64>().ok()?.checked_mul(factor);
-        }
-    }
-    word.parse::<Size>().ok().map(|size| size.0)
 }

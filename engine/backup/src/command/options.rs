@@ -3,9 +3,9 @@
 //! They may stand anywhere among the server's own parameters, as in `--backup TARGET --dir DIR --keep 7`. So this file takes
 //! them out, and passes the rest on. clap cannot do that: after the first word that it passes on, it parses no further option.
 
+use squall_base::parse_memory;
 use squall_clock::Nanos;
 use squall_node::Config;
-use squall_node::config::kinds::parse_memory;
 
 use super::time;
 use crate::choice::{RestorePoint, RestoreRequest};

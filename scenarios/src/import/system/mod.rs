@@ -12,10 +12,11 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use squall_base::parse_memory;
 use squall_base::text::decode;
 use squall_runner::rules::SquallRules;
 use squall_scenario_format::file::Scenario;
-use squall_scenario_format::model::{OutputLimit, parse_memory};
+use squall_scenario_format::model::OutputLimit;
 use squall_scenario_format::system::Release;
 use squall_sim::{Rate, Size, Span};
 
