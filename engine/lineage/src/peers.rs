@@ -7,7 +7,7 @@ use squall_clock::Mono;
 use squall_replication::ReplicaKey;
 
 use crate::plain::Plain;
-use crate::situation::Situation;
+use crate::situation::{Role, Situation};
 
 /// Any client that may run PSYNC can add a peer, so their number is limited.
 const PEERS_MAX: usize = 256;
@@ -77,8 +77,9 @@ impl Plain {
         let last_seen = &mut self.peers.last_seen;
         let peers = &mut self.decisions.past.peers;
         last_seen.retain(|name, _| peers.contains(name));
-        // A replica's own primary is never attached to it, and stays a peer until this server has led for a while.
-        if server.stream.is_following {
+        // Only a primary can tell that a peer is absent. No replica attaches to a server that loads its files, however long that
+        // takes. And a replica's own primary is never attached to it, and stays a peer until this server has led for a while.
+        if !matches!(server.role, Role::Leading) {
             last_seen.clear();
             return;
         }
