@@ -11,6 +11,12 @@
 //!
 //! Meanwhile the server works like a replica without a link, but tells its clients that it is a primary that loads.
 //! It never calls its peers, or it would follow a copy that was split off on purpose.
+//!
+//! The wait for peers has a limit. The wait for a **bringer**, a former replica that has offered a lost dataset, has none, and
+//! a restart does not end it either. Otherwise:
+//!
+//! 1. P loses its files. R offers its dataset, and dies before P has it.
+//! 2. P serves an empty dataset, although it knows better. When R returns, one of them has to give up its writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +38,7 @@ pub const CALL_PERIOD: Nanos = Nanos::from_millis(200);
 const LINK_PATIENCE: Nanos = Nanos::from_secs(2);
 /// A caller that has been silent for this long is gone.
 const CALLER_TIMEOUT: Nanos = Nanos::from_secs(5);
-/// After this many attempts a caller's data is passed over, so that unusable data cannot keep the primary down.
+/// After this many attempts a caller's data is passed over, because it seems to be unusable.
 const ATTEMPTS_MAX: u32 = 4;
 /// A catch-up that takes longer than this asks the sentinels to promote the replica instead.
 const FAILOVER_PATIENCE: Nanos = Nanos::from_secs(2);
@@ -115,7 +121,27 @@ impl Plain {
     /// The order to wait for the recorded peers, unless there is nobody to wait for.
     pub(crate) fn order_to_catch_up(&self, server: &Situation<'_>) -> Option<Order> {
         let has_peers = !self.decisions.past.peers.is_empty();
-        (has_peers && server.catch_up_limit() > Nanos::ZERO).then_some(Order::CatchUp)
+        ((has_peers || self.awaited_bringer(server).is_some()) && server.catch_up_limit() > Nanos::ZERO)
+            .then_some(Order::CatchUp)
+    }
+
+    /// A bringer, as long as this server has the dataset of none of them.
+    fn awaited_bringer(&self, server: &Situation<'_>) -> Option<&Address> {
+        let bringers = &self.decisions.past.bringers;
+        let own = self.lineage(server.stream)?;
+        bringers.keys().next().filter(|_| bringers.values().all(|dataset| own.find(*dataset).is_none()))
+    }
+
+    /// The bringer for which this server waits beyond the limit, while no caller gives it anything.
+    pub(crate) fn absent_bringer(&self, server: &Situation<'_>) -> Option<&Address> {
+        let now = server.now.mono;
+        let own = self.lineage(server.stream)?;
+        let is_stuck = |catch_up: &CatchUp| {
+            catch_up.fetch.is_none()
+                && catch_up.is_over(server.catch_up_limit(), now)
+                && catch_up.best_caller(&own, now).is_none()
+        };
+        self.awaited_bringer(server).filter(|_| self.catch_up.as_ref().is_some_and(is_stuck))
     }
 
     /// Begins to wait for the recorded peers, unless a caller has begun this catch-up.
@@ -125,7 +151,7 @@ impl Plain {
             self.events.notice(format!(
                 "Waiting for up to {} seconds for the servers that may have later writes, of which there are {}",
                 server.catch_up_limit().as_secs(),
-                awaited.len()
+                awaited.len() + self.decisions.past.bringers.len()
             ));
             self.catch_up = Some(CatchUp::new(awaited, server.now.mono));
         }
@@ -143,6 +169,13 @@ impl Plain {
         let now = server.now.mono;
         let (Some(name), Some(own)) = (&question.name, self.lineage(server.stream)) else { return };
         let is_bringer = may_lead && self.gives_way_to(server, &own, question);
+        // A bringer that returns without the dataset has lost it too, so waiting for it would be of no use.
+        let bringers = &mut self.decisions.past.bringers;
+        match question.brings {
+            Some(dataset) if is_bringer => _ = bringers.insert(address.clone(), dataset),
+            None if may_lead => _ = bringers.remove(address),
+            _ => {}
+        }
         if is_bringer && self.catch_up.is_none() {
             self.events.warning(format!(
                 "The former replica {address} has the dataset that this server has lost. Clients wait until it is back"
@@ -182,18 +215,14 @@ impl Plain {
     /// Whether this primary has probably lost its files, and the caller has the dataset that they held.
     fn gives_way_to(&self, server: &Situation<'_>, own: &Lineage, question: &Report) -> bool {
         let age = Nanos::from_millis(server.now.unix_ms().0.saturating_sub(own.first().began.0));
-        // A caller that has come in time is not turned away because the wait has made the dataset older.
-        let was_bringer = self.caller(question).is_some_and(|caller| caller.is_bringer);
+        // A dataset that was offered in time is not turned away because the wait has made this one older.
+        let was_offered = self.decisions.past.bringers.values().any(|id| Some(*id) == question.brings);
         let is_other =
             |id| own.find(id).is_none() && question.lineage.as_ref().is_none_or(|it| !it.is_related_to(own));
         self.start.may_have_lost_dataset
             && server.catch_up_limit() > Nanos::ZERO
-            && (age < YOUTH || was_bringer)
+            && (age < YOUTH || was_offered)
             && question.brings.is_some_and(is_other)
-    }
-
-    fn caller(&self, question: &Report) -> Option<&Caller> {
-        self.catch_up.as_ref()?.callers.get(question.name.as_ref()?)
     }
 
     /// Notes that the peer with this name will not call, because it leads or follows another server.
@@ -227,6 +256,7 @@ impl Plain {
         let own = self.lineage(server.stream);
         // Leading before the files have the fetched dataset would let a crash bring the replaced one back.
         let awaits_disk = server.is_copying || self.awaits_files();
+        let awaits_bringer = self.awaited_bringer(server).is_some();
         let Some(catch_up) = &mut self.catch_up else { return };
         if let Some(fetch) = &catch_up.fetch {
             let is_gone = !catch_up.callers[&fetch.giver].is_present(now);
@@ -241,8 +271,10 @@ impl Plain {
             return;
         }
         let Some(giver) = own.and_then(|own| catch_up.best_caller(&own, now).cloned()) else {
-            self.decisions.past.peers = catch_up.callers.keys().cloned().collect();
-            self.order = Some(Order::Lead(History::Continued));
+            if !awaits_bringer {
+                self.decisions.past.peers = catch_up.callers.keys().cloned().collect();
+                self.order = Some(Order::Lead(History::Continued));
+            }
             return;
         };
         let caller = catch_up.callers.get_mut(&giver).expect("it has made an offer");

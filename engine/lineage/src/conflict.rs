@@ -37,7 +37,7 @@ pub enum Kind {
     AbsentSuccessor,
     /// A replica in a cluster does not replace its failed primary, whose writes it may lack.
     StaleReplica,
-    /// A primary in a cluster has lost its files, and waits for a replica that may have the last copy.
+    /// A primary has lost its files, and waits for a replica that may have the last copy.
     AbsentReplica,
     /// A primary has started empty, and gives no sync to a replica of another make that has a past.
     EmptyPrimary,

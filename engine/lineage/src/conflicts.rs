@@ -139,6 +139,10 @@ impl Plain {
         let of_primary = |kind| Conflict { kind, with: None, send_to: None, command: LEAD.to_owned() };
         (self.guards_foreign_replica().then(|| of_primary(Kind::EmptyPrimary)))
             .or_else(|| self.is_cut_off().then(|| of_primary(Kind::CutOff)))
+            .or_else(|| {
+                let with = Some(self.absent_bringer(server)?.clone());
+                Some(Conflict { with, ..of_primary(Kind::AbsentReplica) })
+            })
             .or_else(|| self.conflict_with_sentinels(server, claims))
             .or_else(|| self.conflict_with_absent_successor(server))
     }

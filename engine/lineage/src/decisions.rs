@@ -163,9 +163,10 @@ impl Decisions {
     /// Brings the record up to date with `past`. That begins a record only for a server with files and replicas or a primary.
     pub(crate) fn record_past(&mut self) {
         let has_record = self.record.past.name.is_some() || self.overrides_configuration();
-        let is_needed = has_record
-            || self.keeps_files && (!self.past.peers.is_empty() || self.past.guards_foreign_replica)
-            || self.keeps_files && !self.past.members.is_empty();
+        let Past { peers, members, bringers, guards_foreign_replica, .. } = &self.past;
+        let knows_others =
+            !peers.is_empty() || !members.is_empty() || !bringers.is_empty() || *guards_foreign_replica;
+        let is_needed = has_record || self.keeps_files && knows_others;
         // Reading the record would overwrite the change, and the next call repeats it.
         if is_needed && self.stage == Stage::Running && self.record.past != self.past {
             self.record.past.clone_from(&self.past);
@@ -176,6 +177,7 @@ impl Decisions {
     pub(crate) fn note_leading(&mut self, id: ReplId) {
         self.past.source = None;
         self.past.ordered = None;
+        self.past.bringers.clear();
         self.past.led.retain(|led| *led != id);
         self.past.led.insert(0, id);
         self.past.led.truncate(LED_MAX);
@@ -183,6 +185,7 @@ impl Decisions {
 
     pub(crate) fn note_following(&mut self, primary: &Address, reason: FollowReason) {
         self.past.source.take_if(|_| reason != FollowReason::Configured);
+        self.past.bringers.clear();
         if matches!(reason, FollowReason::Ordered | FollowReason::Edited) {
             self.past.ordered = Some(primary.clone());
         }

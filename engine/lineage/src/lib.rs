@@ -34,9 +34,9 @@
 //! | --- | --- | --- | --- |
 //! | loading | The record, or else the configuration, names a primary | `Follow` | `start` |
 //! | | The files or the record may be outdated | `Wait` | `start` |
-//! | | The record has peers | `CatchUp` | `start` |
+//! | | The record has peers, or a lost dataset is awaited | `CatchUp` | `start` |
 //! | | Anything else | `Lead` | `start` |
-//! | catching up | No caller is ahead any more | `Lead` | `catch_up` |
+//! | catching up | No caller is ahead any more, and no lost dataset is awaited | `Lead` | `catch_up` |
 //! | | A caller has replaced this server, or this server learns so by asking | `Follow` | `catch_up`, `doubt` |
 //! | leading | A former replica brings the dataset that this server has lost | `CatchUp` | `catch_up` |
 //! | | Its recorded promotion turns out to be outdated | `Follow` | `doubt` |

@@ -15,6 +15,7 @@
 //! source "10.0.0.2" 6379 <id>    where this replica has last synced from, and the id of that dataset
 //! ordered "10.0.0.2" 6379        an order has named this primary, and no sync has followed yet
 //! member "10.0.0.3" 6379         a member of the group that this replica follows from outside
+//! bringer "10.0.0.2" 6379 <id>   a former replica has offered this dataset, which this primary has lost
 //! guards-foreign-replica         this primary has started empty, and refuses replicas of other makes that have a past
 //! led <id>                       a replication id under which this server has led
 //! configured no one              `replicaof` at the last start, and then as the server has written it
@@ -23,7 +24,7 @@
 //!
 //! An empty file means `role-unknown`, because a full disk has room for nothing else.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use squall_base::Address;
@@ -61,6 +62,7 @@ pub(crate) struct Past {
     pub source: Option<(Address, ReplId)>,
     pub ordered: Option<Address>,
     pub members: Vec<Address>,
+    pub bringers: BTreeMap<Address, ReplId>,
     pub guards_foreign_replica: bool,
     pub led: Vec<ReplId>,
     pub configured: Vec<ReplicaOf>,
@@ -98,6 +100,10 @@ impl Record {
                 }
                 ["ordered", host, port] => record.past.ordered = Some(Address::new(host, port.parse().ok()?)),
                 ["member", host, port] => record.past.members.push(Address::new(host, port.parse().ok()?)),
+                ["bringer", host, port, id] => {
+                    let address = Address::new(host, port.parse().ok()?);
+                    record.past.bringers.insert(address, ReplId::parse(id.as_bytes())?);
+                }
                 ["guards-foreign-replica"] => record.past.guards_foreign_replica = true,
                 ["led", id] => record.past.led.push(ReplId::parse(id.as_bytes())?),
                 ["configured", host, port] => record.past.configured.push(parse_role(host, port)?),
@@ -159,6 +165,9 @@ impl fmt::Display for Past {
             .try_for_each(|(from, id)| writeln!(f, "source {} {} {id}", quoted(&from.host), from.port))?;
         self.ordered.iter().try_for_each(|to| writeln!(f, "ordered {} {}", quoted(&to.host), to.port))?;
         self.members.iter().try_for_each(|at| writeln!(f, "member {} {}", quoted(&at.host), at.port))?;
+        for (at, id) in &self.bringers {
+            writeln!(f, "bringer {} {} {id}", quoted(&at.host), at.port)?;
+        }
         if self.guards_foreign_replica {
             writeln!(f, "guards-foreign-replica")?;
         }

@@ -106,6 +106,31 @@ fn a_primary_that_has_lost_its_files_gets_its_dataset_back() {
 }
 
 #[test]
+fn a_primary_waits_for_the_replica_that_has_offered_its_lost_dataset_until_that_is_given_up() {
+    for is_ordered in [true, false] {
+        let mut mesh = configured_pair(2, LOG);
+        mesh.servers[A].disk.files.clear();
+        mesh.restart(A, &[]);
+        mesh.run(seconds(2));
+        mesh.isolate(B);
+        mesh.run(seconds(30));
+        assert!(mesh.text(A, &["GET", "first"]).starts_with("LOADING"));
+        let reported = conflict(&mut mesh, A).expect("only an operator can end the wait");
+        assert!(reported.starts_with("kind=absent-replica,") && reported.ends_with("=REPLICAOF NO ONE"));
+        if is_ordered {
+            mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+        } else {
+            mesh.servers[B].isolated = false;
+            mesh.servers[B].disk.files.clear();
+            mesh.restart(B, OF_A);
+        }
+        mesh.run(seconds(3));
+        assert_eq!(mesh.text(A, &["EXISTS", "first"]), "0");
+        assert_eq!(conflict(&mut mesh, A), None);
+    }
+}
+
+#[test]
 fn a_primary_takes_no_write_before_its_files_have_the_fetched_dataset() {
     let mut mesh = configured_pair(2, SNAPSHOTS);
     lose_a_write(&mut mesh, &"x".repeat(3 << 20));
