@@ -148,6 +148,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinel-upgrade-keeps-the-roles",
     "sentinel-keeps-a-restore",
     "crash-after-a-clean-restart",
+    "failover-target-dies-before-it-answers",
     "replica-dies-with-the-last-copy",
     "primary-loads-for-longer-than-it-waits",
     "repeated-replicaof",

@@ -43,6 +43,8 @@ pub enum Kind {
     EmptyPrimary,
     /// A primary has lost most of its sentinels and a replica.
     CutOff,
+    /// The target of FAILOVER does not catch up, or does not answer.
+    UnfinishedFailover,
 }
 
 /// The command that makes a server a primary.
@@ -87,6 +89,9 @@ impl Conflict {
                     .to_owned()
             }
             Kind::CutOff => "This primary has lost most of its sentinels and a replica, and takes no writes".to_owned(),
+            Kind::UnfinishedFailover => {
+                "The target of FAILOVER does not take over, and this server takes no writes".to_owned()
+            }
             Kind::AbsentSuccessor => {
                 format!(
                     "This server is configured as a primary, but was replaced by {other}, which is out of reach or does not lead"
@@ -96,6 +101,7 @@ impl Conflict {
         let target = self.send_to.as_ref().map_or("this server".to_owned(), Address::to_string);
         let warning = match self.kind {
             Kind::SentinelsNameAReplica => ", unless this server is only meant to copy its data",
+            Kind::UnfinishedFailover => ", unless the target leads by now",
             _ => ", which can discard acknowledged writes",
         };
         format!("{cause}. To end this, send '{}' to {target}{warning}", self.command)
@@ -116,6 +122,7 @@ impl fmt::Display for Conflict {
             Kind::AbsentReplica => "absent-replica",
             Kind::EmptyPrimary => "empty-primary",
             Kind::CutOff => "cut-off",
+            Kind::UnfinishedFailover => "unfinished-failover",
         };
         let address =
             |address: &Option<Address>| address.as_ref().map_or("self".to_owned(), Address::to_string);

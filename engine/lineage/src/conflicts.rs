@@ -143,6 +143,7 @@ impl Plain {
                 let with = Some(self.absent_bringer(server)?.clone());
                 Some(Conflict { with, ..of_primary(Kind::AbsentReplica) })
             })
+            .or_else(|| conflict_of_handover(server))
             .or_else(|| self.conflict_with_sentinels(server, claims))
             .or_else(|| self.conflict_with_absent_successor(server))
     }
@@ -208,6 +209,17 @@ impl Plain {
             send_to: None,
         })
     }
+}
+
+fn conflict_of_handover(server: &Situation<'_>) -> Option<Conflict> {
+    let handover = server.handover.filter(|handover| handover.is_stuck(server.now.mono))?;
+    let with = server.link().map(|link| link.primary).or(handover.target.as_ref()).cloned();
+    Some(Conflict {
+        kind: Kind::UnfinishedFailover,
+        with,
+        send_to: None,
+        command: "FAILOVER ABORT".to_owned(),
+    })
 }
 
 /// The conflict between a server that leads against its configuration, and the server that the configuration names. The

@@ -116,7 +116,7 @@ impl Plain {
     /// first sends its writes back if the answer has a `fetch`.
     pub fn judge_answer(&mut self, server: &Situation<'_>, answer: &Report) -> Judgement {
         // The successor of FAILOVER decides only when PSYNC arrives. A server that follows itself is told so then.
-        if server.link().is_some_and(|link| link.is_handover) || answer.chain.first() == Some(self.run_id()) {
+        if server.handover.is_some() || answer.chain.first() == Some(self.run_id()) {
             Judgement::Sync(Loss::Nothing)
         } else if answer.is_loading || answer.is_catching_up {
             Judgement::Starting

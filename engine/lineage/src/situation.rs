@@ -4,12 +4,15 @@ use squall_base::Address;
 use squall_clock::{Mono, Nanos, Now};
 use squall_replication::{Position, ReplId, ReplOffset, ReplicaKey};
 
+use crate::handover::Handover;
 use crate::record::ReplicaOf;
 
 pub struct Situation<'a> {
     pub now: Now,
     pub settings: Settings<'a>,
     pub role: Role<'a>,
+    /// The FAILOVER that is under way. If the server follows, it has asked its primary to take over.
+    pub handover: Option<&'a Handover>,
     pub stream: Stream,
     /// Whether the server has any key, index or function.
     pub has_data: bool,
@@ -70,8 +73,6 @@ pub struct Link<'a> {
     pub has_found_primary: bool,
     /// Whether an order has named this primary, and no sync has followed yet.
     pub is_ordered: bool,
-    /// Whether this server has asked the other one to take over, and has no answer yet.
-    pub is_handover: bool,
     /// Whether the replica has refused its primary's last dataset.
     pub refuses: bool,
     /// When the latest refusal was, if it ended a handshake. That is repeated every second while the primary runs.

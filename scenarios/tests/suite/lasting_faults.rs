@@ -17,6 +17,7 @@ stories! {
     sentinels_and_their_primary_forget_a_failover: "sentinels-and-their-primary-forget-a-failover",
     primary_loads_for_longer_than_it_waits: "primary-loads-for-longer-than-it-waits",
     replica_dies_with_the_last_copy: "replica-dies-with-the-last-copy",
+    failover_target_dies_before_it_answers: "failover-target-dies-before-it-answers",
     managed_power_cut_with_a_new_disk: "managed-power-cut-with-a-new-disk",
     managed_seeds_return_empty: "managed-seeds-return-empty",
     managed_most_primaries_return_empty: "managed-most-primaries-return-empty",

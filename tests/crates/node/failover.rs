@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use squall_clock::Nanos;
 use squall_resp::Value;
 
+use crate::lineage::conflict;
 use crate::mesh::{A, B, C, Mesh, assert_in_step, pair, port, seconds};
 
 /// How B announces itself to A.
@@ -146,6 +147,34 @@ fn a_handover_without_an_answer_can_be_taken_back() {
     assert_eq!(mesh.text(A, &["FAILOVER", "ABORT"]), "OK");
     assert_eq!(mesh.info(A, "role"), "master");
     assert_eq!(mesh.text(A, &["SET", "k", "3"]), "OK");
+}
+
+#[test]
+fn a_stuck_handover_is_a_conflict_and_ends_by_itself_only_if_nobody_was_asked() {
+    let stuck = |lags: bool, is_gone: bool| {
+        let mut mesh = pair(&[]);
+        mesh.call(A, &["SET", "k", "1"]);
+        mesh.run(seconds(2));
+        mesh.servers[B].deaf = true;
+        if lags {
+            let wire = only_wire(&mesh, B);
+            mesh.wires.get_mut(&wire).expect("it is open").stalled = true;
+            mesh.call(A, &["SET", "k", "2"]);
+        }
+        mesh.call(A, &["FAILOVER"]);
+        if is_gone {
+            mesh.isolate(B);
+            mesh.call(A, &["CLIENT", "KILL", "TYPE", "replica"]);
+        }
+        mesh.run(seconds(12));
+        let is_reported = conflict(&mut mesh, A).is_some_and(|line| line.ends_with("command=FAILOVER ABORT"));
+        let is_answered = mesh.try_call(A, &["SET", "k", "3"]).is_some();
+        mesh.another_client(A);
+        (state(&mut mesh, A), is_reported, is_answered)
+    };
+    assert_eq!(stuck(false, false), ("failover-in-progress".to_owned(), true, true));
+    assert_eq!(stuck(true, false), ("waiting-for-sync".to_owned(), true, false));
+    assert_eq!(stuck(true, true), ("no-failover".to_owned(), false, true));
 }
 
 /// The answer is lost after the target has taken over. The old primary must find out, and not become a primary again.

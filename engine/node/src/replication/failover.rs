@@ -39,8 +39,10 @@ impl Replication {
             FailoverRequest::Begin { target, timeout, force } => (target, timeout, force),
         };
         let target = self.target_of_failover(engine, target, timeout, force)?;
-        let deadline = timeout.map(|timeout| engine.data.now.mono + timeout);
-        let handover = Handover { target, deadline, is_forced: force, is_by_sentinel: is_sentinel(session) };
+        let since = engine.data.now.mono;
+        let deadline = timeout.map(|timeout| since + timeout);
+        let handover =
+            Handover { target, deadline, is_forced: force, is_by_sentinel: is_sentinel(session), since };
         self.begin_failover(engine, effects, handover);
         reply.ok();
         Ok(())
@@ -54,8 +56,10 @@ impl Replication {
         target: Address,
         timeout: Nanos,
     ) {
-        let deadline = Some(engine.data.now.mono + timeout);
-        let handover = Handover { target: Some(target), deadline, is_forced: false, is_by_sentinel: false };
+        let since = engine.data.now.mono;
+        let deadline = Some(since + timeout);
+        let handover =
+            Handover { target: Some(target), deadline, is_forced: false, is_by_sentinel: false, since };
         self.begin_failover(engine, effects, handover);
     }
 
@@ -138,7 +142,8 @@ impl Replication {
         // A restart would make this server the primary of its group again, beside the successor.
         let is_member = self.authority.plain().is_some_and(|side| side.may_return_to_group);
         let in_sync = self.primary.caught_up_replicas().filter(|_| !is_migrating && !is_member);
-        handover.step(in_sync, engine.data.now.mono)
+        let now = engine.data.now.mono;
+        handover.step(in_sync, self.primary.replicas(now).map(|(_, facts)| facts.address), now)
     }
 
     /// The replica has become the primary, and this server an ordinary replica of it.

@@ -228,13 +228,15 @@ impl Replication {
     pub(super) fn decide_on_writes(&mut self, engine: &mut Engine) {
         let is_throttled = self.primary.awaited_replica().is_some();
         self.write_delay.set(engine, is_throttled);
-        engine.data.write_holds.by_node = self.role_holds_writes() || is_throttled;
+        engine.data.write_holds.by_node = self.role_holds_writes(engine.data.now.mono) || is_throttled;
     }
 
     /// Whether writes have to wait until it is settled who leads.
     #[inline]
-    pub(super) fn role_holds_writes(&self) -> bool {
-        let is_failing_over = self.role.is_handing_over() || self.is_in_cluster_failover();
+    pub(super) fn role_holds_writes(&self, now: Mono) -> bool {
+        let is_handing_over =
+            self.role.handover().is_some_and(|it| !self.is_following() || !it.is_stuck(now));
+        let is_failing_over = is_handing_over || self.is_in_cluster_failover();
         // A new primary acknowledges no write while a restart would still take its promotion back, nor a
         // restarted one while it may learn that it has been replaced.
         is_failing_over

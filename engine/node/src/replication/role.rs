@@ -103,8 +103,16 @@ impl Role {
     }
 
     #[inline]
+    pub fn handover(&self) -> Option<&Handover> {
+        match self {
+            Role::Leading { handover } | Role::Following { handover, .. } => handover.as_ref(),
+            Role::Loading { .. } | Role::Waiting { .. } | Role::CatchingUp { .. } => None,
+        }
+    }
+
+    #[inline]
     pub fn is_handing_over(&self) -> bool {
-        matches!(self, Role::Leading { handover: Some(_) } | Role::Following { handover: Some(_), .. })
+        self.handover().is_some()
     }
 
     pub fn take_handover(&mut self) -> Option<Handover> {
@@ -159,7 +167,7 @@ impl Replication {
             "only a primary adds to its history",
         )?;
         ensure(
-            engine.data.write_holds.by_node || !self.role_holds_writes(),
+            engine.data.write_holds.by_node || !self.role_holds_writes(engine.data.now.mono),
             "writes wait while the role is open",
         )
     }

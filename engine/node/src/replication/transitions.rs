@@ -77,7 +77,11 @@ impl Replication {
             }
             Order::Follow(primary, reason) => {
                 let link = self.begin_link(engine, effects, primary.clone(), *reason);
-                Role::Following { link, handover: handover.filter(|_| *reason == FollowReason::Failover) }
+                let handover = handover.filter(|_| *reason == FollowReason::Failover);
+                Role::Following {
+                    link,
+                    handover: handover.map(|handover| handover.asked(engine.data.now.mono)),
+                }
             }
             Order::CatchUp => {
                 self.step_down(engine, effects);

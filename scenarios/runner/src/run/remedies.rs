@@ -22,8 +22,14 @@ use crate::run::run_record::RunRecord;
 
 /// The other server cannot know of these conflicts: the sentinels do not name it, it is out of reach, or it is in a
 /// cluster, whose nodes exchange no lineages.
-const ONE_SIDED_KINDS: [&str; 5] =
-    ["sentinels-name-a-replica", "circle", "absent-successor", "refused-dataset", "absent-replica"];
+const ONE_SIDED_KINDS: [&str; 6] = [
+    "sentinels-name-a-replica",
+    "circle",
+    "absent-successor",
+    "refused-dataset",
+    "absent-replica",
+    "unfinished-failover",
+];
 /// A failover is withheld, which only those report who would carry it out. Sentinels pass the other kinds on from the servers.
 const WITHHELD_KINDS: [&str; 2] = ["stale-replica", "priority-zero"];
 /// A write that a primary acknowledges this long after a replica's last sample with a link has not reached that replica.

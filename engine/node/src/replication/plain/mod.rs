@@ -205,6 +205,7 @@ fn situation<'a>(engine: &'a Engine, role: &'a Role, primary: &Primary, is_copyi
             announced_port: options::listening_port(config),
         },
         role: described(role, now.mono),
+        handover: role.handover(),
         stream: stream(engine, role, primary),
         has_data: engine.has_data(),
         is_loading: engine.data.loading,
@@ -226,12 +227,11 @@ fn described(role: &Role, now: Mono) -> squall_lineage::Role<'_> {
             squall_lineage::Role::CatchingUp(fetch.as_deref().map_or(Transfer::Over, Fetch::progress))
         }
         Role::Leading { .. } => squall_lineage::Role::Leading,
-        Role::Following { link, handover } => squall_lineage::Role::Following(Link {
+        Role::Following { link, .. } => squall_lineage::Role::Following(Link {
             primary: &link.primary,
             is_streaming: link.is_streaming(),
             has_found_primary: link.has_found_primary(),
             is_ordered: link.is_ordered,
-            is_handover: handover.is_some(),
             refuses: link.refuses_other_dataset,
             refused_at: link.refused_at,
             down_for: link.history.down_for(now),

@@ -334,6 +334,7 @@ impl Page {
                     "this primary has started empty, and a replica of another make has data".to_owned()
                 }
                 "cut-off" => "this primary has lost most of its sentinels and a replica".to_owned(),
+                "unfinished-failover" => "the target of FAILOVER does not take over".to_owned(),
                 "circle" => "the replicas follow each other in a circle".to_owned(),
                 "outdated-files" => format!("the files of {target} are older than its last sync"),
                 kind => kind.to_owned(),
