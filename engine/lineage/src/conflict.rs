@@ -45,6 +45,10 @@ pub enum Kind {
     CutOff,
     /// The target of FAILOVER does not catch up, or does not answer.
     UnfinishedFailover,
+    /// The server could not save its role, and may have been replaced.
+    UnknownRole,
+    /// The configuration names the server itself as its primary.
+    FollowsItself,
 }
 
 /// The command that makes a server a primary.
@@ -56,6 +60,11 @@ pub(crate) fn follow(primary: &Address) -> String {
 }
 
 impl Conflict {
+    /// A conflict that ends when this server is told to lead.
+    pub(crate) fn to_lead(kind: Kind) -> Conflict {
+        Conflict { kind, with: None, send_to: None, command: LEAD.to_owned() }
+    }
+
     /// The same conflict at the server with the address `own`.
     pub(crate) fn seen_from(self, own: Option<&Address>) -> Conflict {
         Conflict { send_to: self.send_to.filter(|target| Some(target) != own), ..self }
@@ -92,6 +101,8 @@ impl Conflict {
             Kind::UnfinishedFailover => {
                 "The target of FAILOVER does not take over, and this server takes no writes".to_owned()
             }
+            Kind::UnknownRole => "This server could not save its role, and may have been replaced".to_owned(),
+            Kind::FollowsItself => "This server is configured as its own replica".to_owned(),
             Kind::AbsentSuccessor => {
                 format!(
                     "This server is configured as a primary, but was replaced by {other}, which is out of reach or does not lead"
@@ -122,6 +133,8 @@ impl fmt::Display for Conflict {
             Kind::AbsentReplica => "absent-replica",
             Kind::EmptyPrimary => "empty-primary",
             Kind::CutOff => "cut-off",
+            Kind::UnknownRole => "unknown-role",
+            Kind::FollowsItself => "follows-itself",
             Kind::UnfinishedFailover => "unfinished-failover",
         };
         let address =

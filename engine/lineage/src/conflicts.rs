@@ -93,15 +93,15 @@ impl Plain {
         self.note_circle(server, own.as_ref(), answer);
     }
 
-    /// Notes whether this replica and its primary follow each other while no sentinel is there to end that. Both compare
-    /// the same two servers, and so name the same one to promote: a restored one, or else the one that is ahead.
+    /// Notes whether this replica's primary follows it in turn, directly or not, while no sentinel is there to end that. Of
+    /// the two it names the one to promote: a restored one, or else the one that is ahead. So a pair agrees on the command.
     fn note_circle(&mut self, server: &Situation<'_>, own: Option<&Lineage>, answer: Option<&Report>) {
         let Some(link) = server.link() else { return };
         let primary = link.primary.clone();
         let is_stuck = link.down_for >= PRIMARY_PATIENCE && server.sentinels == Sentinels::Absent;
         let conflict = answer.filter(|_| is_stuck).and_then(|answer| {
-            let [their_id, followed_id, ..] = &answer.chain[..] else { return None };
-            if followed_id != self.run_id() || their_id == self.run_id() {
+            let (their_id, followed_ids) = answer.chain.split_first()?;
+            if !followed_ids.contains(self.run_id()) || their_id == self.run_id() {
                 return None;
             }
             let claim = match (own, &answer.lineage) {
@@ -136,12 +136,11 @@ impl Plain {
 
     /// A conflict of which the other server cannot know.
     fn one_sided_conflict(&self, server: &Situation<'_>, claims: &[Claim<'_>]) -> Option<Conflict> {
-        let of_primary = |kind| Conflict { kind, with: None, send_to: None, command: LEAD.to_owned() };
-        (self.guards_foreign_replica().then(|| of_primary(Kind::EmptyPrimary)))
-            .or_else(|| self.is_cut_off().then(|| of_primary(Kind::CutOff)))
+        (self.guards_foreign_replica().then(|| Conflict::to_lead(Kind::EmptyPrimary)))
+            .or_else(|| self.is_cut_off().then(|| Conflict::to_lead(Kind::CutOff)))
             .or_else(|| {
                 let with = Some(self.absent_bringer(server)?.clone());
-                Some(Conflict { with, ..of_primary(Kind::AbsentReplica) })
+                Some(Conflict { with, ..Conflict::to_lead(Kind::AbsentReplica) })
             })
             .or_else(|| conflict_of_handover(server))
             .or_else(|| self.conflict_with_sentinels(server, claims))
@@ -189,13 +188,15 @@ impl Plain {
 
     /// The conflict that keeps this server from following its primary, or from leading.
     fn own_conflict(&self, server: &Situation<'_>) -> Option<Conflict> {
-        if matches!(server.role, Role::Waiting) && self.has_abandoned_data() {
-            return Some(Conflict {
-                kind: Kind::OutdatedFiles,
-                with: None,
-                send_to: None,
-                command: LEAD.to_owned(),
-            });
+        match &server.role {
+            Role::Waiting if self.has_abandoned_data() => {
+                return Some(Conflict::to_lead(Kind::OutdatedFiles));
+            }
+            Role::Waiting => return Some(Conflict::to_lead(Kind::UnknownRole)),
+            Role::Following(link) if link.chain.first() == Some(self.run_id()) => {
+                return (link.down_for >= PRIMARY_PATIENCE).then(|| Conflict::to_lead(Kind::FollowsItself));
+            }
+            _ => {}
         }
         let link = server.link().filter(|link| link.refuses)?;
         // An order to follow a primary that has failed would end nothing. Its sentinels name a failover instead.

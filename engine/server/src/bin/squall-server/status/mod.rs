@@ -335,6 +335,8 @@ impl Page {
                 }
                 "cut-off" => "this primary has lost most of its sentinels and a replica".to_owned(),
                 "unfinished-failover" => "the target of FAILOVER does not take over".to_owned(),
+                "unknown-role" => format!("{target} could not save its role, and may have been replaced"),
+                "follows-itself" => format!("{target} is configured as its own replica"),
                 "circle" => "the replicas follow each other in a circle".to_owned(),
                 "outdated-files" => format!("the files of {target} are older than its last sync"),
                 kind => kind.to_owned(),
