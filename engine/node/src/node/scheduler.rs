@@ -64,6 +64,8 @@ deadlines! { Job(engine, node)
             node.queue_for_cursor(CursorUser::Gift);
         }
     },
+    Comparison: at_once_if(node.replication.is_comparing())
+        => node.replication.compare_slice(engine, &mut node.persistence, &mut node.effects),
     /// Deletes the keys of slots that this node does not own.
     Purge: at_once_if(node.cluster_state.is_configured() && node.may_purge(engine)) => node.purge_slice(engine),
     Migration: at_once_if(node.cluster_state.is_configured() && node.may_migrate(engine)) => node.migrate_slice(engine),

@@ -108,6 +108,23 @@ impl Copies {
         is_dataset(&self.path)
     }
 
+    /// The name of the latest copy, if that has a whole dataset and is complete.
+    pub fn kept_dataset(&self) -> Option<&str> {
+        (matches!(self.stage, Stage::Kept) && self.is_of_dataset()).then_some(&self.path)
+    }
+
+    /// Removes a copy that has nothing which the server lacks.
+    pub fn remove_needless(&mut self, effects: &mut Effects, path: &str) {
+        effects.notice(format!("{path} is removed, because the primary has all of its keys"));
+        self.names.retain(|name| name != path);
+        // A listing that is under way may still have the name.
+        self.listing = None;
+        request(effects, DiskOp::Remove { path: path.to_owned() });
+        if self.kept_dataset() == Some(path) {
+            self.stage = Stage::Idle;
+        }
+    }
+
     /// Removes the oldest copy of a whole dataset, and returns false if there is none.
     pub(super) fn remove_oldest_dataset(&mut self, effects: &mut Effects) -> bool {
         // A listing may have found the copy that is still being judged.

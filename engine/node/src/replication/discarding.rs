@@ -10,6 +10,7 @@ use squall_replication::{Position, ReplOffset, last_common_position};
 use squall_resp::{Limits, Parsed, RequestParser, encode_command};
 
 use super::Replication;
+use super::needless_copy::Comparison;
 use super::stream::is_for_replicas_alone;
 use crate::effect::Effects;
 use crate::facts::Fact;
@@ -25,6 +26,7 @@ pub(super) struct Copying {
     /// The position of the data of which the latest copy has been begun.
     copied: Option<Position>,
     is_running: bool,
+    pub comparison: Option<Box<Comparison>>,
 }
 
 impl Copying {

@@ -34,7 +34,7 @@
 //! - `authority` has the state of whoever decides on that role. `plain` connects the rules of `squall-lineage`, and
 //!   `cluster` and `group` take the roles that those assign. `outsiders` is about the replicas of a group that are not
 //!   its members.
-//! - `discarding` keeps a copy of the writes that a sync would discard.
+//! - `discarding` keeps a copy of the writes that a sync would discard, and `needless_copy` removes one that has nothing more.
 //! - `foreign` sends replicas of other makes only what they understand.
 //! - `failover` is the FAILOVER command.
 //! - `write_delay` measures how long writes wait for a slow replica.
@@ -53,6 +53,7 @@ mod foreign;
 mod full_sync;
 mod group;
 mod incoming_dataset;
+mod needless_copy;
 mod options;
 mod outsiders;
 mod plain;

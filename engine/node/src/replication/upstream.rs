@@ -312,6 +312,9 @@ impl Replication {
         let ReceivedDataset { position, keyspace, loaded, made_room } = dataset;
         self.report_discard(effects, Some(position));
         let their_lineage = Mark::Lineage.of(&loaded.aux).and_then(Lineage::parse);
+        // With a lineage, a copy is made only for writes that are known to be missing.
+        let is_copy_a_guess =
+            self.rules().is_some() && their_lineage.is_none() && self.has_copy(engine, persistence);
         // A member keeps the name of the dataset that its group was founded with, by which a backup target
         // recognises a restored group. What the member itself had before is of no interest.
         let old = self.dataset_id.filter(|_| engine.config.group_members.is_empty());
@@ -323,6 +326,9 @@ impl Replication {
         self.adopt_history(engine, persistence, effects, (position, their_lineage), made_room);
         // The new history has detached this server's replicas, so this aborts a transfer to them.
         self.advance_full_sync(engine, effects);
+        if is_copy_a_guess {
+            self.begin_comparison(engine, persistence, &loaded.aux.attachments);
+        }
         engine.replace_keyspace(keyspace);
         if engine.config.imitates_blocking_free(Freeing::FullSync) {
             engine.free_step(usize::MAX);

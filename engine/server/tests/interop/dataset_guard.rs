@@ -67,6 +67,43 @@ fn a_redis_that_comes_back_with_its_data_is_followed() {
     assert_eq!(second.info("master_dataset_refused"), "0");
 }
 
+#[test]
+#[ignore = "needs redis-server"]
+fn the_restart_of_a_redis_leaves_a_copy_only_if_it_has_changed_a_key() {
+    require("redis-server");
+    for is_changed in [false, true] {
+        let mut first = Server::start(Redis, &["--appendonly", "yes"]);
+        let mut client = first.client();
+        for number in 0..1_000 {
+            let name = number.to_string();
+            client.done(&["SET", &name, "v", "EX", "1000"]);
+            client.done(&["SADD", "set", &format!("member:{name}")]);
+        }
+        let address = Proxy::to(&first);
+        let second = Server::start(Squall, &["--appendonly", "yes"]);
+        second.client().done(&["REPLICAOF", "127.0.0.1", &address.port().to_string()]);
+        eventually("it is followed", || link_is_up(&second) && keys(&second) == keys(&first));
+        first.signal("TERM");
+        first.await_exit();
+        let again = Server::start_in(&first.directory(), Redis, &["--appendonly", "yes"]);
+        again.client().done(&[
+            if is_changed { "SREM" } else { "SET" },
+            if is_changed { "set" } else { "new" },
+            "member:7",
+        ]);
+        address.lead_to(&again);
+        eventually("it is followed again", || {
+            link_is_up(&second) && second.info("master_replid") == again.info("master_replid")
+        });
+        eventually("the replica has saved the new data", || {
+            second.client().ask(&["READY"]) == Value::Simple("OK".into())
+        });
+        let copies = usize::from(is_changed).to_string();
+        eventually("only a needed copy is left", || second.info("discarded_copies") == copies);
+        assert_eq!(second.log_text().contains("the primary has all of its keys"), !is_changed);
+    }
+}
+
 /// A redis-server that was promoted after it had the data from Squall gives them back without an id.
 #[test]
 #[ignore = "needs redis-server"]
