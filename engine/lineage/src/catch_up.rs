@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Meanwhile the server works like a replica without a link, but tells its clients that it is a primary that loads.
-//! It never calls its peers, or it would follow a copy that was split off on purpose.
+//! It never calls a peer to fetch from it, or it would follow a copy that was split off on purpose.
 //!
 //! The wait for peers has a limit. The wait for a **bringer**, a former replica that has offered a lost dataset, has none, and
 //! a restart does not end it either. Otherwise:
@@ -66,7 +66,8 @@ struct Caller {
     address: Address,
     heard_at: Mono,
     is_loading: bool,
-    /// Whether it has come with another dataset. Its former primary cannot know who else has that one.
+    /// Whether it has come with another dataset. Its former primary cannot know who else has that one, or more of it, and
+    /// so waits the whole limit before it fetches.
     is_bringer: bool,
     /// The data that it can give.
     offer: Option<Lineage>,
@@ -169,10 +170,10 @@ impl Plain {
         let now = server.now.mono;
         let (Some(name), Some(own)) = (&question.name, self.lineage(server.stream)) else { return };
         let is_bringer = may_lead && self.gives_way_to(server, &own, question);
-        // A bringer that returns without the dataset has lost it too, so waiting for it would be of no use.
         let bringers = &mut self.decisions.past.bringers;
         match question.brings {
             Some(dataset) if is_bringer => _ = bringers.insert(address.clone(), dataset),
+            // A bringer that returns without the dataset has lost it too, so waiting for it would be of no use.
             None if may_lead => _ = bringers.remove(address),
             _ => {}
         }

@@ -1,5 +1,5 @@
 //! Conflicts: states that only an operator or a failover can end, because each way out gives up writes. Every
-//! server that is involved reports the conflict in its log and in INFO, with one command that ends it.
+//! server that can see the conflict reports it in its log and in INFO, with one command that ends it.
 //!
 //! ```text
 //! conflict0:kind=refused-sync,with=10.0.0.2:6379,send_to=10.0.0.2:6379,command=REPLICAOF 10.0.0.1 6379

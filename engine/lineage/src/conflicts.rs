@@ -232,12 +232,13 @@ pub(crate) fn second_primary(question: &Report, answer: &Report) -> Option<Confl
     // A replica with another dataset belongs to another service, which has got the address.
     let is_rival =
         answer.standing == Standing::Leads || is_related && asking.find(answering.current().id).is_none();
-    let has_less = asking.covers(answering) || !is_related && answering.first().began > asking.first().began;
-    let mut addresses = [answer.receiver.as_ref()?, question.receiver.as_ref()?];
-    if answer.standing == Standing::Leads && has_less {
-        addresses.reverse();
-    }
-    let [follower, leader] = addresses;
+    let is_answering_dispensable =
+        asking.covers(answering) || !is_related && answering.first().began > asking.first().began;
+    let (of_asking, of_answering) = (answer.receiver.as_ref()?, question.receiver.as_ref()?);
+    let (follower, leader) = match answer.standing == Standing::Leads && is_answering_dispensable {
+        true => (of_answering, of_asking),
+        false => (of_asking, of_answering),
+    };
     is_rival.then(|| Conflict {
         kind: Kind::SecondPrimary,
         with: question.receiver.clone(),

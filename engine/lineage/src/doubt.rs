@@ -39,7 +39,7 @@ pub(crate) struct Inquiry {
     /// The time of the first question.
     not_before: Mono,
     holds_writes_until: Option<Mono>,
-    /// Whether this server leads by its record, and has had no answer yet. After an answer it no longer yields, and
+    /// Whether this server leads by its record, and has had no conclusive answer yet. After one it no longer yields, and
     /// goes on asking only to report a conflict.
     may_yield: bool,
     /// The name of the configured primary, once it has turned out to follow this server.

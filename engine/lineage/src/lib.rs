@@ -5,8 +5,9 @@
 //! rules promise this much:
 //!
 //! - A restart of one server loses no write that another one has, if that one calls in time.
-//! - No write is discarded without a copy in a file, or a decision that has given it up.
-//! - No restart takes back a decision on which a server has acted.
+//! - No key is discarded without a copy in a file, or an order or a decision that has given it up. The exception is a dataset
+//!   in its first minute, which gives way to a lost one.
+//! - No restart takes back an order or a decision on which a server has acted.
 //! - A wait that only an operator can end is a [`Conflict`], which names the command that ends it.
 //!
 //! # Terms
@@ -17,7 +18,7 @@
 //!   from a primary to its replicas. Its first id names the **dataset**. One lineage **covers** another if it has all of
 //!   its writes.
 //! - A **decision** is a promotion, or the first time that a server leads with restored data. The **epoch** of a lineage is
-//!   the time of its latest decision. A restart is no decision. A counter could not take the place of the time, because a
+//!   the time of its latest decision, or just after the one before if that time is not known. A restart is no decision. A counter could not take the place of the time, because a
 //!   restored server cannot know what it has missed.
 //! - A server is **ahead** of another if it has the same dataset in a later epoch, or in the same epoch with all of the
 //!   other's writes and more.

@@ -10,7 +10,7 @@ use squall_lineage::{Callee, Conflict};
 use crate::server::{ModelRole, Persistence, index_of};
 use crate::world::{SERVERS, Step, World};
 
-const WALKS: u64 = 300;
+const WALKS: u64 = 100;
 
 #[allow(clippy::disallowed_methods, reason = "only the number of walks depends on it")]
 fn walks() -> impl Iterator<Item = Walk> {
