@@ -139,6 +139,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinel-empty-primary-waits-for-the-users",
     "sentinel-passes-over-a-copy-of-an-empty-primary",
     "sentinels-and-their-primary-forget-a-failover",
+    "sentinels-return-to-a-healthy-primary",
     "only-a-replica-of-priority-zero-has-the-data",
     "empty-former-primary-beside-priority-zero",
     "everything-restarts-from-its-template",

@@ -157,6 +157,7 @@ pub(crate) const ROWS: &[Row] = &[
     row("sentinel|set", 3, ANY, ADMINISTRATION),
     row("sentinel|simulate-failure", 0, ANY, ADMINISTRATION),
     public("sentinel|slaves", 1, 1, ADMINISTRATION),
+    public("sentinel|withdraw", 3, 3, ADMINISTRATION),
     row("shutdown", 0, ANY, ADMINISTRATION),
     public("subscribe", 1, ANY, SUBSCRIPTION),
     public("unsubscribe", 0, ANY, SUBSCRIPTION),

@@ -84,7 +84,7 @@ impl ReplicaSet {
         } else {
             Nanos(self.down_after().0 + 2 * core.timings.info_period().0)
         };
-        self.failover.is_none()
+        (self.failover.is_none() || self.can_call_failover_off())
             && server.reported == Role::Replica
             && core.now.mono.since(server.reported_at) > timeout
     }
@@ -93,10 +93,14 @@ impl ReplicaSet {
     pub fn agree_on_failure(&mut self, core: &mut Core) {
         let valid = Nanos(core.timings.ask_period().0 * ANSWER_VALID_PERIODS);
         let now = core.now.mono;
-        let agrees = |answer: Option<(squall_clock::Mono, bool)>| {
-            answer.is_some_and(|(at, is_down)| is_down && now.since(at) <= valid)
-        };
-        let others = self.opinions.values().filter(|opinion| agrees(opinion.primary_down)).count();
+        // Answers wait behind votes, and so for disks. If they expired during an election, a slow one would always be called off.
+        if !self.can_call_failover_off() {
+            for opinion in self.opinions.values_mut() {
+                opinion.primary_down.take_if(|(at, _)| now.since(*at) > valid);
+            }
+        }
+        let others =
+            self.opinions.values().filter(|opinion| matches!(opinion.primary_down, Some((_, true)))).count();
         let count = others + 1;
         let is_down = self.primary().is_down() && count >= self.settings.quorum as usize;
         match (self.objectively_down_since, is_down) {

@@ -178,11 +178,19 @@ pub(crate) struct Health {
     /// The first PING since the last valid reply.
     pub unanswered_since: Option<Mono>,
     pub pinged_at: Option<Mono>,
+    /// The time from the latest PING to the last valid reply.
+    pub round_trip: Option<Nanos>,
 }
 
 impl Health {
     pub fn of_unknown(now: Now) -> Health {
-        Health { available_at: now.mono, answered_at: now.mono, unanswered_since: None, pinged_at: None }
+        Health {
+            available_at: now.mono,
+            answered_at: now.mono,
+            unanswered_since: None,
+            pinged_at: None,
+            round_trip: None,
+        }
     }
 
     pub fn pinged(&mut self, now: Mono) {
@@ -195,6 +203,7 @@ impl Health {
         self.answered_at = now;
         if is_valid {
             self.available_at = now;
+            self.round_trip = self.pinged_at.map(|at| now.since(at));
             self.unanswered_since = None;
         }
     }

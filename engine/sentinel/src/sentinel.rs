@@ -113,6 +113,10 @@ impl Sentinel {
                     server.commands.opened(&mut self.core, local, credentials, "cmd");
                     server.info_asked_at = None;
                     server.health.pinged_at = None;
+                    // A failover may be only a tick away from replacing this server.
+                    if server.is_down() && !replica_set.settings.is_redis_compatible {
+                        server.ping(&mut self.core, &replica_set.settings);
+                    }
                 }
             }
             Some(LinkOwner::Peer(id)) => {
@@ -257,9 +261,12 @@ impl Sentinel {
             for replica_set in self.replica_sets.values_mut() {
                 replica_set.detect_failures(&mut self.core, &self.peers);
                 replica_set.agree_on_failure(&mut self.core);
+                replica_set.call_failover_off_if_needless(&mut self.core, &mut self.peers);
                 replica_set.start_failover_if_needed(&mut self.core);
                 replica_set.ask_peers(&mut self.core, &mut self.peers);
                 replica_set.advance_failover(&mut self.core);
+                // The last step before a promotion asks again, and needs the answers by the next tick.
+                replica_set.ask_peers(&mut self.core, &mut self.peers);
             }
         }
         self.core.advance_scripts();
@@ -425,8 +432,7 @@ impl ReplicaSet {
                 server.commands.send(core, &[self.settings.command("INFO")], Request::Info);
             }
             if server.health.pinged_at.is_none_or(|at| now.since(at) >= ping_period) {
-                server.health.pinged(now);
-                server.commands.send(core, &[self.settings.command("PING")], Request::Ping);
+                server.ping(core, &self.settings);
             }
         }
     }

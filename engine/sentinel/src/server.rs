@@ -3,7 +3,9 @@
 use squall_base::Address;
 use squall_clock::{Mono, Nanos, Now};
 
-use crate::link::{Health, Link};
+use crate::config::Settings;
+use crate::core::Core;
+use crate::link::{Health, Link, Request};
 use crate::server_info::ServerInfo;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -101,6 +103,11 @@ impl Server {
     pub fn is_at(&self, address: &Address) -> bool {
         self.address.port == address.port
             && (self.address.host == address.host || self.resolved.as_ref() == Some(&address.host))
+    }
+
+    pub fn ping(&mut self, core: &mut Core, settings: &Settings) {
+        self.health.pinged(core.now.mono);
+        self.commands.send(core, &[settings.command("PING")], Request::Ping);
     }
 
     pub fn is_down(&self) -> bool {

@@ -36,12 +36,21 @@ impl ReplicaSet {
             self.voted_at = Some(core.now.mono);
             core.changed();
             self.event(core, LogLevel::Warning, "+vote-for-leader", &format!("{candidate} {epoch}"));
+            self.redial_silent_primary(core);
             if candidate != core.my_id {
                 // The other one has time to succeed before this sentinel tries.
                 self.tried_at = Some(core.now.mono + core.random_ms(crate::failover::DELAY_MAX_MS));
             }
         }
         (self.voted_for.clone(), self.vote_epoch)
+    }
+
+    /// A candidate has called its failover off before it gave any order. If it has this sentinel's vote, nothing waits for it any more.
+    pub fn release_vote(&mut self, candidate: &str, epoch: u64) {
+        if self.vote_epoch == epoch && self.voted_for.as_deref() == Some(candidate) {
+            self.voted_at = None;
+            self.tried_at.take_if(|_| self.failover.is_none());
+        }
     }
 
     /// Whether a sentinel that got this one's vote may still be at work. After a restart the name is forgotten; then

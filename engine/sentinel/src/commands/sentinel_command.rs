@@ -68,6 +68,7 @@ impl Sentinel {
             "myid" => call.reply.bulk_str(&core.my_id),
             "ckquorum" => return self.check_quorum(call),
             "is-master-down-by-addr" | "is-primary-down-by-addr" => return self.is_primary_down(call),
+            "withdraw" => return self.withdraw(call),
             "failover" => return self.failover_command(call),
             "monitor" => return self.monitor(call),
             "remove" => return self.remove(call),
@@ -142,6 +143,15 @@ impl Sentinel {
         call.reply.integer(i64::from(is_down));
         call.reply.bulk_str(vote.0.as_deref().unwrap_or("*"));
         call.reply.integer(i64::try_from(vote.1).unwrap_or(i64::MAX));
+        Ok(())
+    }
+
+    /// Another sentinel has called its failover off.
+    fn withdraw(&mut self, mut call: Call<'_>) -> Outcome {
+        let [name, epoch, candidate] = call.words[2..] else { return Err("ERR syntax error".to_owned()) };
+        let epoch = epoch.parse().map_err(|_| "ERR value is not an integer or out of range")?;
+        self.replica_set_mut(name)?.release_vote(candidate, epoch);
+        call.reply.ok();
         Ok(())
     }
 

@@ -6,8 +6,9 @@
 //!                 +-> PlannedFailover, if the primary takes part (SENTINEL FAILOVER ... COORDINATED)
 //! ```
 //!
-//! `selection` chooses the replica.
+//! `selection` chooses the replica, and `confirmation` calls a failover off if the primary is back before the order has left.
 
+mod confirmation;
 mod selection;
 
 use squall_base::{Address, LogLevel};
@@ -203,6 +204,7 @@ impl ReplicaSet {
         }
         self.event_of_server(core, LogLevel::Notice, "+failover-state-send-slaveof-noone", &replica, "");
         self.enter(core, Step::Promoting { replica, is_ordered: false });
+        self.begin_confirmation(core);
     }
 
     fn promote(&mut self, core: &mut Core, since: &Mono, replica: &Address, is_ordered: bool) {
@@ -212,7 +214,7 @@ impl ReplicaSet {
             return;
         }
         let is_connected = self.servers.get(replica).is_some_and(|server| server.commands.is_open());
-        if !is_ordered && is_connected {
+        if !is_ordered && is_connected && !self.awaits_confirmation(core, *since, replica) {
             self.order_role(core, replica, None);
             self.event_of_server(core, LogLevel::Notice, "+failover-state-wait-promotion", replica, "");
             self.enter(core, Step::Promoting { replica: replica.clone(), is_ordered: true });

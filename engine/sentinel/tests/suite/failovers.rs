@@ -308,3 +308,57 @@ fn a_higher_offset_from_before_the_latest_failover_does_not_win() {
     world.kill_server("10.0.0.1");
     world.run_while(20, |world| world.primaries() != ["10.0.0.3"; 3]);
 }
+
+#[test]
+fn silence_on_old_connections_does_not_replace_a_primary_that_takes_new_ones() {
+    let mut world = World::new(3, 1);
+    world.run_for(5);
+    world.silence_connections("10.0.0.1");
+    world.run_for(30);
+    assert!(world.has_logged("+odown"), "{}", world.log.join("\n"));
+    assert!(world.servers["10.0.0.2"].orders.is_empty(), "{}", world.log.join("\n"));
+}
+
+/// Lets the primary return just as a leader is elected, and returns that sentinel.
+fn call_a_failover_off(world: &mut World) -> usize {
+    world.run_for(15);
+    world.kill_server("10.0.0.1");
+    world.run_while(20, |world| !world.has_logged("+elected-leader"));
+    world.restart_server("10.0.0.1");
+    world.run_for(3);
+    (0..3)
+        .find(|index| world.has_logged(&format!("s{} +elected-leader", index + 1)))
+        .expect("one was elected")
+}
+
+#[test]
+fn a_failover_is_called_off_if_the_primary_answers_before_the_order() {
+    let mut world = World::new(3, 1);
+    call_a_failover_off(&mut world);
+    assert!(world.has_logged("-failover-abort-master-is-back"), "{}", world.log.join("\n"));
+    assert!(world.servers["10.0.0.2"].orders.is_empty());
+}
+
+#[test]
+fn a_failover_that_was_called_off_does_not_delay_the_next_one_even_without_its_leader() {
+    let mut world = World::new(3, 1);
+    let leader = call_a_failover_off(&mut world);
+    world.kill(leader);
+    world.kill_server("10.0.0.1");
+    world.run_while(8, |world| world.primaries() != ["10.0.0.2"; 2]);
+}
+
+#[test]
+fn a_leader_that_cannot_reach_the_primary_believes_a_voter_that_hears_it_again() {
+    let mut world = World::new(3, 1);
+    world.run_for(15);
+    // The second sentinel knows no replica to promote, so it only votes.
+    let lasting_cuts = [("10.0.1.1", "10.0.0.1"), ("10.0.1.2", "10.0.0.2")];
+    lasting_cuts.iter().for_each(|(one, other)| world.cut(one, other));
+    world.cut("10.0.1.2", "10.0.0.1");
+    world.run_while(20, |world| !world.has_logged("s1 +try-failover"));
+    world.heal();
+    lasting_cuts.iter().for_each(|(one, other)| world.cut(one, other));
+    world.run_for(10);
+    assert_eq!(world.primaries(), ["10.0.0.1"; 3], "{}", world.log.join("\n"));
+}

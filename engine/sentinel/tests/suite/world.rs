@@ -206,6 +206,11 @@ impl World {
         self.cuts.insert((other.to_owned(), one.to_owned()));
     }
 
+    /// The open connections to a server carry nothing more, as while TCP backs off after a partition. New ones work.
+    pub fn silence_connections(&mut self, host: &str) {
+        self.peers.retain(|one, other| World::host(one) != host && World::host(other) != host);
+    }
+
     pub fn heal(&mut self) {
         self.cuts.clear();
     }
