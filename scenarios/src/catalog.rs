@@ -140,6 +140,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinel-passes-over-a-copy-of-an-empty-primary",
     "sentinels-and-their-primary-forget-a-failover",
     "sentinels-return-to-a-healthy-primary",
+    "sentinels-stop-cleanly",
     "only-a-replica-of-priority-zero-has-the-data",
     "empty-former-primary-beside-priority-zero",
     "everything-restarts-from-its-template",

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! sentinel-<id>-cmd-primary-<number of sentinels>-<lease in ms>-<number of replicas>    to the primary
-//! sentinel-<id>-cmd-removed                                                             to it at SENTINEL REMOVE
+//! sentinel-<id>-cmd-removed                                                             to it at SENTINEL REMOVE or a shutdown
 //! sentinel-<id>-cmd                                                                     to all other servers
 //! ```
 //!
@@ -14,6 +14,9 @@
 
 use crate::core::Core;
 use crate::replica_set::ReplicaSet;
+
+/// The end of a connection's name that gives the lease back.
+const GIVEN_BACK: &str = "cmd-removed";
 
 impl ReplicaSet {
     /// Renames the connections whose names are out of date.
@@ -31,6 +34,25 @@ impl ReplicaSet {
     /// Gives the lease back. A primary takes a connection that merely closes for a sentinel that it has lost.
     pub fn give_lease_back(&mut self, core: &mut Core) {
         let primary = self.current_primary().address.clone();
-        self.servers.get_mut(&primary).expect("it was found above").commands.set_purpose(core, "cmd-removed");
+        self.servers.get_mut(&primary).expect("it was found above").commands.set_purpose(core, GIVEN_BACK);
+    }
+
+    /// Whether this sentinel would know of a failover, and knows of none. Only then may its shutdown give the lease back. Otherwise a
+    /// primary that the others have replaced behind a partition could take writes again.
+    pub fn vouches_for_primary(&self, core: &Core) -> bool {
+        let may_have_leader =
+            self.voted_at.is_some_and(|at| core.now.mono.since(at) < self.failover_timeout());
+        !self.settings.is_redis_compatible
+            && core.tilt_since.is_none()
+            && self.quorum().has_majority()
+            && !self.primary().is_down()
+            && self.failover.is_none()
+            && !may_have_leader
+    }
+
+    /// Whether the lease has been given back, and the primary has yet to confirm that.
+    pub fn is_giving_lease_back(&self) -> bool {
+        let link = &self.primary().commands;
+        link.purpose() == GIVEN_BACK && link.pending() > 0
     }
 }

@@ -67,6 +67,10 @@ impl Link {
         self.pending.len()
     }
 
+    pub fn purpose(&self) -> &str {
+        &self.purpose
+    }
+
     pub fn connection(&self) -> Option<ConnectionId> {
         match self.state {
             LinkState::Closed => None,

@@ -24,6 +24,9 @@ use crate::users::Users;
 const TICK: Nanos = Nanos::from_millis(80);
 const TICK_RANDOM_MS: u64 = 40;
 
+/// How long a shutdown waits for the primaries to take their leases back.
+const SHUTDOWN_WAIT_MAX: Nanos = Nanos::from_secs(1);
+
 /// A sentinel. The crate's documentation says how it is called.
 pub struct Sentinel {
     pub(crate) core: Core,
@@ -37,6 +40,8 @@ pub struct Sentinel {
     /// The wall clock at the last tick.
     last_tick_unix_us: u64,
     next_tick: Mono,
+    /// During a shutdown, when the process ends at the latest. Until then this sentinel decides nothing, and gives no vote.
+    exit_by: Option<Mono>,
 }
 
 impl Sentinel {
@@ -78,6 +83,7 @@ impl Sentinel {
             last_tick: now.mono,
             last_tick_unix_us: now.unix_us,
             next_tick: now.mono,
+            exit_by: None,
         };
         sentinel.end_turn();
         Ok(sentinel)
@@ -134,6 +140,7 @@ impl Sentinel {
     pub fn data(&mut self, connection: ConnectionId, input: &mut BytesMut, now: Now) {
         self.core.now = now;
         match self.core.links.get(&connection).cloned() {
+            None if self.exit_by.is_some() => input.clear(),
             None => self.requests_arrived(connection, input),
             Some(owner) => loop {
                 match decode(input) {
@@ -212,10 +219,28 @@ impl Sentinel {
     pub fn timeout(&mut self, now: Now) {
         self.core.now = now;
         if now.mono >= self.next_tick {
-            self.tick();
+            if self.exit_by.is_none() {
+                self.tick();
+            }
             self.next_tick = now.mono + TICK + self.core.random_ms(TICK_RANDOM_MS);
         }
         self.end_turn();
+    }
+
+    /// The process is asked to end, as by SIGTERM. `Effect::Exit` follows within about a second.
+    pub fn terminate(&mut self, now: Now) {
+        self.core.now = now;
+        self.begin_shutdown();
+        self.end_turn();
+    }
+
+    pub(crate) fn begin_shutdown(&mut self) {
+        self.exit_by.get_or_insert(self.core.now.mono + SHUTDOWN_WAIT_MAX);
+        for replica_set in self.replica_sets.values_mut() {
+            if replica_set.vouches_for_primary(&self.core) {
+                replica_set.give_lease_back(&mut self.core);
+            }
+        }
     }
 
     pub fn set_commit(&mut self, commit: Option<&'static str>) {
@@ -387,8 +412,14 @@ impl Sentinel {
         }
     }
 
-    /// Writes the configuration file if something in it has changed.
+    /// Ends a shutdown that waits for nothing more, or writes the configuration file if something in it has changed.
     fn end_turn(&mut self) {
+        if let Some(deadline) = self.exit_by
+            && (self.core.now.mono >= deadline
+                || !self.replica_sets.values().any(ReplicaSet::is_giving_lease_back))
+        {
+            return self.core.push(Effect::Exit { status: 0 });
+        }
         if self.core.begins_write() {
             self.file = rewritten(&self.file, &self.included, &self.core, &self.replica_sets, &self.peers);
             self.core.push(Effect::WriteConfig { text: self.file.clone() });

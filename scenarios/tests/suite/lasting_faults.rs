@@ -19,6 +19,7 @@ stories! {
     replica_dies_with_the_last_copy: "replica-dies-with-the-last-copy",
     failover_target_dies_before_it_answers: "failover-target-dies-before-it-answers",
     sentinels_return_to_a_healthy_primary: "sentinels-return-to-a-healthy-primary",
+    sentinels_stop_cleanly: "sentinels-stop-cleanly",
     managed_power_cut_with_a_new_disk: "managed-power-cut-with-a-new-disk",
     managed_seeds_return_empty: "managed-seeds-return-empty",
     managed_most_primaries_return_empty: "managed-most-primaries-return-empty",

@@ -85,7 +85,7 @@ impl<H: Host> Driver<H> {
         look(&self.sentinel.borrow())
     }
 
-    pub fn exit(&self, status: i32) {
+    fn exit(&self, status: i32) {
         self.exit_status.set(Some(status));
         self.exit.notify();
     }

@@ -104,7 +104,7 @@ impl<H: Host> RunningSentinel<H> {
 
     /// Ends the sentinel, as SIGTERM does. Everything that matters is on disk already.
     pub fn terminate(&self) {
-        self.driver.exit(0);
+        self.driver.turn(Sentinel::terminate);
     }
 
     /// Sets the commit of the build, which INFO shows.

@@ -155,7 +155,7 @@ impl Sentinel {
             }
             "shutdown" => {
                 self.core.log(LogLevel::Warning, "User requested shutdown...");
-                self.core.push(Effect::Exit { status: 0 });
+                self.begin_shutdown();
                 Ok(())
             }
             _ => Err(unknown_command(call.words)),

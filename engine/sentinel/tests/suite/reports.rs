@@ -25,6 +25,37 @@ fn only_the_current_primary_gets_a_lease() {
 }
 
 #[test]
+fn a_shutdown_gives_the_lease_back() {
+    let mut world = World::new(3, 1);
+    world.run_for(15);
+    (0..3).for_each(|index| world.command(index, "SHUTDOWN"));
+    world.run_while(1, |world| !world.primaries().is_empty());
+    assert_eq!(names(&world, "10.0.0.1"), ["cmd-removed"; 3]);
+}
+
+#[test]
+fn a_shutdown_keeps_the_lease_if_the_others_may_have_replaced_the_primary() {
+    let mut world = World::new(3, 1);
+    world.run_for(15);
+    world.cut("10.0.1.1", "10.0.1.2");
+    world.cut("10.0.1.1", "10.0.1.3");
+    world.run_for(7);
+    world.command(0, "SHUTDOWN");
+    world.run_for(2);
+    assert!(world.sentinels[0].machine.is_none());
+    assert_eq!(names(&world, "10.0.0.1"), ["cmd-primary-3-5000-1"; 3]);
+}
+
+#[test]
+fn a_silent_primary_does_not_hold_a_shutdown_up() {
+    let mut world = World::new(3, 1);
+    world.run_for(15);
+    world.cut("10.0.1.1", "10.0.0.1");
+    world.command(0, "SHUTDOWN");
+    world.run_while(2, |world| world.sentinels[0].machine.is_some());
+}
+
+#[test]
 fn clients_are_not_told_of_an_unannounced_replica() {
     let mut world = World::new(1, 2);
     world.server("10.0.0.2").extra_info = "replica_announced:0\r\n".to_owned();
