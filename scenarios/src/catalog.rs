@@ -141,6 +141,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "sentinels-and-their-primary-forget-a-failover",
     "sentinels-return-to-a-healthy-primary",
     "sentinels-stop-cleanly",
+    "sentinels-are-replaced-like-pods",
     "only-a-replica-of-priority-zero-has-the-data",
     "empty-former-primary-beside-priority-zero",
     "everything-restarts-from-its-template",

@@ -7,6 +7,7 @@
 //! - `replica_set`, `server`, `peer`: a monitored replica set; one of its servers; another sentinel;
 //! - `link`: connections to servers and sentinels, and the requests on them; `server_info`: replies to INFO;
 //! - `hello`: the messages by which sentinels find each other and spread configurations;
+//! - `seats`: which sentinels have been replaced;
 //! - `detection`: when a server is down, subjectively and objectively; `votes`: who leads a failover;
 //! - `staleness`: replicas with old data; `demoted_primary`: a primary that calls itself a replica;
 //! - `lease`: what a primary is told, so that it notices when it is cut off;
@@ -46,6 +47,7 @@ mod reconfiguration;
 mod reconnection;
 mod replica_set;
 mod scripts;
+mod seats;
 mod sentinel;
 mod server;
 mod server_info;

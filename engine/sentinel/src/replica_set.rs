@@ -21,6 +21,8 @@ pub(crate) struct ReplicaSet {
     pub servers: BTreeMap<Address, Server>,
     /// By the id of the sentinel.
     pub opinions: BTreeMap<String, Opinion>,
+    /// The most sentinels that have run at the same time, including this one: see `seats`. At a start, all in the file count.
+    pub seats: usize,
     /// The epoch of the failover that made this server the primary.
     pub config_epoch: u64,
     /// A host name under which the primary follows a server that is known under another address.
@@ -61,6 +63,7 @@ impl ReplicaSet {
             primary: config.primary,
             servers,
             opinions: config.sentinels.iter().map(|(id, _)| (id.clone(), Opinion::new(now))).collect(),
+            seats: config.sentinels.len() + 1,
             config_epoch: config.config_epoch,
             alias: None,
             vote_epoch: config.vote_epoch,
@@ -170,6 +173,7 @@ impl ReplicaSet {
         self.servers.clear();
         self.servers.insert(primary.clone(), Server::new(primary, Role::Primary, core.now));
         self.opinions.clear();
+        self.seats = 1;
         self.objectively_down_since = None;
         self.failover = None;
         self.tried_at = None;

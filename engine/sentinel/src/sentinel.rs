@@ -285,6 +285,7 @@ impl Sentinel {
         if self.core.tilt_since.is_none() {
             for replica_set in self.replica_sets.values_mut() {
                 replica_set.detect_failures(&mut self.core, &self.peers);
+                replica_set.forget_replaced_peer(&mut self.core, &self.peers);
                 replica_set.agree_on_failure(&mut self.core);
                 replica_set.call_failover_off_if_needless(&mut self.core, &mut self.peers);
                 replica_set.start_failover_if_needed(&mut self.core);

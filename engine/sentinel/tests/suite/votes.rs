@@ -125,3 +125,30 @@ fn epochs_that_no_election_has_reached_are_ignored() {
     world.kill_server("10.0.0.1");
     world.run_while(40, |world| world.primaries().iter().any(|primary| primary == "10.0.0.1"));
 }
+
+fn count_known_sentinels(world: &mut World) -> usize {
+    world.machine(0).figures().primaries[0].quorum.known
+}
+
+#[test]
+fn a_silent_sentinel_is_forgotten_only_when_another_has_taken_its_seat() {
+    let mut world = World::new(6, 1);
+    // Three sentinels are spare, and have met nobody.
+    (3..6).for_each(|index| world.kill(index));
+    world.run_for(15);
+    world.kill(1);
+    world.kill(2);
+    world.run_for(60);
+    assert_eq!(count_known_sentinels(&mut world), 3);
+    // The two silent ones may be a majority behind a partition.
+    world.start(3);
+    world.run_for(60);
+    assert_eq!(count_known_sentinels(&mut world), 4);
+    world.start(4);
+    world.run_for(10);
+    assert_eq!(count_known_sentinels(&mut world), 3);
+    // A further one takes no seat from a sentinel that runs.
+    world.start(5);
+    world.run_for(10);
+    assert_eq!(count_known_sentinels(&mut world), 4);
+}
