@@ -5,7 +5,7 @@ use squall_scenario_format::file::{Condition, Order, ServerFiles};
 use squall_sim::random::{below, chance};
 
 use super::episodes::hand_over;
-use super::story::{Persistence, Promise, SENTINELS, SENTINELS_REACT_MS, SYNC_MS, Story};
+use super::story::{Origin, Persistence, Promise, SENTINELS, SENTINELS_REACT_MS, SYNC_MS, Story};
 use crate::generate::swarm::pick;
 
 /// `oldest-lost-write` gives no age to the writes of ten seconds after a disturbance. With this much quiet before the
@@ -114,9 +114,13 @@ fn lose_files(story: &mut Story<'_>) {
     let may_forget_role = matches!(files, Decisions | Config) && story.has_changed_roles;
     // A primary that has forgotten its replicas waits for none of them. If its snapshot is old, they keep the later writes
     // only in a copy.
-    let may_go_back = node == story.primary
-        && files == Decisions
-        && story.persistence_of_primary() == Persistence::Snapshots;
+    let starts_from_snapshot = match story.persistence_of_primary() {
+        // A server that never saves loads the snapshot of Redis again at each start.
+        Persistence::Nothing => story.installation.origin == Origin::SnapshotOfRedis,
+        Persistence::Snapshots => true,
+        Persistence::Log => false,
+    };
+    let may_go_back = node == story.primary && files == Decisions && starts_from_snapshot;
     if may_forget_role || may_go_back {
         story.promise_at_most(Promise::NoWrite);
     }
