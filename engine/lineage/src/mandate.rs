@@ -101,6 +101,11 @@ impl Plain {
         if let Some((given_at, lease, sentinel_count)) = hear_majority(claims).filter(is_news) {
             let mut removed = self.mandate.take().map(|earlier| earlier.removed).unwrap_or_default();
             removed.retain(|id| claims.iter().all(|claim| claim.id != id));
+            // Sentinels that others have replaced are no longer among those that are counted.
+            if removed.len() + BTreeSet::from_iter(claims.iter().map(|claim| claim.id)).len() > sentinel_count
+            {
+                removed.clear();
+            }
             let replicas = replicas_heard_within(server, lease);
             self.mandate =
                 Some(Mandate { given_at, lease, replicas, sentinel_count, removed, is_cut_off: false });

@@ -63,3 +63,24 @@ fn a_primary_goes_on_when_most_sentinels_have_stopped_monitoring_it() {
         assert!(mesh.text(A, &["SET", "key", "1"]).starts_with(reply), "after {sentinel}");
     }
 }
+
+#[test]
+fn the_lease_of_a_replaced_sentinel_does_not_count_as_given_back() {
+    let give_lease_back = |mesh: &mut Mesh, sentinel: &str| {
+        mesh.call(A, &["CLIENT", "SETNAME", &format!("sentinel-{sentinel}-cmd-removed")]);
+        let (client, now) = (mesh.client(A), mesh.now);
+        mesh.servers[A].node.client_closed(client, now);
+        mesh.another_client(A);
+    };
+    let mut mesh = pair(&[]);
+    mesh.call(A, &["SUBSCRIBE", "__sentinel__:hello"]);
+    mesh.another_client(A);
+    name_as_primary(&mut mesh, "one");
+    name_as_primary(&mut mesh, "two");
+    give_lease_back(&mut mesh, "three");
+    name_as_primary(&mut mesh, "four");
+    mesh.isolate(B);
+    give_lease_back(&mut mesh, "one");
+    mesh.run(seconds(4));
+    assert!(mesh.text(A, &["SET", "key", "1"]).starts_with("READONLY"), "two and four can elect a leader");
+}
