@@ -156,6 +156,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "primary-loads-for-longer-than-it-waits",
     "repeated-replicaof",
     "sentinels-lose-their-files",
+    "sentinels-forget-that-they-replaced-an-empty-primary",
     "second-primary-after-a-failback",
     "successor-loses-its-disk",
     "rewound-replica-crashes",

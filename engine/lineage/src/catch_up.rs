@@ -214,7 +214,7 @@ impl Plain {
     }
 
     /// Whether this primary has probably lost its files, and the caller has the dataset that they held.
-    fn gives_way_to(&self, server: &Situation<'_>, own: &Lineage, question: &Report) -> bool {
+    pub(crate) fn gives_way_to(&self, server: &Situation<'_>, own: &Lineage, question: &Report) -> bool {
         let age = Nanos::from_millis(server.now.unix_ms().0.saturating_sub(own.first().began.0));
         // A dataset that was offered in time is not turned away because the wait has made this one older.
         let was_offered = self.decisions.past.bringers.values().any(|id| Some(*id) == question.brings);

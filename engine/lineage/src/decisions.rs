@@ -185,6 +185,7 @@ impl Decisions {
 
     pub(crate) fn note_following(&mut self, primary: &Address, reason: FollowReason) {
         self.past.source.take_if(|_| reason != FollowReason::Configured);
+        self.past.predecessor = None;
         self.past.bringers.clear();
         if matches!(reason, FollowReason::Ordered | FollowReason::Edited) {
             self.past.ordered = Some(primary.clone());

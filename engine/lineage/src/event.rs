@@ -38,7 +38,7 @@ pub enum Event {
 /// Whom a server asks outside the handshake of its link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Callee {
-    /// The primary that it follows, which may have restarted and wait for this call.
+    /// The primary that it follows or has replaced, which may have restarted and wait for this call.
     Primary,
     /// The primary of its configuration, against which it has taken its recorded role.
     Configured,

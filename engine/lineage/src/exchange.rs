@@ -84,6 +84,9 @@ impl Plain {
     pub fn answer(&mut self, server: &Situation<'_>, question: Question) -> Report {
         let Question { report: question, connection, sender, may_lead } = question;
         if let Some(sender) = sender.as_ref().filter(|_| !server.is_loading) {
+            if may_lead {
+                self.yield_to_successor(server, sender, &question);
+            }
             self.note_call(server, sender, &question, may_lead);
             self.review_catch_up(server);
         }

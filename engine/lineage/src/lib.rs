@@ -42,6 +42,7 @@
 //! | leading | A former replica brings the dataset that this server has lost | `CatchUp` | `catch_up` |
 //! | | Its recorded promotion turns out to be outdated | `Follow` | `doubt` |
 //! | | The target of FAILOVER is in sync | `Follow` | `handover` |
+//! | leading or catching up | Its successor leads with the dataset that this server has lost | `Follow` | `successor` |
 //! | following | Its configured primary has replaced the recorded one | `Follow` | `doubt` |
 //! | | It is configured as a primary, and its recorded primary waits for it | `CatchUp` or `Lead` | `doubt` |
 //! | | Its primary hands the role over, or its own handover fails | `Lead` | `handover` |
@@ -87,6 +88,7 @@ mod restore;
 mod roles;
 mod situation;
 mod start;
+mod successor;
 mod tracker;
 
 pub use catch_up::CALL_PERIOD;

@@ -12,7 +12,7 @@ use crate::files::Files;
 use crate::mandate::{Claim, Mandate};
 use crate::order::Order;
 use crate::peers::{Peers, Storage};
-use crate::situation::Situation;
+use crate::situation::{Role, Situation};
 use crate::tracker::Tracker;
 
 #[derive(Clone)]
@@ -78,7 +78,10 @@ impl Plain {
     pub fn review(&mut self, server: &Situation<'_>, storage: Storage, claims: &[Claim<'_>]) {
         self.review_peers(server, storage);
         self.review_catch_up(server);
-        self.call_primary(server);
+        match server.role {
+            Role::Leading => self.call_predecessor(server),
+            _ => self.call_primary(server),
+        }
         self.review_mandate(server, claims);
         self.review_conflicts(server, claims);
         self.review_doubt(server);

@@ -15,6 +15,7 @@
 //! source "10.0.0.2" 6379 <id>    where this replica has last synced from, and the id of that dataset
 //! ordered "10.0.0.2" 6379        an order has named this primary, and no sync has followed yet
 //! member "10.0.0.3" 6379         a member of the group that this replica follows from outside
+//! predecessor "10.0.0.2" 6379    sentinels have promoted this server in place of that one, which has not answered since
 //! bringer "10.0.0.2" 6379 <id>   a former replica has offered this dataset, which this primary has lost
 //! guards-foreign-replica         this primary has started empty, and refuses replicas of other makes that have a past
 //! led <id>                       a replication id under which this server has led
@@ -62,6 +63,7 @@ pub(crate) struct Past {
     pub source: Option<(Address, ReplId)>,
     pub ordered: Option<Address>,
     pub members: Vec<Address>,
+    pub predecessor: Option<Address>,
     pub bringers: BTreeMap<Address, ReplId>,
     pub guards_foreign_replica: bool,
     pub led: Vec<ReplId>,
@@ -100,6 +102,9 @@ impl Record {
                 }
                 ["ordered", host, port] => record.past.ordered = Some(Address::new(host, port.parse().ok()?)),
                 ["member", host, port] => record.past.members.push(Address::new(host, port.parse().ok()?)),
+                ["predecessor", host, port] => {
+                    record.past.predecessor = Some(Address::new(host, port.parse().ok()?));
+                }
                 ["bringer", host, port, id] => {
                     let address = Address::new(host, port.parse().ok()?);
                     record.past.bringers.insert(address, ReplId::parse(id.as_bytes())?);
@@ -165,6 +170,9 @@ impl fmt::Display for Past {
             .try_for_each(|(from, id)| writeln!(f, "source {} {} {id}", quoted(&from.host), from.port))?;
         self.ordered.iter().try_for_each(|to| writeln!(f, "ordered {} {}", quoted(&to.host), to.port))?;
         self.members.iter().try_for_each(|at| writeln!(f, "member {} {}", quoted(&at.host), at.port))?;
+        self.predecessor
+            .iter()
+            .try_for_each(|at| writeln!(f, "predecessor {} {}", quoted(&at.host), at.port))?;
         for (at, id) in &self.bringers {
             writeln!(f, "bringer {} {} {id}", quoted(&at.host), at.port)?;
         }

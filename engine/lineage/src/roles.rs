@@ -47,6 +47,9 @@ impl Plain {
                 Order::Stay
             }
         });
+        if is_by_sentinel {
+            self.note_predecessor();
+        }
         self.keep_loaded_data();
         self.accept_own_dataset();
         self.mandate = None;

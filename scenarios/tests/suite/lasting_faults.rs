@@ -21,6 +21,7 @@ stories! {
     sentinels_return_to_a_healthy_primary: "sentinels-return-to-a-healthy-primary",
     sentinels_stop_cleanly: "sentinels-stop-cleanly",
     sentinels_are_replaced_like_pods: "sentinels-are-replaced-like-pods",
+    sentinels_forget_that_they_replaced_an_empty_primary: "sentinels-forget-that-they-replaced-an-empty-primary",
     managed_power_cut_with_a_new_disk: "managed-power-cut-with-a-new-disk",
     managed_seeds_return_empty: "managed-seeds-return-empty",
     managed_most_primaries_return_empty: "managed-most-primaries-return-empty",

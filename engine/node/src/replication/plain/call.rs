@@ -110,7 +110,8 @@ impl Replication {
                 }
             }
             Some(side) if side.call.uses(id) => {
-                let answer = side.call.read(effects, input).flatten();
+                let Some(answer) = side.call.read(effects, input) else { return true };
+                side.rules.primary_answered(answer.as_ref());
                 let is_another_process = |(link, answer): (&PrimaryLink, Report)| {
                     link.primary_chain.first() != answer.chain.first()
                 };
