@@ -88,6 +88,13 @@ pub(crate) fn receive(core: &mut Core, replica_sets: &mut ReplicaSets, peers: &m
     else {
         return;
     };
+    // A late message of this sentinel's former process would make it count itself twice.
+    let is_own_host = |link: &Link| core.announced_host(link) == hello.sender.host;
+    if hello.sender.port == core.announced_port()
+        && replica_set.servers.values().any(|it| is_own_host(&it.commands))
+    {
+        return;
+    }
     if !core.believes_epoch(hello.epoch.max(hello.config_epoch), &hello.id) {
         return;
     }
