@@ -224,3 +224,18 @@ fn saving_and_loading_take_as_long_as_is_wished() {
     again.advance(Nanos::from_secs(21));
     assert_eq!(again.call(client, &["GET", "a"]), crate::common::bulk("1"));
 }
+
+#[test]
+fn a_delayed_log_is_not_served_before_its_load_has_ended() {
+    let mut world = World::new(&["--appendonly", "yes"]);
+    world.advance(Nanos::from_secs(1));
+    let client = world.connect();
+    world.call(client, &["SET", "a", "1"]);
+    world.advance(Nanos::from_secs(2));
+    let mut again = World::on(&["--appendonly", "yes", "--key-load-delay", "10000000"], world.disk, START);
+    again.advance(Nanos::from_secs(1));
+    let client = again.connect();
+    assert!(error_of(again.call(client, &["GET", "a"])).starts_with("LOADING"));
+    again.advance(Nanos::from_secs(10));
+    assert_eq!(again.call(client, &["GET", "a"]), crate::common::bulk("1"));
+}

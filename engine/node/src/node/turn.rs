@@ -360,7 +360,7 @@ impl Subsystems {
             self.replication.poll_decisions(engine, &self.persistence, &mut self.effects);
             // The branches below end the node's start. A later load, such as that of a primary's dataset,
             // must not take them.
-        } else if self.persistence.log.is_published() {
+        } else if self.persistence.log.is_published() && !self.persistence.delays_load() {
             self.loaded(engine);
         } else if engine.data.loading && self.persistence.log.has_failed_to_begin() {
             self.effects.push(Effect::Exit { status: 1 });

@@ -31,6 +31,10 @@ impl Persistence {
         self.take_delayed_load(engine)
     }
 
+    pub fn delays_load(&self) -> bool {
+        self.delayed_load.is_some()
+    }
+
     /// The delayed dataset, if its delay is over by now.
     pub fn take_delayed_load(&mut self, engine: &Engine) -> Option<Outcome> {
         let is_due = self.next_delayed_load(engine).is_some_and(|due| due <= engine.data.now.mono);
