@@ -215,15 +215,25 @@ impl Plain {
 
     /// Whether this primary has probably lost its files, and the caller has the dataset that they held.
     pub(crate) fn gives_way_to(&self, server: &Situation<'_>, own: &Lineage, question: &Report) -> bool {
-        let age = Nanos::from_millis(server.now.unix_ms().0.saturating_sub(own.first().began.0));
-        // A dataset that was offered in time is not turned away because the wait has made this one older.
-        let was_offered = self.decisions.past.bringers.values().any(|id| Some(*id) == question.brings);
         let is_other =
             |id| own.find(id).is_none() && question.lineage.as_ref().is_none_or(|it| !it.is_related_to(own));
+        self.may_give_way(server, own, question.brings) && question.brings.is_some_and(is_other)
+    }
+
+    /// Whether this primary's dataset is so new that a lost one may still replace it, and nobody has decided for it.
+    pub(crate) fn may_give_way(
+        &self,
+        server: &Situation<'_>,
+        own: &Lineage,
+        offered: Option<ReplId>,
+    ) -> bool {
+        let age = Nanos::from_millis(server.now.unix_ms().0.saturating_sub(own.first().began.0));
+        // A dataset that was offered in time is not turned away because the wait has made this one older.
+        let was_offered = self.decisions.past.bringers.values().any(|id| Some(*id) == offered);
         self.start.may_have_lost_dataset
+            && self.decisions.past.confirmed != Some(own.first().id)
             && server.catch_up_limit() > Nanos::ZERO
             && (age < YOUTH || was_offered)
-            && question.brings.is_some_and(is_other)
     }
 
     /// Notes that the peer with this name will not call, because it leads or follows another server.

@@ -166,7 +166,7 @@ impl Decisions {
         let Past { peers, members, bringers, guards_foreign_replica, .. } = &self.past;
         let knows_others =
             !peers.is_empty() || !members.is_empty() || !bringers.is_empty() || *guards_foreign_replica;
-        let is_needed = has_record || self.keeps_files && knows_others;
+        let is_needed = has_record || self.keeps_files && (knows_others || self.past.confirmed.is_some());
         // Reading the record would overwrite the change, and the next call repeats it.
         if is_needed && self.stage == Stage::Running && self.record.past != self.past {
             self.record.past.clone_from(&self.past);

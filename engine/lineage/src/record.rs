@@ -17,6 +17,7 @@
 //! member "10.0.0.3" 6379         a member of the group that this replica follows from outside
 //! predecessor "10.0.0.2" 6379    sentinels have promoted this server in place of that one, which has not answered since
 //! bringer "10.0.0.2" 6379 <id>   a former replica has offered this dataset, which this primary has lost
+//! confirmed <id>                 REPLICAOF NO ONE has decided for this new dataset, which gives way to no other
 //! guards-foreign-replica         this primary has started empty, and refuses replicas of other makes that have a past
 //! led <id>                       a replication id under which this server has led
 //! configured no one              `replicaof` at the last start, and then as the server has written it
@@ -65,6 +66,7 @@ pub(crate) struct Past {
     pub members: Vec<Address>,
     pub predecessor: Option<Address>,
     pub bringers: BTreeMap<Address, ReplId>,
+    pub confirmed: Option<ReplId>,
     pub guards_foreign_replica: bool,
     pub led: Vec<ReplId>,
     pub configured: Vec<ReplicaOf>,
@@ -109,6 +111,7 @@ impl Record {
                     let address = Address::new(host, port.parse().ok()?);
                     record.past.bringers.insert(address, ReplId::parse(id.as_bytes())?);
                 }
+                ["confirmed", id] => record.past.confirmed = Some(ReplId::parse(id.as_bytes())?),
                 ["guards-foreign-replica"] => record.past.guards_foreign_replica = true,
                 ["led", id] => record.past.led.push(ReplId::parse(id.as_bytes())?),
                 ["configured", host, port] => record.past.configured.push(parse_role(host, port)?),
@@ -176,6 +179,7 @@ impl fmt::Display for Past {
         for (at, id) in &self.bringers {
             writeln!(f, "bringer {} {} {id}", quoted(&at.host), at.port)?;
         }
+        self.confirmed.iter().try_for_each(|id| writeln!(f, "confirmed {id}"))?;
         if self.guards_foreign_replica {
             writeln!(f, "guards-foreign-replica")?;
         }

@@ -47,6 +47,10 @@ impl Plain {
                 Order::Stay
             }
         });
+        // A restart in the dataset's first minute would otherwise let it give way again.
+        if self.lineage(server.stream).is_some_and(|own| self.may_give_way(server, &own, None)) {
+            self.decisions.past.confirmed = self.dataset();
+        }
         if is_by_sentinel {
             self.note_predecessor();
         }

@@ -131,6 +131,22 @@ fn a_primary_waits_for_the_replica_that_has_offered_its_lost_dataset_until_that_
 }
 
 #[test]
+fn a_restart_does_not_take_back_the_order_to_go_on_without_a_lost_dataset() {
+    let mut mesh = configured_pair(2, LOG);
+    mesh.isolate(B);
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+    assert_eq!(mesh.text(A, &["SET", "new", "1"]), "OK");
+    mesh.run(seconds(2));
+    mesh.restart(A, &[]);
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(15));
+    assert_eq!([mesh.text(A, &["GET", "new"]), mesh.text(A, &["EXISTS", "first"])], ["1", "0"]);
+    assert_eq!(copies(&mesh, B).len(), 1);
+}
+
+#[test]
 fn a_primary_takes_no_write_before_its_files_have_the_fetched_dataset() {
     let mut mesh = configured_pair(2, SNAPSHOTS);
     lose_a_write(&mut mesh, &"x".repeat(3 << 20));

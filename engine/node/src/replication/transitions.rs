@@ -62,7 +62,7 @@ impl Replication {
     /// Leaves the present role, and enters the one that the order names.
     pub(super) fn change_role(&mut self, engine: &mut Engine, effects: &mut Effects, order: Order) {
         if order == Order::Stay {
-            return;
+            return self.save_decisions(engine, effects);
         }
         let from = self.role.name();
         let handover = self.role.take_handover();
