@@ -147,6 +147,20 @@ fn a_restart_does_not_take_back_the_order_to_go_on_without_a_lost_dataset() {
 }
 
 #[test]
+fn a_primary_that_waits_for_its_lost_dataset_follows_the_bringer_that_restarts_as_a_primary() {
+    let mut mesh = configured_pair(2, LOG);
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.run(seconds(2));
+    mesh.call(B, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(20));
+    assert!(mesh.text(A, &["GET", "first"]).starts_with("LOADING"));
+    mesh.restart(B, OF_A);
+    mesh.run(seconds(15));
+    assert_eq!([mesh.info(A, "role"), mesh.text(A, &["GET", "first"])], ["slave", "1"]);
+}
+
+#[test]
 fn a_primary_takes_no_write_before_its_files_have_the_fetched_dataset() {
     let mut mesh = configured_pair(2, SNAPSHOTS);
     lose_a_write(&mut mesh, &"x".repeat(3 << 20));
