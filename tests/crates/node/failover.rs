@@ -177,6 +177,16 @@ fn a_stuck_handover_is_a_conflict_and_ends_by_itself_only_if_nobody_was_asked() 
     assert_eq!(stuck(true, true), ("no-failover".to_owned(), false, true));
 }
 
+#[test]
+fn a_promotion_ends_a_handover_whose_target_has_long_been_silent() {
+    let mut mesh = pair(&[]);
+    mesh.servers[B].deaf = true;
+    mesh.call(A, &["FAILOVER"]);
+    mesh.run(seconds(12));
+    assert_eq!(mesh.text(A, &["REPLICAOF", "NO", "ONE"]), "OK");
+    assert_eq!([state(&mut mesh, A), mesh.text(A, &["SET", "k", "1"])], ["no-failover", "OK"]);
+}
+
 /// The answer is lost after the target has taken over. The old primary must find out, and not become a primary again.
 #[test]
 fn a_lost_answer_is_not_taken_for_a_refusal() {

@@ -2,7 +2,7 @@
 
 use squall_base::Address;
 use squall_commands::{ClientId, CommandError, CommandResult, Engine, Session};
-use squall_lineage::{Claim, removed_sentinel};
+use squall_lineage::{Claim, Handover, removed_sentinel};
 use squall_resp::Reply;
 
 use crate::effect::Effects;
@@ -25,7 +25,9 @@ impl Replication {
                 "ERR a primary cannot change the role of its replica by its stream",
             ));
         }
-        if self.role.is_handing_over() {
+        // Sentinels have no other command with which they could end a handover whose target has died.
+        let is_stuck = |handover: &Handover| self.is_following() && handover.is_stuck(engine.data.now.mono);
+        if self.role.handover().is_some_and(|handover| !is_stuck(handover)) {
             return Err(CommandError::line("ERR REPLICAOF not allowed while failing over."));
         }
         let is_by_sentinel = is_sentinel(session);
