@@ -61,6 +61,8 @@ const ORIGIN_WORDS: [(Origin, &str); 2] = [(Origin::FirstStart, "first-start"), 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Consent {
     None,
+    /// None, and this very history has been refused before. Keys that it has got since then do not make it the lost dataset.
+    Withheld,
     /// Only a dataset with [`Origin::FirstStart`], which is not the result of a loss.
     OfFirstStart,
     Any,
@@ -131,6 +133,9 @@ impl Guard {
             }
             // One side has no dataset id, as with Redis. A primary with keys gets the benefit of the doubt.
             // An empty one with this replica's replication id has not restarted: its keys were deleted.
+            _ if held.consent == Consent::Withheld => {
+                Verdict::Refused(held.refusal("it has begun without keys"))
+            }
             _ if read.keys > 0 || held.history == Some(position.id) => Verdict::Accepted,
             _ if !is_complete => Verdict::Undecided,
             _ if held.keys == 0

@@ -114,6 +114,7 @@ impl IncomingDataset {
 impl PrimaryLink {
     /// Prepares to receive the primary's dataset at `position`.
     pub fn receive_dataset(&mut self, engine: &mut Engine, position: Position, guard: Guard) {
+        self.last_offered = Some(position.id);
         self.incoming_dataset = Some(IncomingDataset::begin(engine, position, guard));
     }
 

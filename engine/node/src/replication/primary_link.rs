@@ -46,6 +46,8 @@ pub(super) struct PrimaryLink {
     pub(super) has_streamed: bool,
     /// The primary's last dataset was refused: it had another id, or lacks writes of this server.
     pub(super) refuses_other_dataset: bool,
+    /// The replication id of the last dataset that the primary has begun to send.
+    pub(super) last_offered: Option<ReplId>,
     /// When the latest refusal was, if it ended a handshake. Such a refusal is repeated every second while the primary runs.
     pub(super) refused_at: Option<Mono>,
     /// The name that the primary has given in its last accepted answer.
@@ -179,6 +181,7 @@ impl PrimaryLink {
             has_been_in_sync: false,
             has_streamed: false,
             refuses_other_dataset: false,
+            last_offered: None,
             refused_at: None,
             primary_name: None,
             accepted_lineage: None,
@@ -240,11 +243,12 @@ impl PrimaryLink {
         self.node.as_ref().map(|(id, _)| *id)
     }
 
-    /// Which other datasets may replace this server's.
-    pub fn consent(&self) -> Consent {
+    /// Which other datasets may replace this server's, when the primary offers that of this history.
+    pub fn consent(&self, offered: ReplId) -> Consent {
         match self.reason {
             _ if self.is_ordered || self.accepted_lineage.is_some() => Consent::Any,
             FollowReason::Resumed if !self.has_been_in_sync => Consent::OfFirstStart,
+            _ if self.refuses_other_dataset && self.last_offered == Some(offered) => Consent::Withheld,
             _ => Consent::None,
         }
     }

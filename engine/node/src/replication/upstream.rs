@@ -284,7 +284,7 @@ impl Replication {
         let has_copy = is_plain && self.has_copy(engine, persistence);
         let held = self.primary.position();
         if let Some(link) = self.role.link_mut() {
-            let consent = if has_copy { Consent::Any } else { link.consent() };
+            let consent = if has_copy { Consent::Any } else { link.consent(position.id) };
             let guard = Guard::new(engine, self.dataset_id, held, consent);
             link.receive_dataset(engine, position, guard);
         }

@@ -44,9 +44,12 @@ fn a_redis_that_comes_back_empty_wipes_nobody() {
     eventually("its dataset is refused", || second.info("master_dataset_refused") == "1");
     assert!(second.info("db0").starts_with(&format!("keys={KEYS},")));
     assert!(second.log_text().contains("it has no key, and a history of its own"), "{}", second.log_text());
+    reborn.client().done(&["SET", "new", "1"]);
+    eventually("it is still refused", || second.log_text().contains("it has begun without keys"));
+    assert!(second.info("db0").starts_with(&format!("keys={KEYS},")));
     // An operator repeats the order.
     second.client().ask(&["REPLICAOF", "127.0.0.1", &address.port().to_string()]);
-    eventually("it is followed", || link_is_up(&second) && keys(&second) == Value::Integer(0));
+    eventually("it is followed", || link_is_up(&second) && keys(&second) == Value::Integer(1));
 }
 
 #[test]
