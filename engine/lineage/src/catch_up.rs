@@ -127,7 +127,7 @@ impl Plain {
     }
 
     /// A bringer, as long as this server has the dataset of none of them.
-    fn awaited_bringer(&self, server: &Situation<'_>) -> Option<&Address> {
+    pub(crate) fn awaited_bringer(&self, server: &Situation<'_>) -> Option<&Address> {
         let bringers = &self.decisions.past.bringers;
         let own = self.lineage(server.stream)?;
         bringers.keys().next().filter(|_| bringers.values().all(|dataset| own.find(*dataset).is_none()))

@@ -73,6 +73,15 @@ impl Plain {
         self.decisions.past.guards_foreign_replica = false;
     }
 
+    /// Notes that an operator has decided for this server's dataset. If that is in its first minute, the record has to say so,
+    /// or a restart would let it give way again.
+    pub(crate) fn confirm_own_dataset(&mut self, server: &Situation<'_>) {
+        if self.lineage(server.stream).is_some_and(|own| self.may_give_way(server, &own, None)) {
+            self.decisions.past.confirmed = self.dataset();
+        }
+        self.accept_own_dataset();
+    }
+
     /// Whether this primary still waits for a former replica, which would bring back the shared users. If its sentinels know of
     /// one that has not called, it waits for as long as its dataset would give way to that replica's.
     pub fn may_have_lost_disk(&self, now: Mono, misses_replica: impl FnOnce() -> bool) -> bool {

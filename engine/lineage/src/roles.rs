@@ -47,15 +47,15 @@ impl Plain {
                 Order::Stay
             }
         });
-        // A restart in the dataset's first minute would otherwise let it give way again.
-        if self.lineage(server.stream).is_some_and(|own| self.may_give_way(server, &own, None)) {
-            self.decisions.past.confirmed = self.dataset();
+        // A server that goes on to fetch its lost dataset has not given it up, and must still take it if the bringer is late.
+        let is_hurried = self.order == Some(Order::Stay) && self.catch_up.is_some();
+        if !is_hurried || self.awaited_bringer(server).is_none() {
+            self.confirm_own_dataset(server);
         }
         if is_by_sentinel {
             self.note_predecessor();
         }
         self.keep_loaded_data();
-        self.accept_own_dataset();
         self.mandate = None;
         self.end_doubt();
         self.decisions.decide(&None, server.now, &mut self.events);

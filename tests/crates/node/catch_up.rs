@@ -161,6 +161,20 @@ fn a_primary_that_waits_for_its_lost_dataset_follows_the_bringer_that_restarts_a
 }
 
 #[test]
+fn a_promotion_that_only_ends_the_wait_lets_a_late_bringer_give_the_dataset() {
+    let mut mesh = configured_pair(2, LOG);
+    mesh.servers[A].disk.files.clear();
+    mesh.restart(A, &[]);
+    mesh.run(seconds(2));
+    mesh.isolate(B);
+    mesh.call(A, &["REPLICAOF", "NO", "ONE"]);
+    mesh.run(seconds(30));
+    mesh.servers[B].isolated = false;
+    mesh.run(seconds(15));
+    assert_eq!(mesh.text(A, &["GET", "first"]), "1");
+}
+
+#[test]
 fn a_primary_takes_no_write_before_its_files_have_the_fetched_dataset() {
     let mut mesh = configured_pair(2, SNAPSHOTS);
     lose_a_write(&mut mesh, &"x".repeat(3 << 20));
