@@ -129,20 +129,20 @@ impl Plain {
     /// A bringer, as long as this server has the dataset of none of them.
     pub(crate) fn awaited_bringer(&self, server: &Situation<'_>) -> Option<&Address> {
         let bringers = &self.decisions.past.bringers;
+        let first = bringers.keys().next()?;
         let own = self.lineage(server.stream)?;
-        bringers.keys().next().filter(|_| bringers.values().all(|dataset| own.find(*dataset).is_none()))
+        bringers.values().all(|dataset| own.find(*dataset).is_none()).then_some(first)
     }
 
     /// The bringer for which this server waits beyond the limit, while no caller gives it anything.
     pub(crate) fn absent_bringer(&self, server: &Situation<'_>) -> Option<&Address> {
         let now = server.now.mono;
+        let catch_up = self.catch_up.as_ref()?;
         let own = self.lineage(server.stream)?;
-        let is_stuck = |catch_up: &CatchUp| {
-            catch_up.fetch.is_none()
-                && catch_up.is_over(server.catch_up_limit(), now)
-                && catch_up.best_caller(&own, now).is_none()
-        };
-        self.awaited_bringer(server).filter(|_| self.catch_up.as_ref().is_some_and(is_stuck))
+        let is_stuck = catch_up.fetch.is_none()
+            && catch_up.is_over(server.catch_up_limit(), now)
+            && catch_up.best_caller(&own, now).is_none();
+        self.awaited_bringer(server).filter(|_| is_stuck)
     }
 
     /// Begins to wait for the recorded peers, unless a caller has begun this catch-up.
@@ -169,7 +169,8 @@ impl Plain {
     ) {
         let now = server.now.mono;
         let (Some(name), Some(own)) = (&question.name, self.lineage(server.stream)) else { return };
-        let is_bringer = may_lead && self.gives_way_to(server, &own, question);
+        let is_bringer =
+            may_lead && self.gives_way_to(server, &own, question.brings, question.lineage.as_ref());
         let bringers = &mut self.decisions.past.bringers;
         match question.brings {
             Some(dataset) if is_bringer => _ = bringers.insert(address.clone(), dataset),
@@ -213,11 +214,16 @@ impl Plain {
         catch_up.callers.insert(name.clone(), caller);
     }
 
-    /// Whether this primary has probably lost its files, and the caller has the dataset that they held.
-    pub(crate) fn gives_way_to(&self, server: &Situation<'_>, own: &Lineage, question: &Report) -> bool {
-        let is_other =
-            |id| own.find(id).is_none() && question.lineage.as_ref().is_none_or(|it| !it.is_related_to(own));
-        self.may_give_way(server, own, question.brings) && question.brings.is_some_and(is_other)
+    /// Whether this primary has probably lost its files, and a caller with the lineage `theirs` offers the dataset that they held.
+    pub(crate) fn gives_way_to(
+        &self,
+        server: &Situation<'_>,
+        own: &Lineage,
+        offered: Option<ReplId>,
+        theirs: Option<&Lineage>,
+    ) -> bool {
+        let is_other = |id| own.find(id).is_none() && theirs.is_none_or(|theirs| !theirs.is_related_to(own));
+        self.may_give_way(server, own, offered) && offered.is_some_and(is_other)
     }
 
     /// Whether this primary's dataset is so new that a lost one may still replace it, and nobody has decided for it.

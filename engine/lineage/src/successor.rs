@@ -54,14 +54,14 @@ impl Plain {
         address: &Address,
         question: &Report,
     ) {
-        let Some(own) = self.lineage(server.stream) else { return };
         // A bringer that an operator has promoted does not call for this purpose, but may ask because of its configuration.
         let has = |id: &ReplId| question.lineage.as_ref().is_some_and(|theirs| theirs.find(*id).is_some());
         let brings = question.brings.or(self.decisions.past.bringers.values().copied().find(has));
         let leads = question.standing == Standing::Leads || question.leads_by_record;
         if let Some(dataset) = brings
             && leads
-            && self.gives_way_to(server, &own, &Report { brings, ..question.clone() })
+            && let Some(own) = self.lineage(server.stream)
+            && self.gives_way_to(server, &own, brings, question.lineage.as_ref())
         {
             self.events.warning(format!(
                 "{address} leads with the dataset that this server has lost, so this server follows it"
