@@ -22,7 +22,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use squall_clock::{Mono, Nanos, Now};
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
@@ -53,7 +53,7 @@ pub struct RealHost {
 
 struct Shared {
     /// The origin of this host's monotonic clock.
-    start: Instant,
+    start: Duration,
     /// Both clocks at the last reading of the wall clock.
     last_reading: Cell<Now>,
     disk: RealDisk,
@@ -80,7 +80,7 @@ impl RealHost {
         self.shared.tls.set_accept_timeout(timeout);
     }
 
-    fn new(start: Instant, disk: RealDisk, tls: SharedTlsConfigs) -> RealHost {
+    fn new(start: Duration, disk: RealDisk, tls: SharedTlsConfigs) -> RealHost {
         let mono = Mono::default() + Nanos(elapsed_nanos(start));
         let last_reading = Cell::new(Now { mono, unix_us: wall_us() });
         RealHost { shared: Rc::new(Shared { start, last_reading, disk, tls, workers: RefCell::default() }) }
@@ -123,11 +123,10 @@ impl Host for RealHost {
     fn sleep_until(&self, deadline: Mono) -> impl Future<Output = ()> + 'static {
         let start = self.shared.start;
         async move {
-            match start.checked_add(Duration::from_nanos(deadline.0)) {
+            match deadline.0.saturating_sub(elapsed_nanos(start)) {
                 // Tokio rounds a deadline up to its next millisecond, which would allow one slice of due work in each.
-                Some(_) if deadline.0 <= elapsed_nanos(start) => tokio::task::coop::consume_budget().await,
-                Some(instant) => tokio::time::sleep_until(instant.into()).await,
-                None => std::future::pending().await,
+                0 => tokio::task::coop::consume_budget().await,
+                rest => tokio::time::sleep(Duration::from_nanos(rest)).await,
             }
         }
     }
@@ -254,13 +253,14 @@ fn runtime() -> io::Result<LocalRuntime> {
         .build_local(LocalOptions::default())
 }
 
-#[allow(clippy::disallowed_methods, reason = "this is where the clock is read")]
-fn monotonic() -> Instant {
-    Instant::now()
+/// Reads a clock that goes on while the machine is suspended, unlike that of `Instant`. A lease would otherwise outlast its time.
+fn monotonic() -> Duration {
+    let time = rustix::time::clock_gettime(platform::MONOTONIC_CLOCK);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-fn elapsed_nanos(since: Instant) -> u64 {
-    u64::try_from(monotonic().duration_since(since).as_nanos()).unwrap_or(u64::MAX)
+fn elapsed_nanos(since: Duration) -> u64 {
+    u64::try_from(monotonic().saturating_sub(since).as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is where the clock is read")]

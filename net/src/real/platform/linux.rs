@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 
 use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
+use rustix::time::ClockId;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
@@ -20,6 +21,8 @@ use super::cgroup;
 pub const MULTIPLEXING_API: &str = "epoll";
 pub const SYSLOG_SOCKET: &str = "/dev/log";
 pub const HAS_TRANSPARENT_HUGE_PAGES: bool = true;
+/// A clock that never goes back, and counts the time in which the machine is suspended.
+pub const MONOTONIC_CLOCK: ClockId = ClockId::Boottime;
 
 /// Changes when the machine starts again.
 pub fn boot_id() -> Option<String> {

@@ -9,12 +9,14 @@ use std::task::{Context, Poll};
 
 use rustix::fs::Mode;
 use rustix::process::umask;
+use rustix::time::ClockId;
 use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 
 pub const MULTIPLEXING_API: &str = "kqueue";
 pub const SYSLOG_SOCKET: &str = if cfg!(target_os = "macos") { "/var/run/syslog" } else { "/dev/log" };
 pub const HAS_TRANSPARENT_HUGE_PAGES: bool = false;
+pub const MONOTONIC_CLOCK: ClockId = ClockId::Monotonic;
 
 /// Without it, a member of a group takes each crash for a loss of power.
 pub fn boot_id() -> Option<String> {
