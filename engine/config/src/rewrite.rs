@@ -54,6 +54,23 @@ pub fn rewrite(text: &[u8], config: &Config) -> Vec<u8> {
     out
 }
 
+/// Returns `text` updated to a server that has entered a group: it has `group-members`, and no line contradicts that.
+/// Nothing else is written, since nobody has asked to keep the other settings of this process.
+pub fn rewrite_membership(text: &[u8], config: &Config) -> Vec<u8> {
+    let mut out = Vec::with_capacity(text.len() + 256);
+    for line in decode(text).split_inclusive(|&byte| byte == b'\n') {
+        match parameter_of(line) {
+            Some(parameter) if parameter.name == "group-members" => {}
+            Some(parameter) if matches!(parameter.name, "replicaof" | "appendonly") => {
+                write_parameter(&mut out, parameter, config);
+            }
+            _ => push_line(&mut out, line.strip_suffix(b"\n").unwrap_or(line)),
+        }
+    }
+    write_parameter(&mut out, Parameter::by_name(b"group-members").expect("it is in the table"), config);
+    out
+}
+
 /// All `user` lines are written anew.
 fn is_user(line: &[u8]) -> bool {
     let name = line.trim_ascii().split(u8::is_ascii_whitespace).next();
