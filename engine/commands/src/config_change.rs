@@ -12,6 +12,15 @@ impl ConfigChange {
         let pairs: Vec<_> = self.pairs.iter().map(|(name, value)| (&name[..], &value[..])).collect();
         let before = Arc::clone(&engine.config);
         let (config, changed) = before.with_all(&pairs, self.allows_protected).map_err(config_set_error)?;
+        let is_member = engine.node_status.group.is_some() || config.cluster_groups;
+        if is_member && before.appendonly && !config.appendonly {
+            let reason =
+                "a member of a group needs the append-only file, or a crash loses acknowledged writes";
+            return Err(config_set_error(SetError::Refused {
+                name: "appendonly".into(),
+                reason: reason.into(),
+            }));
+        }
         engine.set_config(config);
         // A container can be resized while it runs, and a percentage has to refer to its new size.
         if self.includes(|name| name.eq_ignore_ascii_case(b"maxmemory"))

@@ -29,9 +29,19 @@ pub enum GroupChange {
     Add(String, u16),
     Remove(String, u16),
     /// This server founds a group with those of its replicas that are named.
-    Create(Vec<(String, u16)>),
+    Create {
+        members: Vec<(String, u16)>,
+        force: bool,
+    },
+    /// The group ends, and this replica outside it takes over.
+    End {
+        target: (String, u16),
+        timeout: Option<Nanos>,
+    },
     /// The members that still answer become the whole group.
-    Recover,
+    Recover {
+        force: bool,
+    },
 }
 
 /// A subcommand of SITES that concerns the other sites.

@@ -20,7 +20,8 @@ use crate::group::{Group, GroupEvent, Role};
 use crate::message::VoteReason;
 use crate::primary::PrimaryState;
 use crate::recovery::{Past, SurvivingLog, is_best};
-use crate::{Address, LogEnd, MemberId, MemberList, Message, Record, Term};
+use crate::storage::Storage;
+use crate::{Address, LogEnd, MemberId, MemberList, Message, Move, Record, Term};
 
 /// How often the election timeout may double.
 const DOUBLINGS_MAX: u32 = 10;
@@ -115,7 +116,7 @@ impl Group {
     /// would never end if that member had the best log.
     fn may_be_elected(&self) -> bool {
         let is_listed = self.list().is_some_and(|list| list.get(self.me()).is_some());
-        let own = self.own_address().zip(self.newest_list());
+        let own = self.own_address().zip(self.seats());
         is_listed || (self.is_short() && own.is_some_and(|(own, list)| list.at(own).is_some()))
     }
 
@@ -200,7 +201,11 @@ impl Group {
         // A successor has only one attempt with the release, since the next would be an ordinary pre-vote. So
         // it waits a whole `group-timeout`. The former primary serves nobody meanwhile.
         let is_released = matches!(reason, VoteReason::Released(_));
-        let timeout = if is_released { self.options.timeout } else { self.election_timeout() };
+        let timeout = if is_released {
+            self.options.timeout + self.storage.patience()
+        } else {
+            self.election_timeout()
+        };
         let Role::Candidate(election) = &mut self.role else { unreachable!("a candidate asks for votes") };
         let term = election.term;
         election.stage = if is_recovery {
@@ -223,20 +228,22 @@ impl Group {
         // The requests wait until the candidate's own vote is on the disk. Otherwise:
         // 1. A wins term 5 with B's vote, and crashes before `group.conf` has the term.
         // 2. A restarts and votes for C in term 5, which then has had two primaries.
+        let moves = if is_recovery { self.moves() } else { Vec::new() };
         for voter in voters {
-            self.send_to_when_stored(voter, Message::RequestVote { term, end, reason });
+            self.send_to_when_stored(voter, Message::RequestVote { term, end, reason, moves: moves.clone() });
         }
         self.count_votes();
     }
 
     /// Votes for the candidate `from`, whose log ends at `end`, if all rules allow it. A refusal gets no
-    /// reply, unless the candidate's term is over.
+    /// reply, unless the candidate's term is over. `moves` are the claims by which it counts the seats of a recovery.
     pub(crate) fn handle_vote_request(
         &mut self,
         from: MemberId,
         term: Term,
         end: LogEnd,
         reason: VoteReason,
+        moves: &[Move],
     ) {
         // This member remembers only the vote of its current term, so it could vote twice in an earlier one.
         // The reply lets the candidate catch up.
@@ -248,6 +255,10 @@ impl Group {
         // is adopted. A short member votes only in a recovery, because it may have lost the very write that
         // the candidate lacks.
         if !self.may_vote(reason) || (self.is_short() && !is_recovery) {
+            return;
+        }
+        // Each voter checks its own line. The candidate may be a clone, whose line lacks all the originals.
+        if !moves.iter().all(|claim| self.accepts(claim)) {
             return;
         }
         // The candidate of a recovery has chosen itself by the logs in the answers to its pre-vote. If this
@@ -278,34 +289,60 @@ impl Group {
         // 2. B hears of no primary, and stands in the next term before its vote has arrived.
         // 3. The same happens to B's voters, and nobody leads for long enough to commit.
         self.failed_elections = self.failed_elections.saturating_add(u32::from(vote.is_none()));
-        self.promise.election_deadline =
-            self.now + (self.options.timeout + self.jitter()).max(self.election_timeout());
+        self.promise.election_deadline = self.now
+            + (self.options.timeout + self.storage.patience() + self.jitter()).max(self.election_timeout());
         // If the vote left before it was on the disk, this member could crash, forget it, and vote for
         // another candidate in the same term.
         self.send_when_stored(from, Message::Vote { term });
         self.start_store();
     }
 
-    /// How long a candidate waits for votes. The time doubles with each failed election, because a vote waits
-    /// for two disks, the candidate's and the voter's. With slow disks and a fixed time, the next term would
-    /// always begin before the votes of the last one had arrived.
+    /// How long a member waits for another one's part in an election, which that one has to store first. Otherwise the next
+    /// term would always begin before the votes of the last one had arrived. This member judges by its own disk, and
+    /// doubles the time with each failed election, in case the others have slower ones.
     fn election_timeout(&mut self) -> Nanos {
         let usual = self.heartbeat_period().0 + self.jitter().0;
-        Nanos(usual.saturating_mul(1 << self.failed_elections.min(DOUBLINGS_MAX)))
+        Nanos(usual.saturating_mul(1 << self.failed_elections.min(DOUBLINGS_MAX))) + self.storage.patience()
     }
 
-    /// Gives the election of a term that this member has just learned of time to finish, if elections keep failing.
-    /// Otherwise the growing timeout would never take effect:
+    /// Whether this member's election timer stands still, because its own term or vote is being stored. Nobody else can
+    /// have answered that yet.
+    pub(crate) fn waits_for_own_disk(&self) -> bool {
+        let is_electing = match &self.role {
+            Role::Candidate(election) => election.has_requested_votes(),
+            Role::Replica(replica) => replica.primary.is_none(),
+            Role::Founding(_) | Role::Primary(_) => false,
+        };
+        is_electing && self.storage.awaited_since().is_some()
+    }
+
+    /// Ends a write of `group.conf` with `end_write`, and makes up for the time in which the election timer stood still.
+    pub(crate) fn resume_election_timer<R>(&mut self, end_write: impl FnOnce(&mut Storage) -> R) -> R {
+        let since = self.storage.awaited_since().filter(|_| self.waits_for_own_disk());
+        let patience_before = self.storage.patience();
+        let result = end_write(&mut self.storage);
+        if let Some(since) = since {
+            // This write may be the first to show that the disks are slow.
+            let delay = self.now.since(since).min(self.storage.patience())
+                + Nanos(self.storage.patience().0.saturating_sub(patience_before.0));
+            let timer = match &mut self.role {
+                Role::Candidate(election) => &mut election.retry_at,
+                _ => &mut self.promise.election_deadline,
+            };
+            *timer = *timer + delay;
+        }
+        result
+    }
+
+    /// Gives the election of a term that this member has just learned of time to finish. Otherwise:
     ///
     /// 1. A enters term 5, and its slow disk delays its requests for votes.
     /// 2. B learns of the term from A's answer to a pre-vote, and stands for term 6 at once.
     /// 3. B deposes A, and C does the same to B.
     pub(crate) fn await_election(&mut self) {
-        // A single failure is usually a split vote, which the next attempt should settle without delay.
-        if self.failed_elections > 1 {
-            let finished_at = self.now + self.election_timeout();
-            self.promise.election_deadline = self.promise.election_deadline.max(finished_at);
-        }
+        // A single failure is usually a split vote, which the next attempt should settle as soon as the disks allow.
+        let wait = if self.failed_elections > 1 { self.election_timeout() } else { self.storage.patience() };
+        self.promise.election_deadline = self.promise.election_deadline.max(self.now + wait);
     }
 
     /// Counts a vote for this member.
@@ -381,7 +418,7 @@ impl Group {
     /// Moves the election to its next stage if enough members have agreed.
     fn count_votes(&mut self) {
         let Some(list) = self.list() else { return };
-        let Some(newest) = self.newest_list() else { return };
+        let Some(newest) = &self.seats() else { return };
         let Role::Candidate(Election { term, stage, .. }) = &self.role else { return };
         // Only numbers of the list in force count. A removed member is in no majority that commits writes, so
         // its vote shows nothing about them.

@@ -10,7 +10,7 @@
 use squall_clock::Mono;
 
 use crate::group::{Group, Role};
-use crate::{Address, MemberState, Membership};
+use crate::{Address, Membership};
 
 impl Group {
     /// Makes this primary hold requests back, so that the group can end. It serves again at the deadline.
@@ -20,6 +20,7 @@ impl Group {
             Role::Primary(primary) if primary.successor.is_some() => Err("another failover is in progress"),
             Role::Primary(primary) => {
                 primary.ends_by = Some(deadline);
+                self.call_roll(now);
                 Ok(())
             }
             _ => Err("this member is not the primary"),
@@ -51,14 +52,15 @@ impl Group {
         let addresses = others.iter().map(|status| &status.member.address);
         let unawaited = Vec::from_iter(addresses.filter(|address| !self.joining.contains(address)).cloned());
         // Each removal is committed by the members that remain, so those that cannot help go first.
-        let next = others.iter().min_by_key(|status| (status.state == MemberState::Online, status.offset));
+        let next =
+            others.iter().min_by_key(|status| (self.has_answered_roll_call(&status.member), status.offset));
         match next.zip(self.list()) {
             None => return true,
             Some(_) if !unawaited.is_empty() => {
                 self.joining.extend(unawaited);
                 self.store_joining();
             }
-            Some((next, list)) => self.write_list(list.without(&next.member.address)),
+            Some((next, list)) => _ = self.write_list(list.without(&next.member.address)),
         }
         false
     }

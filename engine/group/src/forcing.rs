@@ -9,22 +9,35 @@
 //! 1. B and C were only switched off. They return with their old list, in which they are a majority.
 //! 2. They learn A's term, and elect B in the next one.
 //! 3. A follows B, and discards all that it has acknowledged since the command.
+//!
+//! `meeting` decides whether the members that return adopt that era.
 
 use rand_core::Rng;
-use squall_clock::{Mono, Nanos};
+use squall_clock::{Mono, Nanos, UnixMs};
 
 use crate::group::{Group, GroupEvent, Role};
 use crate::primary::PrimaryState;
-use crate::{Address, LogEnd, MemberId, MemberList, Record};
+use crate::{Address, LogEnd, MemberId, MemberList, Record, Term};
 
 /// The lost members may have given out numbers that the survivors do not know of. So many are passed over.
 const NUMBERS_SKIPPED: u32 = 100;
 
+/// A `GROUP RECOVER` that was carried out.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
+pub struct Forced {
+    /// The first term of the new era. It tells this command from all others.
+    pub term: Term,
+    pub at: UnixMs,
+}
+
 impl Group {
     /// The survivor with the newest log, if the group cannot elect a primary. The error says why it can.
     pub fn best_survivor(&self) -> Result<&Address, &'static str> {
-        let (own, newest) =
-            self.own_address().zip(self.newest_list()).ok_or("this server has no group yet")?;
+        let (own, newest) = self.own_address().zip(self.seats()).ok_or("this server has no group yet")?;
+        // An overruled member talks to nobody, and knows of no other survivor.
+        if self.overruled_by().is_some() {
+            return Ok(own);
+        }
         if self.primary().is_some() {
             return Err("the group has a primary");
         }
@@ -33,7 +46,7 @@ impl Group {
         }
         // A crash can leave the record of an earlier attempt in `group.conf`, but not in the log.
         let is_own_list = matches!(&newest.members[..], [only] if only.address == *own);
-        let list = self.list().filter(|_| is_own_list).unwrap_or(newest);
+        let list = self.list().filter(|_| is_own_list).unwrap_or(&newest);
         let answers = |address: &&Address| *address == own || !self.is_silent(address);
         let is_whole = |address: &&Address| match *address == own {
             true => !self.is_short(),
@@ -51,25 +64,52 @@ impl Group {
             .unwrap_or(own))
     }
 
+    /// A sign that the missing members are not gone, against which `GROUP RECOVER` needs `FORCE`.
+    pub fn objection_to_recovery(&self) -> Option<String> {
+        if let Some(primary) = self.overruled_by() {
+            return Some(format!("{primary} has overruled the last recovery"));
+        }
+        if self.is_removed {
+            return Some("the group has gone on without this server".to_owned());
+        }
+        self.peers().into_iter().find_map(|peer| {
+            let reply = self.replies.get(&peer).filter(|reply| self.is_lately(reply.at))?;
+            match &reply.refusal {
+                Some(cause) => Some(format!("{peer} is running, but {cause}")),
+                None if reply.has_primary => Some(format!("{peer} is running, and has a primary")),
+                None => self
+                    .is_silent(&peer)
+                    .then(|| format!("{peer} is running, but its messages do not arrive")),
+            }
+        })
+    }
+
     /// Makes this member the primary of a group of its own, which awaits the other survivors.
-    pub fn recover(&mut self, now: Mono) -> Result<(), String> {
+    pub fn recover(&mut self, is_forced: bool, now: Mono) -> Result<(), String> {
         self.now = now;
         let best = self.best_survivor()?;
         if self.log_end_of(best) > self.compared_end() {
             return Err(format!("{best} has newer data: send the command there"));
         }
+        if let Some(objection) = self.objection_to_recovery().filter(|_| !is_forced) {
+            return Err(format!(
+                "{objection}. GROUP RECOVER FORCE goes on all the same, and can lose acknowledged writes"
+            ));
+        }
         let own = self.own_address().cloned().expect("a survivor has a group");
         let next = MemberId(self.newest_list().expect("a survivor has a list").next.0 + NUMBERS_SKIPPED);
         let list = MemberList { members: Vec::new(), next }.with(own);
         let term = self.term().in_next_era(self.rng.next_u64());
+        let forced = Forced { term, at: self.wall_clock_at(now) };
         self.joining = self.survivors().cloned().collect();
         self.step_down();
         self.update_stored(|stored| {
             stored.id = next;
             stored.term = term;
             stored.vote = Some(next);
-            stored.is_short = false;
-            stored.recovers_in = None;
+            stored.forced = Some(forced);
+            stored.overruled_by = None;
+            stored.become_whole();
         });
         self.warning(
             "GROUP RECOVER: this member leads a smaller group. Writes that only the others had are lost",

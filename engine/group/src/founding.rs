@@ -9,12 +9,21 @@
 //!
 //! 1. B and C lose their disks, while A, which has all data, is cut off.
 //! 2. B and C found an empty group, and serve clients beside the old one.
+//!
+//! Nor are all addresses of the line, which may be out of date:
+//!
+//! 1. A, B and C found the group, and D and E are added. Then A, B and C lose their disks.
+//! 2. They found an empty group beside D and E.
+//!
+//! So each server first **listens** for the calls of members, and counts for no founding while they come. It answers that it
+//! is outside the group, gets an invitation, and sends its hellos to the members that this lists.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
 
+use crate::comparison::QUESTION;
 use crate::group::{Group, GroupEvent, Replica, Role};
 use crate::message::Hello;
 use crate::primary::PrimaryState;
@@ -26,6 +35,9 @@ pub const MEMBERS_MIN: usize = 3;
 /// How long a hello counts for the founding. The sender of an older one may have stopped, or restarted with
 /// data.
 const HELLO_AGE_MAX: Nanos = Nanos::from_secs(1);
+/// For how many `group-timeout`s a server listens. A member needs up to one to notice that its connection is dead, and about
+/// another one to miss its primary.
+const LISTENING_TIMEOUTS: u64 = 3;
 /// How long the others may take to start before the log names them.
 const START_TIMEOUT: Nanos = Nanos::from_secs(2);
 
@@ -38,13 +50,25 @@ pub(crate) struct Founding {
     own: Option<Address>,
     /// The latest hello of each other server, and when it arrived.
     seen: BTreeMap<Address, (Hello, Mono)>,
+    /// When a member of a group has last called this server.
+    called_at: Option<Mono>,
+    /// The addresses in the latest invitation.
+    seeds: Vec<Address>,
     /// Whether the log has said that the others belong to a group which does not list this server.
     has_found_group: bool,
 }
 
 impl Founding {
     pub fn new(now: Mono) -> Founding {
-        Founding { since: now, next_hello: now, own: None, seen: BTreeMap::new(), has_found_group: false }
+        Founding {
+            since: now,
+            next_hello: now,
+            own: None,
+            seen: BTreeMap::new(),
+            called_at: None,
+            seeds: Vec::new(),
+            has_found_group: false,
+        }
     }
 }
 
@@ -53,6 +77,7 @@ impl Group {
     pub(crate) fn look_for_group(&mut self) {
         let now = self.now;
         let period = self.heartbeat_period();
+        let has_listened = self.has_listened();
         let Role::Founding(founding) = &mut self.role else { unreachable!("a server without a group") };
         if now < founding.next_hello {
             return;
@@ -60,18 +85,50 @@ impl Group {
         founding.next_hello = now + Nanos(period.0 * 2);
         let configured = sorted(&self.options.configured);
         let from = founding.own.clone();
-        for to in configured.clone() {
+        for to in BTreeSet::from_iter(configured.iter().chain(&founding.seeds).cloned()) {
             let hello = Hello {
                 process: self.process,
                 to: to.clone(),
                 from: from.clone(),
                 configured: configured.clone(),
                 has_data: self.has_data,
+                has_listened,
             };
             self.send_to(to, Message::Hello(hello));
         }
         self.log_missing_servers();
         self.try_to_found();
+    }
+
+    pub(crate) fn listening_time(&self) -> Nanos {
+        Nanos(self.options.timeout.0 * LISTENING_TIMEOUTS)
+    }
+
+    /// Whether this server has listened for long enough, and no member of a group has called it meanwhile.
+    fn has_listened(&self) -> bool {
+        let Role::Founding(founding) = &self.role else { return false };
+        let is_long_ago = |time: Mono| self.now.since(time) >= self.listening_time();
+        is_long_ago(founding.since) && founding.called_at.is_none_or(is_long_ago)
+    }
+
+    /// Handles a message of a member at a server that has no group.
+    pub(crate) fn handle_call(&mut self, group: GroupId, message: Message) {
+        let Role::Founding(founding) = &mut self.role else { return };
+        match message {
+            Message::Invite(invitation) => {
+                let listed = invitation.record().list.members.iter().map(|member| member.address.clone());
+                founding.seeds = listed.chain([invitation.to.clone()]).collect();
+            }
+            // A removed server asks this for as long as it runs, and must not keep a restored group from beginning.
+            Message::PreVote { term: QUESTION, .. } => {}
+            _ => {
+                if founding.called_at.replace(self.now).is_none() {
+                    self.notice(format!(
+                        "A member of the group {group} calls this server, which therefore founds none"
+                    ));
+                }
+            }
+        }
     }
 
     /// Logs which servers do not answer, once they have had time to start.
@@ -97,8 +154,7 @@ impl Group {
     pub(crate) fn handle_existing_group(&mut self, by: &Address, group: &Membership) {
         let Role::Founding(founding) = &mut self.role else { return };
         let Some(own) = founding.own.clone() else { return };
-        let is_expected = group.record.list.at(&own).is_some() || group.joining.contains(&own);
-        if is_expected || founding.has_found_group {
+        if group.expects(&own) || founding.has_found_group {
             return;
         }
         founding.has_found_group = true;
@@ -110,13 +166,22 @@ impl Group {
     pub(crate) fn handle_hello(&mut self, hello: Hello, group: Option<GroupId>) {
         // A server that has a group must not count for the founding of another one.
         if group.is_some() {
+            if hello.process == self.process {
+                self.handle_own_hello(hello.to);
+            }
             return;
         }
         match &mut self.role {
             // A server cannot tell from a host name whether it is meant. Its own hello shows which address
             // leads to it.
             Role::Founding(founding) if hello.process == self.process => {
-                founding.own = Some(hello.to).filter(|own| self.options.configured.contains(own));
+                // The group's name for this server counts before that of the line, in case both lead to it.
+                let is_invited = founding.own.as_ref().is_some_and(|own| founding.seeds.contains(own));
+                if founding.seeds.contains(&hello.to)
+                    || !is_invited && self.options.configured.contains(&hello.to)
+                {
+                    founding.own = Some(hello.to);
+                }
             }
             Role::Founding(founding) => {
                 if let Some(from) = hello.from.clone().filter(|from| self.options.configured.contains(from)) {
@@ -131,7 +196,9 @@ impl Group {
     /// Welcomes the sender of a hello, if the group lists it or `GROUP ADD` has named it.
     fn send_welcome(&mut self, hello: Hello) {
         let Some(from) = hello.from else { return };
-        let Some(stored) = &self.stored else { return };
+        let Some(stored) = self.stored.as_ref().filter(|stored| stored.overruled_by.is_none()) else {
+            return;
+        };
         let Some(list) = self.newest_list().cloned() else { return };
         let id = match list.at(&from) {
             Some(member) => member.id,
@@ -191,7 +258,7 @@ impl Group {
     fn try_to_found(&mut self) {
         let configured = sorted(&self.options.configured);
         let Role::Founding(founding) = &self.role else { return };
-        let Some(own) = founding.own.clone() else { return };
+        let Some(own) = founding.own.clone().filter(|own| configured.contains(own)) else { return };
         let is_fresh = |address: &&Address| {
             let seen = founding.seen.get(*address);
             **address == own || seen.is_some_and(|(_, at)| self.now.since(*at) <= HELLO_AGE_MAX)
@@ -244,6 +311,10 @@ impl Group {
                 names.join(" and ")
             ));
         }
+        // The members may call any server of the line, and not the founder.
+        if !self.has_listened() || others.iter().any(|hello| !hello.has_listened) {
+            return;
+        }
         // Every server computes the same founder: the one with data, or else the first of the sorted list.
         if with_data.first().or(configured.first()) != Some(&own) {
             return;
@@ -282,6 +353,7 @@ impl Group {
             group: record.group,
             id,
             address,
+            moved_from: None,
             term: record.term,
             vote: None,
             is_short,
@@ -291,10 +363,13 @@ impl Group {
             held: None,
             founders: Vec::new(),
             recovers_in: None,
+            forced: None,
+            overruled_by: None,
             joining: Vec::new(),
             entered_with: self.entered_with.clone(),
             records: vec![(record, 0, 0)],
         });
+        self.search.is_done = true;
         self.storage.mark_dirty();
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_base::LogLevel;
-use squall_clock::{Mono, Nanos, soonest};
+use squall_clock::{Mono, Nanos, Now, soonest};
 
 use crate::comparison::{Comparison, QUESTION};
 use crate::election::Election;
@@ -14,10 +14,12 @@ use crate::hindrances::Hindrances;
 use crate::lease::Promise;
 use crate::membership::Membership;
 use crate::message::MemberReport;
+use crate::moving::Search;
 use crate::primary::PrimaryState;
 use crate::progress::Progress;
 use crate::reads::Reads;
 use crate::recovery::SurvivingLog;
+use crate::standing::LastReply;
 use crate::status::Contact;
 use crate::storage::Storage;
 use crate::{
@@ -41,6 +43,11 @@ pub struct GroupOptions {
 pub enum GroupEvent {
     /// Send the message; it may be lost.
     Send {
+        to: Address,
+        envelope: Envelope,
+    },
+    /// Send this acknowledgement to the primary. It may be lost, and needs no reply.
+    Acknowledge {
         to: Address,
         envelope: Envelope,
     },
@@ -82,6 +89,10 @@ pub struct Group {
     pub(crate) options: GroupOptions,
     pub(crate) rng: ChaCha8Rng,
     pub(crate) now: Mono,
+    /// When this process began to take part.
+    pub(crate) started: Mono,
+    /// Both clocks at the beginning of the latest turn.
+    pub(crate) clocks: Now,
     /// The content of `group.conf`, which may be ahead of the disk. `None` before this server belongs to a
     /// group.
     pub(crate) stored: Option<Stored>,
@@ -119,6 +130,12 @@ pub struct Group {
     /// The newest list of members that another member has reported. This member's own stream may end before
     /// it.
     pub(crate) reported_membership: Option<Membership>,
+    pub(crate) search: Search,
+    /// For the address of each other member that has moved, the address of the seat that it claims.
+    pub(crate) claims: BTreeMap<Address, Address>,
+    pub(crate) replies: BTreeMap<Address, LastReply>,
+    /// A member of another group, and when it was last heard from, for operators.
+    pub(crate) second_group: Option<(Address, Mono)>,
     /// Servers that `GROUP ADD` has named. They get the data first, and then their numbers.
     pub(crate) joining: Vec<Address>,
     /// The primary that this member has followed last.
@@ -191,6 +208,8 @@ impl Group {
             options,
             rng,
             now,
+            started: now,
+            clocks: Now { mono: now, unix_us: 0 },
             stored: None,
             storage: Storage::default(),
             end,
@@ -209,6 +228,10 @@ impl Group {
             process,
             sender: None,
             reported_membership: None,
+            search: Search::default(),
+            claims: BTreeMap::new(),
+            replies: BTreeMap::new(),
+            second_group: None,
             joining: Vec::new(),
             former_primary: None,
             is_removed: false,
@@ -283,6 +306,8 @@ impl Group {
         stored.kept = self.kept.clone();
         self.storage.mark_dirty();
         self.joining.clone_from(&stored.joining);
+        // The member can move only to an address of its line.
+        self.search.is_done = self.options.configured.iter().all(|address| *address == stored.address);
         self.stored = Some(stored);
         self.forget_joined();
         self.role = Role::Replica(Replica::of(None));
@@ -294,28 +319,39 @@ impl Group {
     /// Handles a message from another member, or from a server that looks for its group.
     pub fn receive(&mut self, envelope: Envelope, now: Mono) {
         self.now = now;
-        let Envelope { group, from, address, is_short, message } = envelope;
-        match message {
-            Message::Hello(hello) => return self.handle_hello(hello, group),
-            // A welcome for an earlier process at this address may name a number and a list that are out of
-            // date.
-            Message::Welcome { process, id, term, list, founders } if process == self.process => {
-                return self.handle_welcome(group, id, term, list, founders);
-            }
-            _ => {}
-        }
-        // An address may be reused by a member of another group, whose terms and offsets mean nothing here.
-        if self.group().is_none() || group != self.group() {
-            return;
-        }
+        let Envelope { group, from, address, seat, is_short, message } = envelope;
+        let is_own_group = group.is_some() && group == self.group();
         // This member sends its password to whatever address it answers. So the address in a message counts
         // only if the configuration or the group has named it too.
-        self.sender = address.filter(|address| self.knows(address)).map(|address| (from, address));
-        let Some(address) = self.address_of(from) else { return };
-        self.record_contact(address.clone(), is_short);
-        if let Message::PreVote { end, .. } | Message::PreVoteReply { end, .. } = &message {
-            self.contacts.entry(address.clone()).and_modify(|contact| contact.end = *end);
+        let known = address.as_ref().filter(|address| is_own_group && self.knows(address));
+        match known.filter(|address| Some(*address) != self.own_address()) {
+            Some(address) => self.note_claim(address, seat),
+            // The list would lead to the seat that the sender has left.
+            None if seat.is_some() && !matches!(message, Message::Hello(_)) => return,
+            None => {}
         }
+        self.sender = known.map(|address| (from, address.clone()));
+        match (message, group) {
+            (Message::Hello(hello), _) => self.handle_hello(hello, group),
+            // A welcome for an earlier process at this address may name a number and a list that are out of
+            // date.
+            (Message::Welcome { process, id, term, list, founders }, _) if process == self.process => {
+                self.handle_welcome(group, id, term, list, founders);
+            }
+            (message, Some(group)) if self.group().is_none() => self.handle_call(group, message),
+            (message, _) if is_own_group => self.handle_member(from, is_short, message),
+            // An address may be reused by a member of another group, whose terms and offsets mean nothing here.
+            _ => address.iter().for_each(|address| self.notice_second_group(address)),
+        }
+        // A clone has the number of its original, which has to get all later messages for that number.
+        if self.list().is_some_and(|list| list.get(from).is_some()) {
+            self.sender = None;
+        }
+    }
+
+    /// Handles a message from a member of this group.
+    fn handle_member(&mut self, from: MemberId, is_short: bool, message: Message) {
+        let Some(address) = self.address_of(from).filter(|_| !self.is_searching()) else { return };
         let latest = message.latest_term();
         // Terms never go back. One wrong message with the largest term would spread to all members, and leave
         // no term for another election.
@@ -328,17 +364,28 @@ impl Group {
             ));
         }
         match message {
-            Message::Hello(_) | Message::Welcome { .. } | Message::Invite(_) => {}
+            Message::Overruled { term } => return self.handle_overruled(address, term),
+            _ if self.overruled_by().is_some() => return self.pass_verdict_on(address, &message),
+            _ if latest.era() > self.term().era() => return self.hear_later_era(address, &message),
+            _ => self.record_contact(address.clone(), is_short),
+        }
+        if let Message::PreVote { end, .. } | Message::PreVoteReply { end, .. } = &message {
+            self.contacts.entry(address).and_modify(|contact| contact.end = *end);
+        }
+        match message {
+            Message::Hello(_) | Message::Welcome { .. } | Message::Invite(_) | Message::Overruled { .. } => {}
             Message::PreVote { term, end } => self.handle_pre_vote(from, is_short, term, end),
             Message::PreVoteReply { term: QUESTION, own, past, .. } => self.compare_history(from, own, &past),
             Message::PreVoteReply { term, yes, own, end, past } => {
                 self.handle_pre_vote_reply(from, is_short, term, yes, own, SurvivingLog { end, past });
             }
-            Message::RequestVote { term, end, reason } => self.handle_vote_request(from, term, end, reason),
+            Message::RequestVote { term, end, reason, moves } => {
+                self.handle_vote_request(from, term, end, reason, &moves)
+            }
             Message::Vote { term } => self.handle_vote(from, term),
             Message::Outdated { term } => self.handle_outdated(term),
             Message::Heartbeat { term, round, committed, timeout_ms, reports } => {
-                self.handle_heartbeat(from, term, round, committed, Nanos::from_millis(timeout_ms));
+                self.handle_heartbeat(from, term, round, committed, Nanos::from_millis(timeout_ms), &reports);
                 self.reports = Some(reports);
             }
             // Without these messages, a primary whose script does not end loses its lease and steps down.
@@ -362,7 +409,9 @@ impl Group {
     /// attempt to write `group.conf`.
     pub fn timeout(&mut self, now: Mono) {
         self.now = now;
+        self.search_own_address();
         match &self.role {
+            _ if self.has_paused_timer() => {}
             Role::Founding(_) => self.look_for_group(),
             Role::Replica(_) => self.watch_primary(),
             Role::Candidate(_) => self.advance_election(),
@@ -374,12 +423,20 @@ impl Group {
     /// The time at which to call [`Group::timeout`] next.
     pub fn poll_timeout(&self) -> Option<Mono> {
         let role = match &self.role {
+            _ if self.has_paused_timer() => None,
             Role::Founding(founding) => Some(founding.next_hello),
             Role::Replica(_) => Some(self.election_deadline()),
             Role::Candidate(election) => Some(election.retry_at),
             Role::Primary(primary) => Some(primary.next_heartbeat),
         };
-        soonest([role, self.storage.next_timeout()])
+        soonest([role, self.next_search(), self.storage.next_timeout()])
+    }
+
+    /// Whether this member must not stand for election, however long it has waited.
+    fn has_paused_timer(&self) -> bool {
+        !self.is_primary()
+            && self.stored.is_some()
+            && (self.is_searching() || self.overruled_by().is_some() || self.waits_for_own_disk())
     }
 
     /// Reports that this member has applied the stream up to `end`, and stored it up to `durable_offset`. The
@@ -521,7 +578,7 @@ impl Group {
     /// Reports that `group.conf` has been written, and sends the messages that waited for it.
     pub fn stored(&mut self, now: Mono) {
         self.now = now;
-        for (to, envelope) in self.storage.written(now) {
+        for (to, envelope) in self.resume_election_timer(|storage| storage.written(now)) {
             self.events.push_back(GroupEvent::Send { to, envelope });
         }
         self.start_store();
@@ -529,7 +586,8 @@ impl Group {
 
     /// Reports that `group.conf` could not be written. The write is repeated after a delay.
     pub fn store_failed(&mut self, now: Mono) {
-        self.storage.failed(now);
+        self.now = now;
+        self.resume_election_timer(|storage| storage.failed(now));
     }
 
     /// Reports that the process ends in an orderly way, with everything up to `end` on the disk. The next
@@ -703,7 +761,7 @@ impl Group {
         self.role = Role::Replica(Replica::of(None));
     }
 
-    pub(crate) fn envelope(&self, message: Message) -> Envelope {
+    pub fn envelope(&self, message: Message) -> Envelope {
         // After a recovery no majority is whole, so nothing could ever be committed unless the
         // acknowledgements of short members counted.
         let is_acknowledgement = matches!(message, Message::Holds { .. } | Message::HeartbeatReply { .. });
@@ -711,6 +769,7 @@ impl Group {
             group: self.stored.as_ref().map(|stored| stored.group),
             from: self.me(),
             address: self.stored.as_ref().map(|stored| stored.address.clone()),
+            seat: self.moved_from().cloned(),
             is_short: self.is_short() && !(is_acknowledgement && self.is_recovering()),
             message,
         }

@@ -19,7 +19,10 @@ pub struct Observed(BTreeMap<u128, History>);
 /// What has been observed of one group.
 #[derive(Clone, Default)]
 struct History {
-    members: BTreeMap<Address, Snapshot>,
+    /// Each process after its latest turn, and the verdict on its start.
+    processes: BTreeMap<u64, (Snapshot, Checked)>,
+    /// The latest process that has found itself at each address.
+    holders: BTreeMap<Address, u64>,
     /// The data with which each candidate has asked for votes.
     candidates: BTreeMap<(Term, MemberId), LogEnd>,
     /// The terms whose primaries were seen, each with the end of its first record.
@@ -31,7 +34,6 @@ struct History {
 /// A member at the end of a turn.
 #[derive(Clone, Copy)]
 struct Snapshot {
-    process: u64,
     id: MemberId,
     /// The member's term, and its vote in that term.
     ballot: (Term, Option<MemberId>),
@@ -54,18 +56,21 @@ impl Group {
         let Some(stored) = &self.stored else { return Ok(()) };
         let history = observed.0.entry(stored.group.0).or_default();
         let mut after = Snapshot::of(self, stored);
-        let Some(last) = history.members.get_mut(&stored.address) else {
-            history.members.insert(stored.address.clone(), after);
-            return Ok(());
-        };
+        let former = history.holders.get(&stored.address).copied();
+        let (before, start) = history.processes.get(&self.process).copied().unwrap_or_else(|| {
+            let former = former.and_then(|process| history.processes.get(&process));
+            (after, former.map_or(Ok(()), |(former, _)| check_restart(self, former, &after)))
+        });
         // While `group.conf` is being written, the snapshot does not know what the disk has. The earlier
         // ballot is still there.
-        if last.process == after.process {
-            after.durable = after.durable.max(last.durable);
-        }
-        let before = std::mem::replace(last, after);
-        if before.process != after.process {
-            return check_restart(self, &before, &after);
+        after.durable = after.durable.max(before.durable);
+        history.processes.insert(self.process, (after, start));
+        // Until the process has found its address, it may be a clone, which is bound by nothing that its original did.
+        if self.search.is_done && former != Some(self.process) {
+            history.holders.insert(stored.address.clone(), self.process);
+            if !self.is_short() {
+                start?;
+            }
         }
         if before.ballot != after.ballot {
             ensure(may_follow(after.ballot, before.ballot), "a member takes back neither a term nor a vote")?;
@@ -97,7 +102,6 @@ impl Snapshot {
         let lease_until = primary.map_or(Mono(0), |primary| primary.lease_until);
         let last_record_end = primary.map_or(0, |primary| primary.last_record_end);
         Snapshot {
-            process: group.process,
             id: stored.id,
             ballot,
             durable: if group.is_settled() { ballot } else { (Term(0), None) },

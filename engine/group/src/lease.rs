@@ -7,14 +7,17 @@
 //! 1. The primary A is cut off. B and C elect B, which commits a write.
 //! 2. A has not noticed anything, and answers a read with the old value.
 
-use squall_clock::{Mono, Nanos};
+use squall_clock::{Mono, Nanos, Now, UnixMs};
 
 use crate::group::{Group, Replica, Role};
 use crate::message::{Released, VoteReason};
-use crate::{LogEnd, MemberId, Message, Term};
+use crate::{LogEnd, MemberId, MemberReport, Message, Term};
 
 /// The largest value of `group-timeout`.
 const TIMEOUT_MAX: Nanos = Nanos::from_secs(60);
+
+/// The two clocks are not read at the same instant, so they differ by a little from one turn to the next.
+const SKIPPED_TIME_MIN: Nanos = Nanos::from_millis(1);
 
 /// A member's latest promise to a primary, and the election timer that follows it.
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +63,7 @@ impl Group {
         round: u64,
         commit: u64,
         timeout: Nanos,
+        reports: &[MemberReport],
     ) {
         // The sender has been deposed. A promise would renew its lease beside the new primary.
         if term < self.term() {
@@ -130,7 +134,7 @@ impl Group {
         } else {
             self.send(from, reply);
         }
-        self.repeat_ack();
+        self.repeat_ack(commit, reports);
     }
 
     /// Takes over the committed offset of the primary whose stream this member reads.
@@ -141,6 +145,34 @@ impl Group {
             self.failed_elections = 0;
         }
         self.check_readmission();
+    }
+
+    /// Reports both clocks, at the beginning of each turn. If the wall clock has gone further than the monotonic one, the
+    /// machine may have been suspended, and a lease counts that time too. Otherwise:
+    ///
+    /// 1. The machine of the primary A is suspended, and its monotonic clock with it. B is elected, and commits a write.
+    /// 2. A wakes with a lease, and answers a read with the old value.
+    ///
+    /// A promise never ends by the wall clock. A jump of that clock would let a member vote while a lease counts on it.
+    pub fn observe_clocks(&mut self, now: Now) {
+        let before = std::mem::replace(&mut self.clocks, now);
+        let expected_us = before.unix_us + now.mono.since(before.mono).as_micros();
+        let skipped = Nanos::from_micros(now.unix_us.saturating_sub(expected_us));
+        if skipped < SKIPPED_TIME_MIN {
+            return;
+        }
+        // A lease ends no earlier than now, or a primary would step down for a mere jump of its clock.
+        let earlier = |time: Mono| Mono(time.0.saturating_sub(skipped.0));
+        if let Role::Primary(primary) = &mut self.role {
+            primary.lease_until = earlier(primary.lease_until).max(primary.lease_until.min(now.mono));
+            primary.sent_heartbeats.iter_mut().for_each(|(_, sent_at)| *sent_at = earlier(*sent_at));
+        }
+        self.reads.age(earlier);
+    }
+
+    /// What the wall clock showed at `time`, by its present setting.
+    pub(crate) fn wall_clock_at(&self, time: Mono) -> UnixMs {
+        UnixMs(self.clocks.unix_ms().0.saturating_sub(self.clocks.mono.since(time).as_millis()))
     }
 
     /// For how long this member's promises last.

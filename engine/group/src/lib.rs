@@ -25,7 +25,7 @@
 //!
 //! # The normal course
 //!
-//! 1. Servers without a group exchange hellos. When all of them agree, one founds the group and is its first
+//! 1. Servers without a group exchange hellos. When all of them agree, and no member calls them, one founds the group and is its first
 //!    primary (`founding`).
 //! 2. The primary executes a write at once and appends it to the stream, but the server holds the reply back.
 //!    Replicas acknowledge what they have stored. When the write is committed, the reply leaves (`primary`).
@@ -37,14 +37,15 @@
 //!    primary lacks.
 //!
 //! Raft assumes that storage is never lost. A group does not: `readmission` brings a short member back, and
-//! `recovery` chooses a primary when too many are short. `membership` adds and removes members. `stored` and
+//! `recovery` chooses a primary when too many are short. `changes` adds and removes members, and `moving` follows them
+//! to new addresses. `membership` and `standing` tell a member whom it talks to. `stored` and
 //! `storage` keep `group.conf`, the file with a member's term and vote. `busy` keeps long commands from
 //! causing elections, and `hindrances` keeps a member that cannot serve from blocking its group. `progress`
 //! finds members that answer but store nothing. `comparison` notices a primary that lacks committed writes.
 //! `reads` lets replicas serve reads.
 //!
 //! Operators have three procedures: `invitation` makes a group out of running servers, `ending` dissolves one, and
-//! `forcing` goes on without a majority that is gone for good.
+//! `forcing` goes on without a majority that is gone for good. If that majority returns, `meeting` decides who goes on.
 //!
 //! The examples in the comments have three members A, B and C, unless they say otherwise. Numbered events
 //! show what would happen *without* the rule beside which they stand.
@@ -56,6 +57,7 @@
 #![forbid(unsafe_code)]
 
 mod busy;
+mod changes;
 mod comparison;
 mod election;
 mod ending;
@@ -66,19 +68,24 @@ mod hindrances;
 mod invariants;
 mod invitation;
 mod lease;
+mod meeting;
 mod members;
 mod membership;
 mod message;
+mod moving;
 mod primary;
 mod progress;
 mod readmission;
 mod reads;
 mod record;
 mod recovery;
+mod standing;
 mod status;
 mod storage;
 mod stored;
 
+pub use changes::Refusal;
+pub use forcing::Forced;
 pub use founding::MEMBERS_MIN;
 pub use group::{Group, GroupEvent, GroupOptions, Service};
 pub use hindrances::Hindrances;
@@ -87,9 +94,11 @@ pub use invitation::Invitation;
 pub use members::{Member, MemberId, MemberList};
 pub use membership::{JOINING_MAX, Membership};
 pub use message::{Envelope, Hello, MemberReport, Message, Released, VoteReason};
+pub use moving::Move;
 pub use reads::Questions;
 pub use record::{GroupId, LogEnd, Record, Term};
 pub use recovery::Past;
 pub use squall_base::Address;
+pub use standing::Standing;
 pub use status::{MemberState, MemberStatus};
 pub use stored::{Kept, Stored};

@@ -1,17 +1,11 @@
-//! Which servers a member talks to, and the commands that add and remove members.
+//! Which servers a member talks to.
 //!
 //! A member knows servers from its configuration, from the records of the stream, and from `GROUP ADD` at the
 //! primary. An address in a message is never enough: the sender can name any address, and the member would
 //! connect to it with its password.
-//!
-//! A member that was away, or that has lost the end of its data, may lack the newest list. So each member
-//! replies to every message with the newest list that it knows ([`Membership`]). Such a reply can be trusted,
-//! because it comes on a connection that the receiver has opened itself, to a server that it knows.
 
 use std::fmt;
 use std::str::FromStr;
-
-use squall_clock::Mono;
 
 use crate::group::{Group, Role};
 use crate::{Address, MemberId, MemberList, Record, Term};
@@ -19,7 +13,7 @@ use crate::{Address, MemberId, MemberList, Record, Term};
 /// How many servers may be awaited at the same time.
 pub const JOINING_MAX: usize = 8;
 
-/// The newest list that a member knows. It is the reply to each message of another member.
+/// The newest list that a member knows. It is part of the reply to each message of another member.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
     pub record: Record,
@@ -30,6 +24,11 @@ pub struct Membership {
 }
 
 impl Membership {
+    /// Whether the group lists or awaits the server at this address.
+    pub(crate) fn expects(&self, address: &Address) -> bool {
+        self.record.list.at(address).is_some() || self.joining.contains(address)
+    }
+
     /// The key by which the newer of two lists is found. As in [`crate::LogEnd`], the term counts first.
     fn stream_order(&self) -> (Term, u64) {
         (self.record.term, self.begin)
@@ -37,7 +36,7 @@ impl Membership {
 }
 
 impl Group {
-    /// The reply to a message of another member. `None` before this server belongs to a group.
+    /// The newest list that this member knows. `None` before this server belongs to a group.
     pub fn membership(&self) -> Option<Membership> {
         let own = self.stored.as_ref()?.records.last();
         let own = own.map(|(record, begin, _)| Membership {
@@ -50,17 +49,8 @@ impl Group {
         Some(Membership { joining: self.joining.clone(), ..newest })
     }
 
-    /// Handles the reply of the server at `by` to one of this member's messages.
-    pub fn told(&mut self, by: &Address, told: Membership, now: Mono) {
-        self.now = now;
-        if self.group().is_none() {
-            return self.handle_existing_group(by, &told);
-        }
-        // The address may now belong to another group. And a list with an impossible term would count as the
-        // newest for ever.
-        if self.group() != Some(told.record.group) || !self.term().can_lead_to(told.record.term) {
-            return;
-        }
+    /// Handles the list in a reply of the member at `by`.
+    pub(crate) fn learn_membership(&mut self, by: &Address, told: Membership) {
         // Members that have forgotten a removed server send it no messages, but their replies show that they run.
         if self.is_removed && self.is_silent(by) {
             self.record_contact(by.clone(), false);
@@ -115,10 +105,13 @@ impl Group {
     /// 1. The primary A is cut off, and removes B. The record reaches nobody.
     /// 2. B and C elect B.
     /// 3. A returns. Its list lacks B, so it would ignore B's heartbeats and never follow it.
+    ///
+    /// A member that has moved is no longer at its listed address, where its original may be running.
     pub(crate) fn address_of(&self, id: MemberId) -> Option<Address> {
         let listed = self.list().and_then(|list| list.get(id)).map(|member| &member.address);
         let sender = self.sender.as_ref().filter(|(sender, _)| *sender == id).map(|(_, address)| address);
-        listed.or(sender).cloned()
+        let has_moved = sender.is_some_and(|sender| self.claims.contains_key(sender));
+        listed.filter(|_| !has_moved).or(sender).cloned()
     }
 
     /// Whether the configuration or the group has named this address, so that this member may connect to it.
@@ -135,13 +128,15 @@ impl Group {
         self.stored.as_ref().map(|stored| &stored.address)
     }
 
-    /// The addresses of the other members, both in the list in force and in the newest one. An ordinary
-    /// election counts by the first, and a recovery by the second.
-    pub(crate) fn peers(&self) -> Vec<Address> {
-        let lists = self.list().into_iter().chain(self.newest_list());
+    /// The addresses of the other members, both in the list in force and among the seats of the newest one. An
+    /// ordinary election counts by the first, and a recovery by the second.
+    pub fn peers(&self) -> Vec<Address> {
+        let seats = self.seats();
+        let lists = self.list().into_iter().chain(&seats);
         let addresses = lists.flat_map(|list| &list.members).map(|member| &member.address);
-        let mut peers: Vec<Address> =
-            addresses.filter(|address| Some(*address) != self.own_address()).cloned().collect();
+        let is_other =
+            |address: &&Address| ![self.own_address(), self.moved_from()].contains(&Some(*address));
+        let mut peers: Vec<Address> = addresses.filter(is_other).cloned().collect();
         peers.sort();
         peers.dedup();
         peers
@@ -152,49 +147,7 @@ impl Group {
         &self.joining
     }
 
-    /// `GROUP ADD`: makes the primary await a server. The server gets the data first, and enters the list
-    /// only when it has caught up (see `readmit`).
-    pub fn add(&mut self, address: Address, now: Mono) -> Result<(), &'static str> {
-        self.now = now;
-        let list = self.list().ok_or("this server belongs to no group")?;
-        if list.at(&address).is_some() {
-            return Err("this address belongs to a member already");
-        }
-        if !self.is_primary() {
-            return Err("only the primary changes the members");
-        }
-        if self.joining.len() >= JOINING_MAX && !self.joining.contains(&address) {
-            return Err("too many servers are awaited already. GROUP REMOVE gives one of them up");
-        }
-        self.notice(format!("The group waits for {address}, which GROUP ADD has named"));
-        self.await_server(address);
-        Ok(())
-    }
-
-    /// `GROUP REMOVE`: makes the primary take another member out of the list, or stop awaiting a server.
-    pub fn remove(&mut self, address: &Address, now: Mono) -> Result<(), &'static str> {
-        self.now = now;
-        let list = self.list().cloned().ok_or("this server belongs to no group")?;
-        if self.is_primary() && list.at(address).is_none() && self.joining.contains(address) {
-            self.joining.retain(|joining| joining != address);
-            self.store_joining();
-            self.notice(format!("The group does not wait for {address} any more"));
-            return Ok(());
-        }
-        let member = list.at(address).ok_or("no member has this address")?;
-        if !self.may_change_members() {
-            return Err("only the primary changes the members, one at a time");
-        }
-        // The lease always counts the primary as one of the majority. Outside the list, it would hold a lease
-        // with one promise too few.
-        if member.id == self.me() {
-            return Err("hand the primary's place over first: FAILOVER");
-        }
-        self.write_list(list.without(address));
-        Ok(())
-    }
-
-    fn await_server(&mut self, address: Address) {
+    pub(crate) fn await_server(&mut self, address: Address) {
         if !self.joining.contains(&address) {
             self.joining.push(address);
         }

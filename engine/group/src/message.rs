@@ -2,12 +2,14 @@
 //! the answer to one is another message, on the answering member's own connection.
 //!
 //! ```text
-//! REPLCONF GROUP <group id, or -> <sender's number>[=<its address>] <SHORT or -> <message> <value> ...
+//! REPLCONF GROUP <group id, or -> <sender's number>[<<claimed seat>][=<its address>] <SHORT or -> <message> <value> ...
 //! ```
 
 use std::str::FromStr;
 
-use crate::{Address, GroupId, Invitation, LogEnd, MemberId, MemberList, MemberState, Past, Record, Term};
+use crate::{
+    Address, GroupId, Invitation, LogEnd, MemberId, MemberList, MemberState, Move, Past, Record, Term,
+};
 
 /// A message with what is known of its sender.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
@@ -17,6 +19,8 @@ pub struct Envelope {
     pub from: MemberId,
     /// The sender's address, for receivers whose list of members lacks the sender.
     pub address: Option<Address>,
+    /// The address from which the sender has moved, until it is whole again.
+    pub seat: Option<Address>,
     /// The sender may lack something that it has acknowledged.
     pub is_short: bool,
     pub message: Message,
@@ -25,7 +29,7 @@ pub struct Envelope {
 /// A message of the protocol.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Message {
-    /// A server without a group looks for one.
+    /// A server without a group looks for one, or a member looks for its own address.
     Hello(Hello),
     /// A member answers a hello: its sender belongs to this group.
     Welcome {
@@ -53,8 +57,9 @@ pub enum Message {
         end: LogEnd,
         past: Past,
     },
-    /// A candidate, whose log ends at `end`, has entered `term` and asks for the receiver's vote.
-    RequestVote { term: Term, end: LogEnd, reason: VoteReason },
+    /// A candidate, whose log ends at `end`, has entered `term` and asks for the receiver's vote. In a recovery,
+    /// `moves` are the claims that it has accepted.
+    RequestVote { term: Term, end: LogEnd, reason: VoteReason, moves: Vec<Move> },
     /// The sender votes for the receiver.
     Vote { term: Term },
     /// The receiver's term is over: the sender has reached `term`.
@@ -82,8 +87,10 @@ pub enum Message {
     RequestPlace { term: Term },
     /// The primary wants the receiver to stand at once (Raft's TimeoutNow).
     TakeOver(Released),
-    /// The sender is alive, but busy with a long command. `leads` says whether it is the primary.
+    /// The sender is alive, but busy with a long command or a handover. `leads` says whether it is the primary.
     Busy { term: Term, leads: bool },
+    /// The majority is alive that the `GROUP RECOVER` of this term has given up.
+    Overruled { term: Term },
 }
 
 /// What the primary knows of a member that answers it.
@@ -119,6 +126,8 @@ pub struct Hello {
     /// `group-members`, sorted.
     pub configured: Vec<Address>,
     pub has_data: bool,
+    /// Whether the sender counts for a founding, because no member of a group has called it for long enough.
+    pub has_listened: bool,
 }
 
 /// Names a heartbeat. In a handover it is the primary's last one: the promises for it, and for all earlier
@@ -134,10 +143,10 @@ impl Envelope {
     pub fn to_words(&self) -> Vec<String> {
         let group = self.group.map_or("-".to_owned(), |group| group.to_string());
         let short = if self.is_short { "SHORT" } else { "-" };
-        let from = match &self.address {
-            Some(address) => format!("{}={address}", self.from.0),
-            None => self.from.0.to_string(),
-        };
+        let mut from = self.from.0.to_string();
+        for (sign, address) in [('<', &self.seat), ('=', &self.address)] {
+            from.extend(address.iter().map(|address| format!("{sign}{address}")));
+        }
         let mut words = vec![group, from, short.to_owned()];
         words.extend(self.message.to_words());
         words
@@ -150,15 +159,12 @@ impl Envelope {
             "-" => None,
             group => Some(group.parse().ok()?),
         };
-        let sender = words.text()?;
-        let (from, address) = match sender.split_once('=') {
-            Some((from, address)) => (from, Some(address.parse().ok()?)),
-            None => (sender, None),
-        };
+        let (sender, address) = split_address(words.text()?, '=')?;
+        let (from, seat) = split_address(sender, '<')?;
         let from = MemberId(from.parse().ok()?);
         let is_short = words.text()? == "SHORT";
         let message = Message::parse(&mut words)?;
-        Some(Envelope { group, from, address, is_short, message })
+        Some(Envelope { group, from, address, seat, is_short, message })
     }
 }
 
@@ -173,7 +179,7 @@ impl Message {
             Message::PreVoteReply { term, own, end, past, .. } => {
                 newest(past).max(*term).max(*own).max(end.term)
             }
-            Message::RequestVote { term, end, reason: VoteReason::Released(released) } => {
+            Message::RequestVote { term, end, reason: VoteReason::Released(released), .. } => {
                 *term.max(&end.term).max(&released.term)
             }
             Message::RequestVote { term, end, .. } => *term.max(&end.term),
@@ -187,6 +193,7 @@ impl Message {
             | Message::Commit { term, .. }
             | Message::Busy { term, .. }
             | Message::RequestPlace { term }
+            | Message::Overruled { term }
             | Message::TakeOver(Released { term, .. }) => *term,
         }
     }
@@ -196,10 +203,13 @@ impl Message {
             std::iter::once(kind.to_owned()).chain(values.iter().map(|value| value.to_string())).collect()
         };
         match self {
-            Message::Hello(Hello { process, to, from, configured, has_data }) => {
+            Message::Hello(Hello { process, to, from, configured, has_data, has_listened }) => {
                 let from = from.as_ref().map_or("-".to_owned(), Address::to_string);
                 let configured = configured.iter().map(Address::to_string).collect::<Vec<_>>().join(",");
-                words("HELLO", &[process, to, &from, &configured, &u8::from(*has_data)])
+                words(
+                    "HELLO",
+                    &[process, to, &from, &configured, &u8::from(*has_data), &u8::from(*has_listened)],
+                )
             }
             Message::Welcome { process, id, term, list, founders } => {
                 words("WELCOME", &[process, &id.0, &term.0, list, &joined(founders, |id| u64::from(id.0))])
@@ -215,11 +225,19 @@ impl Message {
                 let past = joined(&past.0, |term| term.0);
                 words("ANSWER", &[&term.0, &u8::from(*yes), &own.0, &end.term.0, &end.offset, &past])
             }
-            Message::RequestVote { term, end, reason } => {
+            Message::RequestVote { term, end, reason, moves } => {
                 let values: [&dyn ToString; 3] = [&term.0, &end.term.0, &end.offset];
                 match reason {
                     VoteReason::Silence => words("REQUESTVOTE", &values),
-                    VoteReason::Recovery => words("REQUESTVOTE", &[&values[..], &[&"RECOVERY"]].concat()),
+                    VoteReason::Recovery if moves.is_empty() => {
+                        words("REQUESTVOTE", &[&values[..], &[&"RECOVERY"]].concat())
+                    }
+                    // Release 0.6 does not know this word, and so gives no vote without checking the claims.
+                    VoteReason::Recovery => {
+                        let moves =
+                            Vec::from_iter(moves.iter().map(|Move { from, to }| format!("{from}>{to}")));
+                        words("REQUESTVOTE", &[&values[..], &[&"MOVED", &moves.join(",")]].concat())
+                    }
                     VoteReason::Released(Released { term, round }) => {
                         words("REQUESTVOTE", &[&values[..], &[&"RELEASED", &term.0, round]].concat())
                     }
@@ -244,6 +262,7 @@ impl Message {
             Message::AskCommit { term, number, offset } => words("ASKCOMMIT", &[&term.0, number, offset]),
             Message::Commit { term, number, committed } => words("COMMIT", &[&term.0, number, committed]),
             Message::Busy { term, leads } => words("BUSY", &[&term.0, &u8::from(*leads)]),
+            Message::Overruled { term } => words("OVERRULED", &[&term.0]),
             Message::RequestPlace { term } => words("REQUESTPLACE", &[&term.0]),
             Message::TakeOver(released) => words("TAKEOVER", &[&released.term.0, &released.round]),
         }
@@ -265,6 +284,8 @@ impl Message {
                     .map(|address| address.parse().ok())
                     .collect::<Option<_>>()?,
                 has_data: words.flag()?,
+                // Release 0.6 does not listen, and does not say so.
+                has_listened: words.flag().unwrap_or(true),
             }),
             "WELCOME" => Message::Welcome {
                 process: words.value()?,
@@ -290,13 +311,14 @@ impl Message {
             "REQUESTVOTE" => {
                 let term = words.term()?;
                 let end = words.end()?;
-                let reason = match words.text() {
-                    None => VoteReason::Silence,
-                    Some("RECOVERY") => VoteReason::Recovery,
-                    Some("RELEASED") => VoteReason::Released(words.released()?),
+                let (reason, moves) = match words.text() {
+                    None => (VoteReason::Silence, Vec::new()),
+                    Some("RECOVERY") => (VoteReason::Recovery, Vec::new()),
+                    Some("MOVED") => (VoteReason::Recovery, words.moves()?),
+                    Some("RELEASED") => (VoteReason::Released(words.released()?), Vec::new()),
                     Some(_) => return None,
                 };
-                Message::RequestVote { term, end, reason }
+                Message::RequestVote { term, end, reason, moves }
             }
             "VOTE" => Message::Vote { term: words.term()? },
             "OUTDATED" => Message::Outdated { term: words.term()? },
@@ -316,10 +338,19 @@ impl Message {
                 Message::Commit { term: words.term()?, number: words.value()?, committed: words.value()? }
             }
             "BUSY" => Message::Busy { term: words.term()?, leads: words.flag()? },
+            "OVERRULED" => Message::Overruled { term: words.term()? },
             "REQUESTPLACE" => Message::RequestPlace { term: words.term()? },
             "TAKEOVER" => Message::TakeOver(words.released()?),
             _ => return None,
         })
+    }
+}
+
+/// Splits off the address that follows `sign`, if the text has that sign.
+fn split_address(text: &str, sign: char) -> Option<(&str, Option<Address>)> {
+    match text.split_once(sign) {
+        Some((rest, address)) => Some((rest, Some(address.parse().ok()?))),
+        None => Some((text, None)),
     }
 }
 
@@ -384,6 +415,15 @@ impl<'a, I: Iterator<Item = &'a [u8]>> Words<I> {
         let begin = self.value()?;
         let end = self.value()?;
         Some((self.value()?, begin, end))
+    }
+
+    /// Parses claims such as `a:1>d:1,b:1>e:1`.
+    fn moves(&mut self) -> Option<Vec<Move>> {
+        let claim = |text: &str| {
+            let (from, to) = text.split_once('>')?;
+            Some(Move { from: from.parse().ok()?, to: to.parse().ok()? })
+        };
+        self.text()?.split(',').map(claim).collect()
     }
 
     fn released(&mut self) -> Option<Released> {

@@ -1,4 +1,4 @@
-//! The primary: its lease, the committed offset, changes of the list of members, and the handover (a planned
+//! The primary: its lease, the committed offset, and the handover (a planned
 //! failover, Raft's leadership transfer). The replica's side of acknowledgements and handovers is here too.
 //!
 //! In a handover the primary stops serving and waits until its successor has the whole stream. Then it gives
@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use squall_clock::{Mono, Nanos};
 
+use crate::changes::RollCall;
 use crate::group::{Group, GroupEvent, Role, Service};
 use crate::lease::lease_duration;
 use crate::message::{Released, VoteReason};
 use crate::progress::Progress;
-use crate::{Address, Member, MemberId, MemberList, Message, Record, Term};
+use crate::{Address, Member, MemberId, MemberList, MemberReport, Message, Stored, Term};
 
 /// How many of the latest heartbeats are remembered. An answer to an older one makes no lease.
 const HEARTBEATS_REMEMBERED: usize = 32;
@@ -52,6 +53,7 @@ pub(crate) struct PrimaryState {
     pub(crate) sent_heartbeats: VecDeque<(u64, Mono)>,
     /// The latest round that each whole member has answered.
     pub(crate) acked_rounds: BTreeMap<MemberId, u64>,
+    pub(crate) roll_call: RollCall,
     pub(crate) lease_until: Mono,
     /// Until this time a long command explains a missing lease, so the primary does not step down.
     pub(crate) excused_until: Mono,
@@ -166,8 +168,12 @@ impl Group {
             return;
         }
         // Another heartbeat would get new promises, which the release does not cover, and their givers would
-        // refuse the successor.
+        // refuse the successor. But the others have to wait for it: on slow disks they would stand before its request
+        // for votes had left, and split the votes.
         if primary.successor.as_ref().is_some_and(|successor| successor.is_asked) {
+            for member in self.others() {
+                self.send(member, Message::Busy { term: self.term(), leads: true });
+            }
             return;
         }
         primary.round += 1;
@@ -253,7 +259,7 @@ impl Group {
     pub(crate) fn advance_commit(&mut self) {
         let me = self.me();
         let durable_offset = self.durable_offset;
-        let Some(list) = self.list().cloned() else { return };
+        let Some(list) = self.list() else { return };
         let Role::Primary(primary) = &self.role else { return };
         let held = |id: MemberId| {
             if id == me { durable_offset } else { primary.match_offsets.get(&id).copied().unwrap_or(0) }
@@ -263,7 +269,7 @@ impl Group {
             ends.sort_unstable_by(|a, b| b.cmp(a));
             ends
         };
-        let ends = ends_of(&list);
+        let ends = ends_of(list);
         // After a recovery, the members may remember different lists and numbers. They all have to get the
         // opening, which settles both, before majorities count again.
         let needed = if primary.is_recovery { ends.len() } else { list.majority() };
@@ -271,7 +277,7 @@ impl Group {
         // candidate without the record counts by that list. It is needed because the new member has no vote until then:
         // 1. C of A, B and C is lost, and the primary A adds D to replace it.
         // 2. The record needs three of four, and D counts only once it is committed. The group stops for good.
-        let former = primary.list_before_addition.as_ref().filter(|former| **former != list);
+        let former = primary.list_before_addition.as_ref().filter(|former| *former != list);
         let by_former = former.map_or(0, |former| ends_of(former)[former.majority() - 1]);
         let reached = ends[needed - 1].max(by_former.min(primary.last_record_end));
         // What earlier terms wrote is committed only together with this term's opening (figure 8 of the Raft
@@ -289,54 +295,10 @@ impl Group {
                 && std::mem::take(&mut primary.is_recovery)
             {
                 self.notice("All members have elected this one together, and have its data");
-                self.update_stored(|stored| {
-                    stored.is_short = false;
-                    stored.recovers_in = None;
-                });
+                self.update_stored(Stored::become_whole);
             }
             self.answer_questions();
         }
-    }
-
-    /// Whether this member is the primary, and may write another list of members now.
-    ///
-    /// The latest record has to be committed first. Two lists that differ in one member have no disjoint
-    /// majorities, but lists that are further apart do:
-    ///
-    /// 1. The primary A adds D and then E, and is cut off with them. They are three of five.
-    /// 2. B and C have neither change, and elect B as two of three. Both primaries commit writes.
-    ///
-    /// That includes the opening, because an earlier primary may have left a change behind:
-    ///
-    /// 1. In a group of A, B, C and D, the primary A adds E. Only E gets the record.
-    /// 2. B is elected, removes A at once, and commits writes with C, as two of three.
-    /// 3. A is elected by D and E, as three of five, and lacks those writes.
-    ///
-    /// During a handover the list stays as it is, because a record would leave the successor behind.
-    pub fn may_change_members(&self) -> bool {
-        match &self.role {
-            Role::Primary(primary) => {
-                primary.opening_end.is_some()
-                    && primary.successor.is_none()
-                    && self.committed >= primary.last_record_end
-            }
-            _ => false,
-        }
-    }
-
-    /// Asks the server to write a record with a new list of members.
-    pub(crate) fn write_list(&mut self, list: MemberList) {
-        assert!(self.may_change_members(), "asked by the caller");
-        let group = self.group().expect("a primary has a group");
-        let list_before_addition =
-            self.list().filter(|former| former.members.len() < list.members.len()).cloned();
-        if let Role::Primary(primary) = &mut self.role {
-            primary.list_before_addition = list_before_addition;
-            // The record's offset is not known until the server has written it. No second change may begin
-            // meanwhile.
-            primary.last_record_end = u64::MAX;
-        }
-        self.events.push_back(GroupEvent::Write(Record { group, term: self.term(), list }));
     }
 
     // --- Planned failover ---
@@ -355,7 +317,10 @@ impl Group {
         let others = list.members.iter().filter(|member| member.id != self.me());
         let wanted = others.filter(|member| to.is_none_or(|to| member.address == *to)).collect::<Vec<_>>();
         if wanted.is_empty() {
-            return Err("no other member has this address");
+            return Err(
+                "no other member has this address. A server that GROUP ADD has named needs its vote first, and GROUP END \
+                 hands over to one outside the group",
+            );
         }
         // Requests wait during a handover, and a silent or stalled successor would never end it. Nor would one without a
         // vote, which cannot get it back meanwhile.
@@ -371,7 +336,9 @@ impl Group {
         let id = member.id;
         self.abandon_ending();
         let Role::Primary(primary) = &mut self.role else { unreachable!("looked at above") };
-        let deadline = now + timeout.unwrap_or(Nanos(self.options.timeout.0 * 2));
+        // The successor has to store the end of the stream and then its own vote, so the time grows with slow disks.
+        let usual = Nanos((self.options.timeout + self.storage.patience()).0 * 2);
+        let deadline = now + timeout.unwrap_or(usual);
         primary.successor = Some(Successor { id, is_asked: false, deadline });
         self.transfer_leadership();
         Ok(deadline)
@@ -463,31 +430,47 @@ impl Group {
     /// What is merely applied does not count: the primary would commit a write that this member loses in a
     /// crash after which it still counts as whole.
     pub(crate) fn send_ack(&mut self) {
+        let Some((to, message)) = self.next_ack() else { return };
+        // The term and the records have to be on the disk first. A member that forgot the term in a crash
+        // could follow a deposed primary again, and discard what it has acknowledged here.
+        if self.storage.is_settled() {
+            self.events.push_back(GroupEvent::Acknowledge { to, envelope: self.envelope(message) });
+        } else {
+            self.send_to_when_stored(to, message);
+        }
+    }
+
+    /// The acknowledgement that is due, and the address of the primary.
+    fn next_ack(&mut self) -> Option<(Address, Message)> {
         let durable_offset = self.durable_offset;
         let now = self.now;
         let term = self.term();
-        let Role::Replica(replica) = &mut self.role else { return };
-        let Some(primary) = replica.primary else { return };
+        let Role::Replica(replica) = &mut self.role else { return None };
+        let primary = replica.primary?;
         // Before this member has synchronised, its offset may count bytes that the primary does not have.
         if !replica.is_streaming || durable_offset <= replica.acked_offset {
-            return;
+            return None;
         }
         replica.acked_offset = durable_offset;
         replica.acked_at = now;
-        // The term and the records have to be on the disk first. A member that forgot the term in a crash
-        // could follow a deposed primary again, and discard what it has acknowledged here.
-        self.send_when_stored(primary, Message::Holds { term, offset: durable_offset });
+        Some((self.address_of(primary)?, Message::Holds { term, offset: durable_offset }))
     }
 
-    /// Repeats the last acknowledgement, at most once in a heartbeat period. If it was lost and no further
-    /// write came, the reply to the last write would wait for ever.
-    pub(crate) fn repeat_ack(&mut self) {
+    /// Repeats the last acknowledgement, unless a heartbeat with this commit and these reports shows that it has had its
+    /// effect. If it was lost and no further write came, the reply to the last write would wait for ever. A member
+    /// without a vote always repeats it, since the primary may not have been able to give it a number yet.
+    pub(crate) fn repeat_ack(&mut self, commit: u64, reports: &[MemberReport]) {
         let period = self.heartbeat_period();
+        let reported = reports.iter().find(|report| report.id == self.me() && !self.is_short());
+        let arrived = reported.map(|report| report.offset.min(commit));
         if let Role::Replica(replica) = &mut self.role
             && self.now.since(replica.acked_at) >= period
+            && arrived < Some(self.durable_offset)
         {
             replica.acked_offset = 0;
-            self.send_ack();
+            if let Some((to, message)) = self.next_ack() {
+                self.send_to_when_stored(to, message);
+            }
         }
     }
 }

@@ -27,7 +27,7 @@ use crate::{Member, MemberId};
 pub(crate) const STALL_TIME_MIN: Nanos = Nanos::from_secs(3);
 
 /// How many of the latest heartbeats a replica may have left unanswered, and still count as answering.
-const UNANSWERED_HEARTBEATS_MAX: u64 = 8;
+pub(crate) const UNANSWERED_HEARTBEATS_MAX: u64 = 8;
 
 /// For how long an offset has stood still behind the end of the stream.
 #[derive(Clone, Copy, Debug, Default)]

@@ -10,8 +10,8 @@
 //!
 //! With the rule, A needs B to commit the new number, and B refuses because it is in a later term.
 
-use crate::MemberId;
 use crate::group::{Group, Role};
+use crate::{Address, MemberId};
 
 impl Group {
     /// Makes this primary give a new number to a short member, or an awaited server, that has the stream up
@@ -25,18 +25,26 @@ impl Group {
         // a replica can acknowledge it.
         let Role::Primary(primary) = &self.role else { return };
         let lately_committed = primary.recent_commits.front().copied().max(primary.opening_end);
-        if Some(offset) < lately_committed || !self.may_change_members() || self.is_ending() {
+        if Some(offset) < lately_committed || self.is_ending() {
             return;
         }
-        let Some(list) = self.list() else { return };
-        let joining = self.sender.as_ref().map(|(_, address)| address);
-        let joining = joining.filter(|address| self.joining.contains(address));
+        let (Some(list), Some(address)) = (self.list(), self.address_of(from)) else { return };
         // A short member goes on acknowledging under its old number. Once the list lacks that number, nothing
         // is found here, so the member is renumbered only once.
-        if let Some(address) = list.get(from).map(|member| &member.address).or(joining).cloned() {
-            let list = list.with(address);
-            self.write_list(list);
+        let is_listed = list.get(from).is_some_and(|member| member.address == address);
+        if !is_listed && !self.joining.contains(&address) {
+            return;
         }
+        // A seat that answers is never replaced, because the claim then comes from a clone. A member that has really moved
+        // has been silent for `group-timeout` while it searched for its address.
+        let is_vacant = |seat: &&Address| {
+            Some(*seat) != self.own_address() && self.now.since(self.spoke_at(seat)) >= self.options.timeout
+        };
+        let list = match self.claims.get(&address).filter(|_| !is_listed).filter(is_vacant) {
+            Some(seat) => list.without(seat).with(address),
+            None => list.with(address),
+        };
+        _ = self.write_list(list);
     }
 
     /// Makes this replica take its new number, and become whole, once the record with that number is
@@ -65,10 +73,14 @@ impl Group {
             self.notice(format!("This member has all data again, and votes as number {}", id.0));
             self.update_stored(|stored| {
                 stored.id = id;
-                stored.is_short = false;
-                stored.recovers_in = None;
+                stored.become_whole();
             });
             self.start_store();
+            // The primary has no acknowledgement under the new number yet.
+            if let Role::Replica(replica) = &mut self.role {
+                replica.acked_offset = 0;
+            }
+            self.send_ack();
         }
     }
 }

@@ -23,7 +23,7 @@ use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, Replica, Role};
 use crate::progress::STALL_TIME_MIN;
-use crate::{Address, MemberId, Message, Term};
+use crate::{MemberId, Message, Term};
 
 /// For how many `group-timeout`s a replica stays recent. That outlasts an ordinary failover.
 const RECENT_TIMEOUTS: u64 = 3;
@@ -46,8 +46,6 @@ pub(crate) struct Reads {
     recent_until: Mono,
     /// When the latest question was asked.
     asked_at: Mono,
-    /// A term whose primary runs the release before this one, and understands no questions.
-    term_without_answers: Option<Term>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +62,7 @@ impl Reads {
     pub fn new(process: u64) -> Reads {
         let first = process / 2;
         let questions = Questions { asked: first, answered: first, settled: first };
-        Reads { questions, open: None, recent_until: Mono(0), asked_at: Mono(0), term_without_answers: None }
+        Reads { questions, open: None, recent_until: Mono(0), asked_at: Mono(0) }
     }
 
     /// Gives up the open question, and the next one, for which reads may be waiting already.
@@ -72,6 +70,12 @@ impl Reads {
         self.open = None;
         self.questions.asked += 1;
         self.questions.settled = self.questions.asked;
+    }
+
+    /// Makes all that this member knows of the commit older, by time that its monotonic clock has missed.
+    pub fn age(&mut self, earlier: impl Fn(Mono) -> Mono) {
+        self.recent_until = earlier(self.recent_until);
+        self.asked_at = earlier(self.asked_at);
     }
 
     fn stay_recent(&mut self, complete_at: Mono, timeout: Nanos) {
@@ -124,22 +128,10 @@ impl Group {
         if self.reads.open.is_some_and(|open| open.deadline <= self.now) {
             self.reads.abandon();
         }
-        if self.reads.term_without_answers == Some(self.term()) {
-            self.reads.stay_recent(self.now, self.options.timeout);
-        } else if self.reads.open.is_some() {
+        if self.reads.open.is_some() {
             self.send_question();
         } else if self.now.since(self.reads.asked_at) >= Nanos(self.options.timeout.0 / 4) {
             self.ask_for_commit(self.now);
-        }
-    }
-
-    /// Notes that a member has not understood a message. If that is the primary, heartbeats have to do for clients that
-    /// accept stale data, as they did in its release. Other reads fail.
-    pub fn not_understood_by(&mut self, member: &Address, now: Mono) {
-        if self.reads.open.is_some() && self.primary().is_some_and(|primary| primary.address == *member) {
-            self.reads.term_without_answers = Some(self.term());
-            self.reads.stay_recent(now, self.options.timeout);
-            self.reads.abandon();
         }
     }
 

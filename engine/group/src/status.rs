@@ -5,7 +5,11 @@
 use squall_clock::{Mono, Nanos};
 
 use crate::group::{Group, GroupEvent, Replica, Role};
+use crate::stored::sorted;
 use crate::{Address, LogEnd, Member, MemberId, MemberList, MemberReport};
+
+/// For how long a message of another group is reported.
+const SECOND_GROUP_SHOWN: Nanos = Nanos::from_secs(10);
 
 /// A member's state, as far as the reporting member knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,7 +75,32 @@ impl Group {
 
     /// Whether this server has found out that its group goes on without it.
     pub fn is_removed(&self) -> bool {
-        self.is_removed
+        self.is_removed || self.overruled_by().is_some()
+    }
+
+    /// The line `group-members` that this server should have, if it has none or its own lacks a member. All servers of such a line could
+    /// lose their disks, and found an empty group while the other members are silent.
+    pub fn line_to_configure(&self, has_none: bool) -> Option<Vec<Address>> {
+        let listed = Vec::from_iter(self.list()?.members.iter().map(|member| member.address.clone()));
+        let is_complete = !has_none && listed.iter().all(|address| self.options.configured.contains(address));
+        (!is_complete && self.primary().is_some()).then(|| sorted(&listed))
+    }
+
+    /// A member of another group that has lately called this one, or answered at the address of one of its members.
+    pub fn second_group(&self) -> Option<&Address> {
+        let (address, at) = self.second_group.as_ref()?;
+        (self.now.since(*at) < SECOND_GROUP_SHOWN).then_some(address)
+    }
+
+    pub(crate) fn notice_second_group(&mut self, address: &Address) {
+        if self.second_group().is_none() {
+            self.warning(format!(
+                "{address} belongs to another group, and one of the two lists a member of the other"
+            ));
+        }
+        if self.second_group().is_none_or(|shown| shown == address) {
+            self.second_group = Some((address.clone(), self.now));
+        }
     }
 
     /// This member's own state. Only the primary's `report` can tell that its acknowledgements have stopped.
@@ -88,7 +117,7 @@ impl Group {
 
     /// What is known of a member that answers: first-hand at the primary, and from its heartbeats at a
     /// replica.
-    fn report_of(&self, member: &Member) -> Option<MemberReport> {
+    pub(crate) fn report_of(&self, member: &Member) -> Option<MemberReport> {
         match &self.role {
             Role::Primary(_) if member.id == self.me() => {
                 let state = if self.has_stalled_log() { MemberState::Stalled } else { MemberState::Online };
@@ -121,8 +150,12 @@ impl Group {
         let spoke = self.contacts.get(address).map(|contact| contact.at);
         // Replicas do not talk to each other, so a new primary counts silence only from its election.
         let since = if let Role::Primary(primary) = &self.role { Some(primary.since) } else { None };
-        let timeout = Nanos(self.options.timeout.0.saturating_mul(2));
-        spoke.max(since).is_none_or(|at| self.now.since(at) >= timeout)
+        !spoke.max(since).is_some_and(|at| self.is_lately(at))
+    }
+
+    /// Whether less than two `group-timeout`s have passed since `time`.
+    pub(crate) fn is_lately(&self, time: Mono) -> bool {
+        self.now.since(time) < Nanos(self.options.timeout.0.saturating_mul(2))
     }
 
     pub(crate) fn spoke_at(&self, address: &Address) -> Mono {
@@ -202,7 +235,8 @@ impl Group {
         let follows =
             matches!(&self.role, Role::Replica(Replica { primary: Some(_), .. }) | Role::Primary(_));
         let own = self.own_address().zip(self.newest_list());
-        let is_listed = own.is_none_or(|(own, list)| list.at(own).is_some());
+        let has_seat = |list: &MemberList| self.moved_from().is_some_and(|seat| list.at(seat).is_some());
+        let is_listed = own.is_none_or(|(own, list)| list.at(own).is_some() || has_seat(list));
         // A server that is being added follows the primary before the list has it, so it does not count as
         // removed.
         let is_removed = !is_listed && !follows;

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 
 use squall_clock::{Mono, Nanos};
 
+use crate::progress::STALL_TIME_MIN;
 use crate::{Address, Envelope};
 
 const RETRY_DELAY: Nanos = Nanos::from_millis(200);
@@ -26,6 +27,8 @@ pub(crate) struct Storage {
     pub(crate) is_writing_note: bool,
     /// When the latest write began.
     began: Mono,
+    /// How long the last write took.
+    duration: Nanos,
     next_note: Mono,
     retry_at: Mono,
     /// The held messages, oldest first, each with the generation that it waits for.
@@ -40,6 +43,17 @@ impl Storage {
     /// Whether everything but notes is on the disk.
     pub fn is_settled(&self) -> bool {
         !self.is_dirty && (!self.is_writing || self.is_writing_note)
+    }
+
+    /// When the write began that is under way, if a change waits for it.
+    pub fn awaited_since(&self) -> Option<Mono> {
+        (self.is_writing && !self.is_settled()).then_some(self.began)
+    }
+
+    /// How long another member with a disk like this one may take to store a vote, which can wait behind a note. The limit
+    /// keeps a disk that once hung from delaying the next failover by as much again.
+    pub fn patience(&self) -> Nanos {
+        Nanos(self.duration.min(STALL_TIME_MIN).0 * 2)
     }
 
     /// Begins to write a note if that is allowed now, and returns whether it did.
@@ -102,8 +116,8 @@ impl Storage {
         self.is_writing = false;
         self.is_writing_note = false;
         // A vote has to wait for a note that is under way, so notes get at most a fifth of a slow disk's time.
-        let duration = now.since(self.began);
-        self.next_note = now + NOTE_PERIOD.max(Nanos(duration.0.saturating_mul(4)));
+        self.duration = now.since(self.began);
+        self.next_note = now + NOTE_PERIOD.max(Nanos(self.duration.0.saturating_mul(4)));
     }
 
     pub fn next_timeout(&self) -> Option<Mono> {

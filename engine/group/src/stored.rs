@@ -3,7 +3,9 @@
 use std::fmt::Write as _;
 use std::str::FromStr;
 
-use crate::{Address, GroupId, LogEnd, MemberId, MemberList, Record, Term};
+use squall_clock::UnixMs;
+
+use crate::{Address, Forced, GroupId, LogEnd, MemberId, MemberList, Record, Term};
 
 /// How many records are remembered. The newest tells the list of members. The others tell where earlier terms
 /// begin, which a recovery needs to compare logs.
@@ -29,8 +31,10 @@ pub struct Stored {
     pub group: GroupId,
     /// This member's number, or zero if it has not been given one yet.
     pub id: MemberId,
-    /// This member's own address in the list.
+    /// This member's own address.
     pub address: Address,
+    /// The address of the seat that this member claims, from its move until it is whole again.
+    pub moved_from: Option<Address>,
     pub term: Term,
     /// The member that has got this one's vote in `term`.
     pub vote: Option<MemberId>,
@@ -50,6 +54,10 @@ pub struct Stored {
     pub founders: Vec<(MemberId, u64)>,
     /// The term of the recovery in which this member has voted, until it is whole again.
     pub recovers_in: Option<Term>,
+    /// The latest `GROUP RECOVER` that this member has carried out or given way to.
+    pub forced: Option<Forced>,
+    /// The primary that has overruled it.
+    pub overruled_by: Option<Address>,
     /// The servers that `GROUP ADD` has named, and that are not in the list yet.
     pub joining: Vec<Address>,
     /// The name of the server's snapshot, if it has entered the group while it was running. Its configuration then says
@@ -60,6 +68,13 @@ pub struct Stored {
 }
 
 impl Stored {
+    /// Makes this member count in majorities again.
+    pub(crate) fn become_whole(&mut self) {
+        self.is_short = false;
+        self.recovers_in = None;
+        self.moved_from = None;
+    }
+
     /// Adds a record that has been applied. Records that reach beyond its beginning, or have a later term,
     /// belong to a history that this member has discarded, and are dropped.
     pub fn remember(&mut self, record: Record, begin: u64, end: u64) {
@@ -137,15 +152,24 @@ impl Stored {
              format 1\ngroup {}\nnumber {}\naddress {}\nterm {}\nvote {vote}\nshort {}\ntimeout {}\nkept {kept}\n",
             self.group,
             self.id.0,
-            self.address,
+            self.moved_from.as_ref().unwrap_or(&self.address),
             self.term.0,
             u8::from(self.is_short),
             self.timeout_ms,
         );
+        if self.moved_from.is_some() {
+            writeln!(text, "moved-to {}", self.address).expect("writing to a string");
+        }
+        if let Some(primary) = &self.overruled_by {
+            writeln!(text, "overruled-by {primary}").expect("writing to a string");
+        }
         if let Some(end) = self.ended_at {
             writeln!(text, "stopped {} {}", end.term.0, end.offset).expect("writing to a string");
         }
-        // The lines of the next two kinds look like comments, but are read again.
+        // The lines of the next three kinds look like comments, but are read again.
+        if let Some(Forced { term, at }) = self.forced {
+            writeln!(text, "#forced {} {}", term.0, at.0).expect("writing to a string");
+        }
         if let Some(end) = self.held {
             writeln!(text, "#held {} {}", end.term.0, end.offset).expect("writing to a string");
         }
@@ -177,6 +201,7 @@ impl FromStr for Stored {
             group: GroupId(0),
             id: MemberId(0),
             address: Address { host: String::new(), port: 0 },
+            moved_from: None,
             term: Term(0),
             vote: None,
             is_short: true,
@@ -186,13 +211,16 @@ impl FromStr for Stored {
             held: None,
             founders: Vec::new(),
             recovers_in: None,
+            forced: None,
+            overruled_by: None,
             joining: Vec::new(),
             entered_with: None,
             records: Vec::new(),
         };
         let mut has_ended = false;
         let is_comment = |line: &str| {
-            line.starts_with('#') && !line.starts_with("#held ") && !line.starts_with("#joining ")
+            line.starts_with('#')
+                && !["#forced ", "#held ", "#joining "].iter().any(|it| line.starts_with(it))
         };
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !is_comment(line)) {
             if line == "end" {
@@ -217,6 +245,9 @@ impl Stored {
             "group" => self.group = value.parse().ok()?,
             "number" => self.id = MemberId(value.parse().ok()?),
             "address" => self.address = value.parse().ok()?,
+            "moved-to" => self.moved_from = Some(std::mem::replace(&mut self.address, value.parse().ok()?)),
+            "overruled-by" => self.overruled_by = Some(value.parse().ok()?),
+            "#forced" => self.forced = Some(Forced { term: Term(number()?), at: UnixMs(number()?) }),
             "term" => self.term = Term(number()?),
             "vote" if value == "-" => {}
             "vote" => self.vote = Some(MemberId(value.parse().ok()?)),

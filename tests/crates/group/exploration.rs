@@ -42,13 +42,13 @@ impl State {
     /// A group with one write, without clients.
     fn begin(budget: Budget) -> State {
         let mut world = World::new(1, 3, Persistence::Always);
-        world.run_until(SECOND);
+        world.run_until(2 * SECOND);
         world.clients.clear();
         for server in &mut world.servers {
             server.held.clear();
         }
         world.events.retain(|_, event| !matches!(event, Event::Request { .. } | Event::ClientTimeout { .. }));
-        world.run_until(2 * SECOND);
+        world.run_until(3 * SECOND);
         State { world, budget }
     }
 

@@ -1,8 +1,9 @@
 //! Texts that outlive a process or cross the network.
 
+use squall_clock::UnixMs;
 use squall_group::{
-    Address, Envelope, GroupId, Kept, LogEnd, MemberId, MemberList, MemberReport, MemberState, Membership,
-    Message, Past, Record, Stored, Term,
+    Address, Envelope, Forced, GroupId, Kept, LogEnd, MemberId, MemberList, MemberReport, MemberState,
+    Membership, Message, Move, Past, Record, Standing, Stored, Term, VoteReason,
 };
 
 fn list() -> MemberList {
@@ -17,6 +18,7 @@ fn group_conf_is_read_as_it_was_written() {
         group: GroupId(7),
         id: MemberId(2),
         address: Address { host: "10.0.0.7".to_owned(), port: 6379 },
+        moved_from: Some(Address { host: "a".to_owned(), port: 6379 }),
         term: Term(9),
         vote: Some(MemberId(3)),
         is_short: false,
@@ -26,6 +28,8 @@ fn group_conf_is_read_as_it_was_written() {
         held: Some(LogEnd { term: Term(8), offset: 1200 }),
         founders: vec![(MemberId(1), u64::MAX)],
         recovers_in: Some(Term(9)),
+        forced: Some(Forced { term: Term(5), at: UnixMs(1_700_000_000_000) }),
+        overruled_by: Some(Address { host: "b".to_owned(), port: 6379 }),
         joining: vec![Address { host: "10.0.0.8".to_owned(), port: 6379 }],
         entered_with: Some("my dump.rdb".to_owned()),
         records: vec![(record(1), 0, 90), (record(8), 1000, 1090)],
@@ -43,6 +47,7 @@ fn group_conf_is_read_as_it_was_written() {
 #[test]
 fn messages_are_read_as_they_were_written() {
     let end = LogEnd { term: Term(3), offset: 77 };
+    let claim = Move { from: list().members[0].address.clone(), to: list().members[2].address.clone() };
     let messages = [
         Message::Welcome {
             process: 1,
@@ -61,6 +66,8 @@ fn messages_are_read_as_they_were_written() {
         },
         Message::PreVoteReply { term: Term(4), yes: true, own: Term(3), end, past: Past(Vec::new()) },
         Message::Vote { term: Term(4) },
+        Message::Overruled { term: Term(4) },
+        Message::RequestVote { term: Term(4), end, reason: VoteReason::Recovery, moves: vec![claim; 2] },
         Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports: Vec::new() },
         Message::Holds { term: Term(4), offset: 77 },
         Message::AskCommit { term: Term(4), number: 5, offset: 77 },
@@ -69,7 +76,8 @@ fn messages_are_read_as_they_were_written() {
     for message in messages {
         let address = list().members.pop().map(|member| member.address);
         let group = Some(GroupId(u128::MAX));
-        let envelope = Envelope { group, from: MemberId(1), address, is_short: true, message };
+        let envelope =
+            Envelope { group, from: MemberId(1), seat: address.clone(), address, is_short: true, message };
         let words = envelope.to_words();
         assert_eq!(Envelope::parse(words.iter().map(|word| word.as_bytes())), Some(envelope));
         assert_eq!(Envelope::parse(words[..words.len() - 1].iter().map(|word| word.as_bytes())), None);
@@ -89,7 +97,8 @@ fn a_heartbeat_says_more_at_its_end() {
     for reports in [vec![], members] {
         let message =
             Message::Heartbeat { term: Term(4), round: 12, committed: 77, timeout_ms: 400, reports };
-        let envelope = Envelope { group: None, from: MemberId(1), address: None, is_short: false, message };
+        let envelope =
+            Envelope { group: None, from: MemberId(1), address: None, seat: None, is_short: false, message };
         let words = envelope.to_words();
         assert_eq!(words[..8].join(" "), "- 1 - BEAT 4 12 77 400");
         assert_eq!(Envelope::parse(words.iter().map(|word| word.as_bytes())), Some(envelope));
@@ -101,7 +110,13 @@ fn replies_name_the_newest_list() {
     let record = Record { group: GroupId(7), term: Term(3), list: list() };
     for joining in [vec![], vec![Address { host: "d".to_owned(), port: 6379 }; 2]] {
         let membership = Membership { record: record.clone(), begin: 77, joining };
-        assert_eq!(membership.to_string().parse(), Ok(membership));
+        let forced = Some(Forced { term: Term(2), at: UnixMs(5) });
+        for (has_primary, forced) in [(None, None), (Some(false), None), (Some(true), forced)] {
+            let standing = Standing { membership: membership.clone(), has_primary, forced };
+            // The release before this one reads only the list.
+            assert_eq!(standing.to_string().parse().as_ref(), Ok(&membership));
+            assert_eq!(standing.to_string().parse(), Ok(standing));
+        }
     }
     assert_eq!("".parse::<Membership>(), Err(()));
 }

@@ -166,8 +166,14 @@ fn a_promise_that_was_released_makes_no_lease() {
         for member in list.members.iter().filter(|member| member.id != me) {
             let message = Message::HeartbeatReply { term, round };
             let address = Some(member.address.clone());
-            let envelope =
-                Envelope { group: group.group(), from: member.id, address, is_short: false, message };
+            let envelope = Envelope {
+                group: group.group(),
+                from: member.id,
+                address,
+                seat: None,
+                is_short: false,
+                message,
+            };
             group.receive(envelope, now);
         }
     };
@@ -233,7 +239,7 @@ fn a_group_begins_with_one_primary_and_whole_members() {
         // The others may have waited for as long as they wait for a primary.
         world.run_until(MILLISECOND);
         world.pause(0, 4 * seed * MILLISECOND);
-        world.run_until(3 * SECOND);
+        world.run_until(4 * SECOND);
         let numbers: Vec<u32> =
             world.servers.iter().filter_map(|server| Some(server.group.as_ref()?.me().0)).collect();
         assert_eq!(numbers, [1, 2, 3], "seed {seed}: {}", world.state());
@@ -254,6 +260,25 @@ fn members_with_slow_disks_elect_a_primary() {
     }
 }
 
+/// `group.conf` takes two syncs of 300 ms.
+#[test]
+fn a_handover_on_slow_disks_takes_one_term() {
+    for (seed, members) in [(0, 3), (1, 3), (2, 3), (3, 5), (4, 5)] {
+        let mut world = World::new(seed, members, Persistence::Always);
+        world.run_until(2 * SECOND);
+        world.disk_delay = 600 * MILLISECOND;
+        world.run_until(4 * SECOND + seed * 700 * MILLISECOND);
+        let primary = world.primary().expect("the group has begun");
+        let heir = (primary + 1) % members;
+        let (address, term) =
+            (world.servers[heir].address.clone(), world.servers[heir].group.as_ref().unwrap().term());
+        world.with(primary, |group, now| _ = group.give_up(Some(&address), None, now).unwrap());
+        world.run_until(world.time + 5 * SECOND);
+        let after = (world.primary(), world.servers[heir].group.as_ref().unwrap().term());
+        assert_eq!(after, (Some(heir), term.next()), "seed {seed}\n{}", world.log.join("\n"));
+    }
+}
+
 #[test]
 fn after_failed_elections_a_member_gives_a_term_time_however_it_learns_of_it() {
     let world = begun(3, Persistence::Always);
@@ -264,6 +289,7 @@ fn after_failed_elections_a_member_gives_a_term_time_however_it_learns_of_it() {
         group: rival.group(),
         from: rival.me(),
         address: None,
+        seat: None,
         is_short: false,
         message,
     };
@@ -272,7 +298,7 @@ fn after_failed_elections_a_member_gives_a_term_time_however_it_learns_of_it() {
         let now = voter.poll_timeout().unwrap();
         let term = Term(voter.term().0 + 1);
         let end = LogEnd { term: rival.term(), offset: 1 << 40 };
-        voter.receive(from_rival(Message::RequestVote { term, end, reason }), now);
+        voter.receive(from_rival(Message::RequestVote { term, end, reason, moves: Vec::new() }), now);
     }
     // The voter has lost patience with the sixth election, and begins a pre-vote.
     let now = voter.poll_timeout().unwrap();
@@ -281,7 +307,7 @@ fn after_failed_elections_a_member_gives_a_term_time_however_it_learns_of_it() {
     let end = LogEnd { term: Term(0), offset: 0 };
     for message in [
         Message::Outdated { term },
-        Message::RequestVote { term, end, reason },
+        Message::RequestVote { term, end, reason, moves: Vec::new() },
         Message::PreVoteReply { term, yes: false, own: term, end, past: Past::default() },
     ] {
         let mut member = voter.clone();
@@ -301,8 +327,14 @@ fn a_member_that_has_lost_data_refuses_a_handover() {
     let term = leader.term();
     let heartbeat = Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: Vec::new() };
     for message in [heartbeat, Message::TakeOver(squall_group::Released { term, round: 1 })] {
-        let envelope =
-            Envelope { group: leader.group(), from: leader.me(), address: None, is_short: false, message };
+        let envelope = Envelope {
+            group: leader.group(),
+            from: leader.me(),
+            address: None,
+            seat: None,
+            is_short: false,
+            message,
+        };
         world.with(heir, |group, now| group.receive(envelope, now));
     }
     let heir = world.servers[heir].group.as_ref().unwrap();
@@ -320,7 +352,7 @@ fn members_that_have_not_synced_yet_wait_for_a_founder_with_data() {
         world.save(1);
         // The first member to join welcomes the other one, so the founder can fail before either has synced.
         while !world.log.iter().any(|line| line.contains("belongs to the new group")) {
-            assert!(world.time < 3 * SECOND, "{}", world.state());
+            assert!(world.time < 4 * SECOND, "{}", world.state());
             world.run_until(world.time + MILLISECOND / 10);
         }
         world.crash(1, false, 2 * SECOND);

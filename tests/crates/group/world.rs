@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 use squall_clock::Nanos;
-use squall_group::{Address, Envelope, Group, GroupEvent, GroupOptions, Kept, Membership, Observed, Term};
+use squall_group::{Address, Envelope, Group, GroupEvent, GroupOptions, Kept, Observed, Standing, Term};
 
 use crate::clients::Client;
 use crate::server::{Entry, Server};
@@ -38,7 +38,7 @@ pub enum Event {
     Reply {
         server: usize,
         by: Address,
-        membership: Membership,
+        standing: Standing,
     },
     Stored {
         server: usize,
@@ -319,14 +319,14 @@ impl World {
             Event::Deliver { from, to, envelope } => {
                 let server = self.index_of(&to);
                 self.with(server, |group, now| group.receive(envelope, now));
-                let membership = self.servers[server].group.as_ref().and_then(Group::membership);
-                if let Some(membership) = membership {
+                let standing = self.servers[server].group.as_ref().and_then(Group::standing);
+                if let Some(standing) = standing {
                     let after = self.latency();
-                    self.schedule(after, Event::Reply { server: from, by: to, membership });
+                    self.schedule(after, Event::Reply { server: from, by: to, standing });
                 }
             }
-            Event::Reply { server, by, membership } => {
-                self.with(server, |group, now| group.told(&by, membership, now));
+            Event::Reply { server, by, standing } => {
+                self.with(server, |group, now| group.told(&by, standing, now));
             }
             Event::Stored { server, process } if self.is_current(server, process) => {
                 let text = self.servers[server].writing.take().expect("it was being written");
@@ -429,7 +429,7 @@ impl World {
     fn carry_out(&mut self, index: usize, event: GroupEvent) {
         let process = self.servers[index].process;
         match event {
-            GroupEvent::Send { to, envelope } => {
+            GroupEvent::Send { to, envelope } | GroupEvent::Acknowledge { to, envelope } => {
                 let target = self.index_of(&to);
                 let is_lost = self.below(100) < self.loss;
                 if self.reaches(index, target) && !is_lost {

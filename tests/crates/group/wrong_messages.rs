@@ -78,6 +78,7 @@ impl Draw {
         let (term, end, round) = (self.term(), self.end(), self.number(20));
         match self.below(16) {
             0 => Message::Hello(Hello {
+                has_listened: true,
                 process: self.rng.next_u64(),
                 to: self.address(),
                 from: Some(self.address()),
@@ -93,9 +94,14 @@ impl Draw {
                 let past = Past(vec![(self.term(), self.offset()), (self.term(), self.offset())]);
                 Message::PreVoteReply { term, yes: self.below(2) == 0, own: self.term(), end, past }
             }
-            5 => Message::RequestVote { term, end, reason: VoteReason::Silence },
-            6 => Message::RequestVote { term, end, reason: VoteReason::Released(self.released()) },
-            7 => Message::RequestVote { term, end, reason: VoteReason::Recovery },
+            5 => Message::RequestVote { term, end, reason: VoteReason::Silence, moves: Vec::new() },
+            6 => Message::RequestVote {
+                term,
+                end,
+                reason: VoteReason::Released(self.released()),
+                moves: Vec::new(),
+            },
+            7 => Message::RequestVote { term, end, reason: VoteReason::Recovery, moves: Vec::new() },
             8 => Message::Vote { term },
             9 => Message::Outdated { term },
             10 => {
@@ -119,7 +125,7 @@ impl Draw {
     fn envelope(&mut self) -> Envelope {
         let address = (self.below(8) > 0).then(|| self.address());
         let (from, is_short, message) = (self.id(), self.below(3) == 0, self.message());
-        Envelope { group: Some(self.group), from, address, is_short, message }
+        Envelope { group: Some(self.group), from, address, seat: None, is_short, message }
     }
 }
 
@@ -237,11 +243,18 @@ fn a_group_goes_on_when_somebody_names_far_terms() {
                 term,
                 end: LogEnd { term, offset: u64::MAX },
                 reason: VoteReason::Silence,
+                moves: Vec::new(),
             },
             _ => Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: Vec::new() },
         };
-        let envelope =
-            Envelope { group, from: MemberId(2), address: address.clone(), is_short: false, message };
+        let envelope = Envelope {
+            group,
+            from: MemberId(2),
+            address: address.clone(),
+            seat: None,
+            is_short: false,
+            message,
+        };
         let to = world.servers[number as usize / 4 % 3].address.clone();
         world.schedule(number * 5 * MILLISECOND, Event::Deliver { from: 1, to, envelope });
     }

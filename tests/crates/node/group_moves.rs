@@ -8,8 +8,8 @@ use crate::mesh::{A, B, C, Mesh, assert_in_step, seconds};
 
 /// The replica that stays outside the group.
 const Z: usize = 3;
-const CREATE: [&str; 5] = ["GROUP", "CREATE", "h:7000", "h:7001", "h:7002"];
-const HAND_OVER: [&str; 4] = ["FAILOVER", "TO", "10.0.0.3", "7003"];
+const CREATE: [&str; 6] = ["GROUP", "CREATE", "h:7000", "h:7001", "h:7002", "FORCE"];
+const HAND_OVER: [&str; 4] = ["GROUP", "END", "10.0.0.3", "7003"];
 
 /// A primary with three replicas.
 fn replica_set(settings: &[&str]) -> Mesh {
@@ -125,7 +125,10 @@ fn a_client_that_is_blocked_at_the_proxy_of_a_replica_stays_while_the_group_is_c
     mesh.proxy_client(B);
     mesh.send(B, &["BLPOP", "jobs", "0"]);
     // The replicas follow the primary under this name.
-    assert_eq!(await_reply(&mut mesh, A, &["GROUP", "CREATE", "primary:7000", "h:7001", "h:7002"]), "OK");
+    assert_eq!(
+        await_reply(&mut mesh, A, &["GROUP", "CREATE", "primary:7000", "h:7001", "h:7002", "FORCE"]),
+        "OK"
+    );
     mesh.run(seconds(2));
     assert_eq!(await_reply(&mut mesh, A, &["RPUSH", "jobs", "1"]), "Integer(1)");
     mesh.run(millis(200));
@@ -230,7 +233,9 @@ fn a_group_hands_over_to_a_replica_outside_and_does_not_return() {
 fn a_late_invitation_does_not_bring_a_server_back_into_its_ended_group() {
     let mut mesh = created_group();
     let tell_a = |mesh: &mut Mesh, group, message| {
-        let words = Envelope { group, from: MemberId(2), address: None, is_short: false, message }.to_words();
+        let words =
+            Envelope { group, from: MemberId(2), address: None, seat: None, is_short: false, message }
+                .to_words();
         let words = ["REPLCONF", "GROUP"].into_iter().chain(words.iter().map(String::as_str));
         let reply = mesh.text(A, &Vec::from_iter(words));
         mesh.another_client(A);
@@ -288,7 +293,9 @@ fn a_member_that_has_missed_the_end_of_its_group_follows_when_it_returns() {
 #[test]
 fn a_handover_that_fails_leaves_the_whole_group() {
     let mut mesh = created_group();
-    assert!(mesh.text(A, &["FAILOVER", "TO", "h", "7009"]).contains("neither a member nor a replica"));
+    assert!(mesh.text(A, &["GROUP", "END", "h", "7009"]).contains("is no replica in sync"));
+    assert!(mesh.text(A, &["GROUP", "END", "h", "7001"]).contains("belongs to the group"));
+    assert!(mesh.text(A, &["FAILOVER", "TO", "10.0.0.3", "7003"]).contains("GROUP END"));
     mesh.servers[Z].deaf = true;
     assert!(await_reply(&mut mesh, A, &HAND_OVER).starts_with("ERR The group goes on"));
     mesh.servers[Z].deaf = false;
@@ -305,7 +312,7 @@ fn a_handover_that_fails_leaves_the_whole_group() {
 }
 
 #[test]
-fn a_survivor_is_named_and_goes_on_alone_and_the_lost_members_cannot_depose_it() {
+fn a_survivor_is_named_and_goes_on_alone_and_members_that_were_off_cannot_depose_it() {
     let mut mesh = group(&[]);
     assert!(mesh.text(C, &["GROUP", "RECOVER"]).contains("the group has a primary"));
     mesh.run(millis(100));
@@ -317,9 +324,11 @@ fn a_survivor_is_named_and_goes_on_alone_and_the_lost_members_cannot_depose_it()
     assert_eq!(await_reply(&mut mesh, C, &["GROUP", "RECOVER"]), "OK");
     assert_eq!(await_reply(&mut mesh, C, &["SET", "recovered", "1"]), "OK");
 
+    mesh.run(seconds(1));
+    mesh.restart(A, &[]);
+    mesh.restart(B, &[]);
     mesh.divide(None);
     mesh.run(seconds(5));
-    mesh.another_client(A);
     assert_eq!(leader(&mut mesh, &[A, B, C]), C);
     for member in ["h:7000", "h:7001"] {
         assert_eq!(mesh.text(C, &["GROUP", "ADD", member]), "OK");

@@ -640,9 +640,21 @@ fn a_removal_is_confirmed_only_when_it_is_committed() {
     mesh.isolate(A);
     assert_eq!(mesh.try_call(A, &["GROUP", "REMOVE", "h:7002"]), None);
     mesh.run(seconds(2));
-    assert_eq!(mesh.reply(A), None);
-    assert!(mesh.servers[A].closed.contains(&mesh.client(A)));
+    assert!(matches!(mesh.reply(A), Some(Value::Error(_))));
     assert_eq!(members(&mut mesh, B).len(), 3);
+
+    // The other member answers, and then cannot store the new list.
+    let mut mesh = group(&[]);
+    mesh.run(millis(10));
+    mesh.servers[B].hold_disk = true;
+    assert_eq!(mesh.try_call(A, &["GROUP", "REMOVE", "h:7002"]), None);
+    mesh.run(millis(100));
+    assert!(mesh.has_logged(A, "h:7002 is no member"), "{}", logs(&mesh));
+    mesh.isolate(A);
+    mesh.run(seconds(2));
+    assert!(
+        matches!(mesh.reply(A), Some(Value::Error(error)) if error.contains("may or may not take effect"))
+    );
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod drains;
 mod failover;
 mod group_disks;
 mod group_moves;
+mod group_operators;
 mod group_reads;
 mod group_waits;
 mod groups;

@@ -4,6 +4,7 @@
 
 mod sentinel;
 
+use squall_clock::Nanos;
 use squall_resp::Reply;
 
 use crate::config::values::member_address;
@@ -17,7 +18,13 @@ const ADMIN: &[Flag] = &[Flag::Admin, Flag::Stale, Flag::NoScript, Flag::NoMulti
 /// A member that is stuck in a script still tells clients where the primary is.
 const QUERY: &[Flag] = &[Flag::Loading, Flag::Stale, Flag::AllowBusy];
 const MEMBER: &[Argument] = &[Argument::string("host:port")];
-const MEMBERS: &[Argument] = &[Argument::string("host:port").multiple()];
+const FORCE: Argument = Argument::keyword("FORCE").optional();
+const MEMBERS: &[Argument] = &[Argument::string("host:port").multiple(), FORCE];
+const HEIR: &[Argument] = &[
+    Argument::string("host"),
+    Argument::integer("port"),
+    Argument::integer("milliseconds").token("TIMEOUT").optional(),
+];
 
 const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags).since("8.2.0")
@@ -39,10 +46,14 @@ const GROUP: &[Command] = &[
     command("create", -3, create, ADMIN)
         .summary("Makes a group out of this primary and its replicas.")
         .arguments(MEMBERS),
+    command("end", -4, end, ADMIN)
+        .summary("Ends the group, and hands over to a replica outside it.")
+        .arguments(HEIR),
     Command::help().group(Group::Server).since("8.2.0"),
     command("members", 2, members, QUERY).summary("Returns the members, and which of them is the primary."),
-    command("recover", 2, recover, ADMIN)
-        .summary("Gives up the members of a majority that is gone for good."),
+    command("recover", -2, recover, ADMIN)
+        .summary("Gives up the members of a majority that is gone for good.")
+        .arguments(&[FORCE]),
     command("remove", 3, remove, ADMIN).summary("Takes a member out of the group.").arguments(MEMBER),
 ];
 
@@ -61,17 +72,38 @@ fn remove(context: &mut Context<'_>) -> CommandResult {
 }
 
 fn recover(context: &mut Context<'_>) -> CommandResult {
-    change(context, GroupChange::Recover)
+    let mut args = context.args.reader_at(2);
+    let force = args.take("FORCE");
+    if !args.is_empty() {
+        return Err(CommandError::Syntax);
+    }
+    change(context, GroupChange::Recover { force })
 }
 
 fn create(context: &mut Context<'_>) -> CommandResult {
-    let members = context.args.iter().skip(2).map(address).collect::<Result<_, _>>()?;
-    context.node.change_group(
-        context.engine,
-        context.session,
-        GroupChange::Create(members),
-        &mut context.reply,
-    )
+    let is_force = |word: &&[u8]| word.eq_ignore_ascii_case(b"FORCE");
+    let (forces, members): (Vec<_>, Vec<_>) = context.args.iter().skip(2).partition(is_force);
+    let members = members.into_iter().map(address).collect::<Result<_, _>>()?;
+    let change = GroupChange::Create { members, force: !forces.is_empty() };
+    context.node.change_group(context.engine, context.session, change, &mut context.reply)
+}
+
+fn end(context: &mut Context<'_>) -> CommandResult {
+    let host = String::from_utf8_lossy(context.arg(2)).into_owned();
+    let port = u16::try_from(context.integer(3)?).map_err(|_| CommandError::line("ERR Invalid port"))?;
+    let timeout = match context.args.len() {
+        4 => None,
+        6 if context.arg(4).eq_ignore_ascii_case(b"TIMEOUT") => {
+            let milliseconds = u64::try_from(context.integer(5)?).ok().filter(|it| *it > 0);
+            Some(
+                milliseconds
+                    .map(Nanos::from_millis)
+                    .ok_or(CommandError::line("ERR timeout must be greater than 0"))?,
+            )
+        }
+        _ => return Err(CommandError::Syntax),
+    };
+    change(context, GroupChange::End { target: (host, port), timeout })
 }
 
 fn address(word: &[u8]) -> Result<(String, u16), CommandError> {

@@ -154,8 +154,6 @@ pub struct GroupView {
     pub joining: Vec<String>,
     /// Members without which there is no primary.
     pub awaited: Vec<String>,
-    /// If the members that answer cannot elect a primary: the one at which GROUP RECOVER loses least.
-    pub best_survivor: Option<String>,
     /// Whether the group has a primary, but has stopped committing its writes.
     pub is_stalled: bool,
     /// Whether writes in this member's stream have waited for a commit for some seconds.

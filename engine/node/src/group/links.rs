@@ -1,5 +1,5 @@
 //! Connections to the other members of the group, for the messages of its protocol. Every message is answered
-//! with `+OK` and the newest list of members that the other one knows. A connection that is silent for
+//! with `+OK` and the other one's standing. A connection that is silent for
 //! `group-timeout` is opened again: after a partition the kernel would wait for seconds before it sends
 //! anything on the old one. A connection stays open while either end is busy with a long command, because the
 //! watchdog can send only on connections that exist.
@@ -10,7 +10,7 @@ use std::io;
 use bytes::{Bytes, BytesMut};
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
-use squall_group::{Address, Envelope, Membership};
+use squall_group::{Address, Envelope, Membership, Standing};
 use squall_resp::{Value, encode_command};
 
 use crate::effect::{Effects, LinkId};
@@ -28,14 +28,13 @@ pub(super) const OUTSIDE: &str = "OUTSIDE";
 
 /// What the reply of another server says.
 pub(crate) enum Said {
-    /// The newest list that a member knows.
-    List(Membership),
+    Standing(Standing),
     /// The group has ended with this list.
     Ended(Membership),
     /// The server belongs to no group.
     Outside,
-    /// The server runs a release that lacks the message.
-    NotUnderstood,
+    /// The server has not taken the message, for this cause.
+    Refused(String),
 }
 
 #[derive(Default)]
@@ -47,7 +46,10 @@ pub(crate) struct MemberLinks {
 struct MemberLink {
     peer: Option<PeerLink>,
     waiting: VecDeque<Envelope>,
-    last_logged_error: String,
+    /// Why the member has not taken the latest message. Empty if it has.
+    refusal: String,
+    /// Whether the member takes acknowledgements on the replication connection, as far as this link has shown.
+    takes_stream_acks: bool,
     /// A missing reply does not close the connection before this time, because one of its ends was busy.
     excused_until: Mono,
 }
@@ -62,6 +64,25 @@ impl MemberLinks {
             member.waiting.pop_front();
         }
         member.send_waiting(effects, engine.data.now.mono);
+    }
+
+    /// Whether an acknowledgement for this member may go on the replication connection, where it gets no reply.
+    pub fn takes_stream_acks(&self, to: &Address) -> bool {
+        self.links.get(to).is_some_and(|member| member.takes_stream_acks && member.peer.is_some())
+    }
+
+    /// Whether a member refuses the messages on an open connection.
+    pub fn has_refused(&self) -> bool {
+        self.links.values().any(|member| !member.refusal.is_empty() && member.peer.is_some())
+    }
+
+    /// Closes a connection whose login has failed, now that a new one succeeds. The next message opens another.
+    pub fn reopen_if_refused(&mut self, effects: &mut Effects, address: &Address) {
+        if let Some(member) = self.links.get_mut(address).filter(|member| !member.refusal.is_empty())
+            && let Some(peer) = member.peer.take()
+        {
+            effects.close_link(peer.id);
+        }
     }
 
     /// Closes the connections that have not opened or answered in time. The next message opens a new one.
@@ -98,20 +119,26 @@ impl MemberLinks {
 
     pub fn opened(&mut self, effects: &mut Effects, id: LinkId, now: Mono) {
         let Some((_, member)) = self.find(id) else { return };
+        member.takes_stream_acks = false;
         if let Some(peer) = &mut member.peer {
             peer.opened(effects);
         }
         member.send_waiting(effects, now);
     }
 
-    pub fn closed(&mut self, effects: &mut Effects, id: LinkId, reason: &io::Error) {
-        let Some((address, member)) = self.find(id) else { return };
+    /// Handles the end of a connection. Returns the member's address and the cause, if its TLS handshake has failed.
+    pub fn closed(
+        &mut self,
+        effects: &mut Effects,
+        id: LinkId,
+        reason: &io::Error,
+    ) -> Option<(Address, String)> {
+        let (address, member) = self.find(id)?;
+        member.peer = None;
         // The group itself logs which members it waits for. Only a TLS failure is logged here, because
         // waiting does not mend it.
-        if let Some(failure) = peers::tls_failure(reason) {
-            member.log_once(effects, address, failure);
-        }
-        member.peer = None;
+        let cause = member.note_refusal(effects, address, &peers::tls_failure(reason)?);
+        Some((address.clone(), cause))
     }
 
     /// Reads the replies of another member. Returns its address and what they say.
@@ -128,15 +155,22 @@ impl MemberLinks {
         let mut said = Vec::new();
         while let Some(reply) = member.peer.as_mut().and_then(|peer| peer.next_reply(input).transpose()) {
             match reply.map(|reply| reply.value) {
-                Ok(Value::Simple(line)) => match line.split_once(' ') {
-                    Some(("OK", list)) => said.extend(list.parse().map(Said::List)),
-                    Some((ENDED, list)) => said.extend(list.parse().map(Said::Ended)),
-                    None if line == OUTSIDE => said.push(Said::Outside),
-                    _ => {}
-                },
-                Ok(Value::Error(error)) if error == NOT_UNDERSTOOD => said.push(Said::NotUnderstood),
+                Ok(Value::Simple(line)) => {
+                    member.refusal.clear();
+                    match line.split_once(' ') {
+                        Some(("OK", standing)) => {
+                            let Ok(standing) = standing.parse::<Standing>() else { continue };
+                            // Release 0.6 has the shorter standing, and would disconnect a replica for such a message.
+                            member.takes_stream_acks = standing.has_primary.is_some();
+                            said.push(Said::Standing(standing));
+                        }
+                        Some((ENDED, list)) => said.extend(list.parse().map(Said::Ended)),
+                        None if line == OUTSIDE => said.push(Said::Outside),
+                        _ => {}
+                    }
+                }
                 Ok(Value::Error(error)) | Err(PeerError::Tls(error)) => {
-                    member.log_once(effects, address, error)
+                    said.push(Said::Refused(member.note_refusal(effects, address, &error)));
                 }
                 Ok(_) => {}
                 Err(_) => {
@@ -176,26 +210,31 @@ impl MemberLink {
         }
     }
 
-    /// Logs an error unless it repeats the previous one, as it would for every heartbeat.
-    fn log_once(&mut self, effects: &mut Effects, address: &Address, error: String) {
+    /// Returns the cause of an error, and logs it unless it repeats the previous one, as it would for every heartbeat.
+    fn note_refusal(&mut self, effects: &mut Effects, address: &Address, error: &str) -> String {
         // LOADING needs no warning: that server takes part in the group once it has loaded its dataset.
-        if self.last_logged_error != error && !error.starts_with("LOADING") {
-            let cause = peers::login_advice(&error).unwrap_or(&error);
-            effects.warning(format!("The member {address} does not take messages of the group: {cause}"));
-            self.last_logged_error = error;
+        if error.starts_with("LOADING") {
+            return "it is loading its data".to_owned();
         }
+        let cause = peers::login_advice(error).unwrap_or(error);
+        // After a wrong password, each message fails as if there were none.
+        if self.refusal.is_empty() || self.refusal != cause && !error.starts_with("NOAUTH") {
+            effects.warning(format!("The member {address} does not take messages of the group: {cause}"));
+            cause.clone_into(&mut self.refusal);
+        }
+        self.refusal.clone()
     }
 }
 
-/// Encodes a message for the watchdog. The link does not expect the reply, and takes it for that of a later message.
-/// That does no harm, because all replies say the same.
+/// Encodes a message for the replication connection or the watchdog. A link does not expect the reply to the latter, and
+/// takes it for that of a later message. That does no harm, because all replies say the same.
 pub(crate) fn encode_message(envelope: &Envelope) -> Bytes {
     let mut request = BytesMut::new();
     encode_command(&mut request, request_words(envelope).iter().map(String::as_bytes));
     request.freeze()
 }
 
-fn request_words(envelope: &Envelope) -> Vec<String> {
+pub(super) fn request_words(envelope: &Envelope) -> Vec<String> {
     let mut words = envelope.to_words();
     words.splice(0..0, ["REPLCONF".to_owned(), "GROUP".to_owned()]);
     words

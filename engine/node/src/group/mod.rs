@@ -14,7 +14,8 @@
 //!
 //! 1. The member starts as a replica without a primary, and reads `group.conf` and its dataset.
 //! 2. The protocol begins. Its messages leave as `REPLCONF GROUP` over this member's own connections
-//!    (`links`), and arrive as requests of clients (`part`). The data travels by ordinary replication.
+//!    (`links`), and arrive as requests of clients (`part`). The data travels by ordinary replication, and
+//!    its acknowledgements return on that connection. `logins` checks that new connections would succeed.
 //! 3. Each turn begins by telling the engine the current service, and ends by carrying out the protocol's
 //!    events (`part`). Replies wait until the data that they show is committed.
 //! 4. Commands, INFO and subscribers learn who the members and the primary are (`view`).
@@ -25,6 +26,7 @@
 pub(crate) mod files;
 pub(crate) mod inquiry;
 mod links;
+mod logins;
 pub(crate) mod original;
 mod part;
 pub(crate) mod position_file;
@@ -34,7 +36,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::BytesMut;
 use squall_base::FileIdentity;
-use squall_clock::Mono;
+use squall_clock::{Mono, Now};
 use squall_commands::Engine;
 use squall_commands::config::{AppendFsync, Config};
 use squall_commands::node_control::ProcessInfo;
@@ -44,6 +46,7 @@ use squall_group::{
 use squall_replication::{Position, ReplId, ReplOffset};
 
 pub(crate) use self::links::{MemberLinks, NOT_UNDERSTOOD, encode_message};
+use self::logins::Logins;
 pub(crate) use self::part::{changes_role, check_sender};
 use self::position_file::PositionFile;
 use crate::atomic_file::FileRead;
@@ -53,6 +56,10 @@ use crate::state_file::{self, FileOutcome, StateFile};
 
 /// The file in which a member keeps its votes, in the server's directory.
 pub(crate) const FILE_NAME: &str = "group.conf";
+
+/// Why a server with `appendonly no` becomes no member.
+pub(crate) const NEEDS_LOG: &str = "'appendonly no' in a group: a crash of all members would lose acknowledged writes. \
+    Delete that line, which Redis's sample file has";
 
 /// This node's part in a group, which begins when `group.conf` and the dataset have been read.
 pub(crate) type GroupPart = Participation<GroupFile, GroupState>;
@@ -76,6 +83,8 @@ pub(crate) struct GroupState {
     pub file: StateFile,
     pub position_file: PositionFile,
     pub links: MemberLinks,
+    pub logins: Logins,
+    pub line: Line,
     /// Changes of the role that wait for the end of a script.
     pub delayed: VecDeque<GroupEvent>,
     /// The link over which the primary's stream has been joined.
@@ -93,6 +102,18 @@ pub(crate) struct GroupState {
     pub reported_end: Option<Membership>,
     /// The latest question to the primary for whose outcome the waiting reads have been woken.
     pub woken_for: u64,
+}
+
+/// Whether the configuration has `group-members`, which a server needs in case it loses its directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Line {
+    Present,
+    /// The server has just entered the group. It writes the line as soon as `group.conf` is on the disk.
+    Due,
+    /// The protocol is told that `group.conf` is written only when the line is too. Until then it invites nobody and
+    /// acknowledges nothing, so no group has a second member before its members' files name it.
+    Writing,
+    Missing,
 }
 
 impl GroupFile {
@@ -113,13 +134,16 @@ impl GroupFile {
 }
 
 impl GroupState {
-    pub fn new(group: Group, mut file: StateFile) -> GroupState {
+    pub fn new(mut group: Group, mut file: StateFile, line: Line, now: Now) -> GroupState {
+        group.observe_clocks(now);
         file.heading = Some(state_file::heading);
         GroupState {
             group,
             file,
             position_file: PositionFile::default(),
             links: MemberLinks::default(),
+            logins: Logins::new(now.mono),
+            line,
             delayed: VecDeque::new(),
             joined: None,
             store_error: String::new(),
@@ -139,7 +163,9 @@ impl GroupState {
                 if !std::mem::take(&mut self.store_error).is_empty() {
                     effects.notice("group.conf has been written: this member votes again");
                 }
-                self.group.stored(now);
+                if self.line != Line::Writing {
+                    self.group.stored(now);
+                }
             }
             FileOutcome::NotWritten(_, reason) => {
                 if self.store_error != reason {

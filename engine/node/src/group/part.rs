@@ -1,12 +1,13 @@
 //! What a member does without the other subsystems: starting, deciding on its service to clients, and taking
 //! operators' commands and other members' messages.
 
+use std::io;
+
 use bytes::BytesMut;
 use squall_clock::{Mono, soonest};
-use squall_commands::node_control::GroupChange;
 use squall_commands::node_status::{GroupService, ReplicaReads};
 use squall_commands::{CommandError, CommandResult, Engine, Session};
-use squall_group::{Address, Envelope, GroupEvent, Membership, Message, Questions, Record, Service};
+use squall_group::{Envelope, GroupEvent, Membership, Message, Questions, Service};
 use squall_resp::Reply;
 
 use super::links::{ENDED, OUTSIDE, Said};
@@ -72,13 +73,20 @@ impl GroupPart {
 
     pub fn next_timeout(&self, engine: &Engine) -> Option<Mono> {
         let state = self.running()?;
-        soonest([state.group.poll_timeout(), state.links.next_timeout(engine)])
+        soonest([
+            state.group.poll_timeout(),
+            state.links.next_timeout(engine),
+            Some(state.logins.next_timeout(&state.links)),
+        ])
     }
 
     /// Decides what this member may do in the turn that begins. Its lease may have run out since the last
     /// turn, and another primary may have been elected.
     pub fn begin_turn(&mut self, engine: &mut Engine) {
         if self.is_configured() {
+            if let Some(state) = self.running_mut() {
+                state.group.observe_clocks(engine.data.now);
+            }
             engine.must_await_commit = false;
             self.update_service(engine);
         }
@@ -119,29 +127,7 @@ impl GroupPart {
         self.is_configured() && !self.leads()
     }
 
-    /// `GROUP ADD`, `GROUP REMOVE` and `GROUP RECOVER`. Returns the record that has to be written, if the list of members changes.
-    pub fn change_members(
-        &mut self,
-        engine: &Engine,
-        change: GroupChange,
-    ) -> Result<Option<Record>, CommandError> {
-        let now = engine.data.now.mono;
-        let state = self.for_command()?;
-        let result = match change {
-            GroupChange::Add(host, port) => {
-                state.group.add(Address { host, port }, now).map_err(str::to_owned)
-            }
-            GroupChange::Remove(host, port) => {
-                state.group.remove(&Address { host, port }, now).map_err(str::to_owned)
-            }
-            GroupChange::Recover => state.group.recover(now),
-            GroupChange::Create(_) => Err("this server belongs to a group already".to_owned()),
-        };
-        result.map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
-        Ok(state.group.poll_record())
-    }
-
-    /// Takes a message of another member, and answers with the list of members. Returns whether the message says that the
+    /// Takes a message of another member, and answers with this one's standing. Returns whether the message says that the
     /// primary is busy.
     pub fn receive(
         &mut self,
@@ -172,13 +158,42 @@ impl GroupPart {
         }
         let group = &mut state.group;
         let is_primary_busy = envelope.message == Message::Busy { term: group.term(), leads: true };
+        // These are sent for each write or read. What they change is shown with the next heartbeat.
+        let is_routine = matches!(
+            envelope.message,
+            Message::HeartbeatReply { .. }
+                | Message::Holds { .. }
+                | Message::AskCommit { .. }
+                | Message::Commit { .. }
+        );
+        let is_call = envelope.group.is_some() && !matches!(envelope.message, Message::Invite(_));
         group.receive(envelope, engine.data.now.mono);
-        match group.membership() {
-            Some(membership) => reply.simple(&format!("OK {membership}")),
+        match group.standing() {
+            Some(standing) => reply.simple(&format!("OK {standing}")),
+            // The caller then sends an invitation, which names members that this server's line may lack.
+            None if is_call && group.group().is_none() => reply.simple(OUTSIDE),
             None => reply.ok(),
         }
-        self.publish(engine);
+        if !is_routine {
+            self.publish(engine);
+        }
         Ok(is_primary_busy)
+    }
+
+    pub fn link_opened(&mut self, effects: &mut Effects, id: LinkId, now: Mono) {
+        match self.running_mut() {
+            Some(state) if state.logins.inquiry.owns(id) => state.logins.inquiry.opened(effects, id),
+            Some(state) => state.links.opened(effects, id, now),
+            None => {}
+        }
+    }
+
+    pub fn link_closed(&mut self, effects: &mut Effects, id: LinkId, reason: &io::Error, now: Mono) {
+        let Some(state) = self.running_mut() else { return };
+        state.logins.inquiry.closed(id, reason);
+        if let Some((by, cause)) = state.links.closed(effects, id, reason) {
+            state.group.refused(&by, cause, now);
+        }
     }
 
     pub fn link_data(
@@ -189,17 +204,26 @@ impl GroupPart {
         input: &mut BytesMut,
     ) {
         let Some(state) = self.running_mut() else { return input.clear() };
+        if state.logins.inquiry.owns(id) {
+            return state.logins.inquiry.data(id, input);
+        }
         let Some((by, replies)) = state.links.data(effects, id, input) else { return };
         let now = engine.data.now.mono;
         for said in replies {
             match said {
-                Said::List(membership) => state.group.told(&by, membership, now),
+                Said::Standing(standing) => state.group.told(&by, standing, now),
                 Said::Ended(last) => state.reported_end = Some(last),
-                Said::Outside => state.group.invite(&by),
-                Said::NotUnderstood => state.group.not_understood_by(&by, now),
+                Said::Outside => {
+                    state.group.refused(&by, "it belongs to no group".to_owned(), now);
+                    state.group.invite(&by);
+                }
+                Said::Refused(cause) => state.group.refused(&by, cause, now),
             }
         }
-        self.publish(engine);
+        // With a primary, each heartbeat renews the view.
+        if state.group.primary().is_none() {
+            self.publish(engine);
+        }
     }
 
     /// CLUSTER FAILOVER at a member of a group: a planned failover to this member. FORCE and TAKEOVER do the
@@ -212,7 +236,7 @@ impl GroupPart {
             .map_err(|reason| CommandError::line(format!("ERR {reason}")))
     }
 
-    fn for_command(&mut self) -> Result<&mut GroupState, CommandError> {
+    pub fn for_command(&mut self) -> Result<&mut GroupState, CommandError> {
         self.running_mut().ok_or(CommandError::line("ERR This server does not take part in its group yet"))
     }
 }
@@ -234,6 +258,7 @@ pub(crate) fn changes_role(event: &GroupEvent) -> bool {
     match event {
         GroupEvent::Lead(_) | GroupEvent::Write(_) | GroupEvent::Follow(_) | GroupEvent::Detach => true,
         GroupEvent::Send { .. }
+        | GroupEvent::Acknowledge { .. }
         | GroupEvent::Store(_)
         | GroupEvent::Log { .. }
         | GroupEvent::CloseUnanswered => false,

@@ -7,7 +7,7 @@ use squall_commands::group::{GroupMember, GroupView, MemberState};
 use squall_commands::node_status::GroupService;
 use squall_group::{Address, MemberStatus};
 
-use super::GroupPart;
+use super::{GroupPart, GroupState, Line};
 
 impl GroupPart {
     /// Updates the engine's view of the group, and publishes `+switch-master` if the primary has changed.
@@ -42,7 +42,6 @@ impl GroupPart {
             term: group.term().0,
             joining: texts(group.joining()),
             awaited: texts(group.awaited()),
-            best_survivor: group.best_survivor().ok().map(Address::to_string),
             is_stalled: group.has_stalled_commit() || group.is_primary() && group.has_stalled_log(),
             // Reads at a replica wait for the same commit.
             has_overdue_commit: group.has_overdue_commit(),
@@ -60,18 +59,21 @@ impl GroupPart {
 }
 
 /// The lines about the group in INFO's section about replication.
-pub(crate) fn info(engine: &Engine, text: &mut String) {
+pub(crate) fn info(engine: &Engine, state: Option<&GroupState>, text: &mut String) {
     let Some(service) = &engine.node_status.group else { return };
     let view = &engine.group_view;
     let mut fields = InfoFields(text);
-    let state = match service {
+    let summary = match service {
+        GroupService::Removed if state.is_some_and(|state| state.group.overruled_by().is_some()) => {
+            "overruled"
+        }
         GroupService::Removed => "removed",
         _ if view.is_stalled => "stalled",
         _ if view.has_primary() => "ok",
         _ => "no-primary",
     };
     fields.add("group_name", engine.config.group_name.as_str());
-    fields.add("group_state", state);
+    fields.add("group_state", summary);
     fields.add("group_term", view.term);
     fields.add("group_members", view.members.len());
     fields.add("group_members_online", view.online());
@@ -88,7 +90,36 @@ pub(crate) fn info(engine: &Engine, text: &mut String) {
             fields.add(name, addresses.join(","));
         }
     }
-    if let Some(survivor) = &view.best_survivor {
-        fields.add("group_best_survivor", survivor.as_str());
+    if let Some(state) = state {
+        info_for_operator(engine, state, &mut fields);
+    }
+}
+
+/// The fields that ask an operator to act.
+fn info_for_operator(engine: &Engine, state: &GroupState, fields: &mut InfoFields<'_>) {
+    let GroupState { group, logins, line, .. } = state;
+    if let Ok(survivor) = group.best_survivor() {
+        match group.objection_to_recovery() {
+            Some(objection) => fields.add("group_recovery_objection", objection),
+            None => fields.add("group_best_survivor", survivor.to_string()),
+        }
+    }
+    if let Some((own, seat)) = group.own_address().zip(group.moved_from()) {
+        fields.add("group_moved", format!("from={seat},to={own}"));
+    }
+    // In a cluster that runs itself, the manager supplies the line.
+    if !engine.config.cluster_groups
+        && let Some(addresses) = group.line_to_configure(*line == Line::Missing)
+    {
+        fields.add("group_line_needed", Vec::from_iter(addresses.iter().map(Address::to_string)).join(" "));
+    }
+    for (number, refusal) in logins.refusals.iter().enumerate() {
+        fields.add(&format!("group_refused_login{number}"), format!("{} {}", refusal.address, refusal.cause));
+    }
+    let conflicts = [("overruled", group.overruled_by()), ("second-group", group.second_group())];
+    for (number, (kind, other)) in
+        conflicts.iter().filter_map(|(kind, other)| Some((kind, (*other)?))).enumerate()
+    {
+        fields.add(&format!("conflict{number}"), format!("kind={kind},with={other}"));
     }
 }

@@ -26,7 +26,7 @@ use super::turn::Phase;
 use super::{config_set, group_entry, shutdown};
 use crate::acl_file::AclRequest;
 use crate::cluster::options;
-use crate::config_rewrite::ConfigRewrite;
+use crate::config_rewrite::Scope;
 use crate::effect::Effect;
 use crate::persistence::SaveFor;
 use crate::{group, persistence, replication, site};
@@ -57,7 +57,7 @@ impl ReplicationControl for Subsystems {
     ) -> CommandResult {
         self.end_batch(engine, session);
         if self.group_state.is_configured() {
-            return self.fail_over_group(engine, session, request, reply);
+            return self.fail_over_group(engine, request).map(|()| reply.ok());
         }
         self.replication.failover(engine, &mut self.effects, session, request, reply)
     }
@@ -69,12 +69,22 @@ impl ReplicationControl for Subsystems {
         change: GroupChange,
         reply: &mut Reply<'_>,
     ) -> CommandResult {
+        let address = |(host, port)| Address { host, port };
         match change {
-            GroupChange::Create(members) if !self.group_state.is_configured() => {
-                let members = members.into_iter().map(|(host, port)| Address { host, port });
-                self.create_group(engine, session, members.collect())
+            GroupChange::Add(host, port) => {
+                self.add_member(engine, address((host, port))).map(|()| reply.ok())
             }
-            change => self.change_members(engine, change).map(|()| reply.ok()),
+            GroupChange::Remove(host, port) => {
+                self.remove_member(engine, session, address((host, port)), reply)
+            }
+            GroupChange::Create { members, force } => {
+                self.create_group(engine, session, members.into_iter().map(address).collect(), force)
+            }
+            GroupChange::End { target, timeout } => {
+                self.end_batch(engine, session);
+                self.end_group(engine, session, address(target), timeout)
+            }
+            GroupChange::Recover { force } => self.recover_group(engine, force).map(|()| reply.ok()),
         }
     }
 
@@ -112,6 +122,12 @@ impl ReplicationControl for Subsystems {
         }
         if args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(group_entry::CHECK_OPTION.as_bytes())) {
             return self.check_for_group(engine, session, args, reply);
+        }
+        if args.len() == 2 && args.at(1).eq_ignore_ascii_case(group_entry::FILE_OPTION.as_bytes()) {
+            crate::group::check_sender(engine, session)?;
+            return self
+                .rewrite_config(engine, Scope::Trial(session.ticket()))
+                .map(|()| session.reply_later());
         }
         if args.len() == 3 && args.at(1).eq_ignore_ascii_case(EXPECT_NODE.as_bytes()) {
             return self.cluster_state.check_identity(engine, session, args.at(2)).map(|()| reply.ok());
@@ -367,10 +383,7 @@ impl ConfigControl for Subsystems {
     }
 
     fn config_rewrite(&mut self, engine: &mut Engine, session: &mut Session) -> CommandResult {
-        if self.config_rewrite.is_some() {
-            return Err(CommandError::line("ERR Rewriting config file: a rewrite is already in progress"));
-        }
-        self.config_rewrite = Some(ConfigRewrite::start(engine, &mut self.effects, session.ticket())?);
+        self.rewrite_config(engine, Scope::All(session.ticket()))?;
         session.reply_later();
         Ok(())
     }
@@ -412,7 +425,7 @@ impl ProcessControl for Subsystems {
         match section {
             NodeSection::Replication => {
                 self.replication.info(engine, text);
-                group::view::info(engine, text);
+                group::view::info(engine, self.group_state.running(), text);
             }
             NodeSection::Persistence => self.persistence.info(engine, self.replication.incoming(), text),
             NodeSection::Transfers => {

@@ -4,9 +4,10 @@
 //! nobody sees it in an outdated role. Otherwise the record only describes data files, and is read when the
 //! load finds one.
 
-use squall_commands::Engine;
+use squall_commands::{CommandError, CommandResult, Engine};
 
 use super::subsystems::Subsystems;
+use crate::config_rewrite::{ConfigRewrite, Scope};
 use crate::effect::{DiskDone, DiskResult};
 
 impl Subsystems {
@@ -32,13 +33,26 @@ impl Subsystems {
         }
     }
 
+    pub(super) fn rewrite_config(&mut self, engine: &Engine, scope: Scope) -> CommandResult {
+        if self.config_rewrite.is_some() {
+            return Err(CommandError::line("ERR Rewriting config file: a rewrite is already in progress"));
+        }
+        self.config_rewrite = Some(ConfigRewrite::start(engine, &mut self.effects, scope)?);
+        Ok(())
+    }
+
     /// Handles a disk result of CONFIG REWRITE, which may make a decision in the record needless.
     pub(super) fn config_disk_done(&mut self, engine: &mut Engine, done: DiskDone) {
         if let Some(mut rewrite) = self.config_rewrite.take_if(|rewrite| rewrite.owns(done.ticket)) {
-            match rewrite.disk_done(engine, &mut self.effects, done) {
-                None => self.config_rewrite = Some(rewrite),
-                Some(true) => self.replication.config_rewritten(&engine.config, &rewrite.replicaof),
-                Some(false) => {}
+            match (rewrite.disk_done(engine, &mut self.effects, done), rewrite.scope) {
+                (None, _) => self.config_rewrite = Some(rewrite),
+                (Some(_), Scope::Trial(_)) => {}
+                (Some(has_succeeded), Scope::All(_) | Scope::Membership) => {
+                    if has_succeeded {
+                        self.replication.config_rewritten(&engine.config, &rewrite.replicaof);
+                    }
+                    self.line_written(engine, has_succeeded);
+                }
             }
         }
     }

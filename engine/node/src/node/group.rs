@@ -1,9 +1,10 @@
 //! The group within a turn. `squall-group` decides which member leads and what is committed; this file
 //! carries messages, offsets and roles between the protocol, the engine and replication.
 
+use std::fmt::Display;
+
 use rand_core::Rng;
 use squall_clock::{Mono, Nanos};
-use squall_commands::node_control::GroupChange;
 use squall_commands::session::Peer;
 use squall_commands::{BlockedOn, CommandError, CommandResult, Engine, FailoverRequest, Hold, Session};
 use squall_group::{Address, Envelope, Group, GroupEvent, Hindrances, Kept, Message, Record, Stored, Term};
@@ -11,10 +12,11 @@ use squall_resp::{Args, Reply};
 
 use super::group_entry::Creation;
 use super::group_exit::Exit;
+use super::group_removal::Removal;
 use super::subsystems::Subsystems;
 use super::turn::Phase;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, Effect};
-use crate::group::{self, GroupPart, GroupState, original, position_file};
+use crate::group::{self, GroupPart, GroupState, Line, original, position_file};
 use crate::state_file::{FileOutcome, named_identity};
 
 /// The error of a script that was in the way of a failover.
@@ -26,11 +28,16 @@ pub(crate) enum Procedure {
     Create(Creation),
     /// A replica's part in the check with which `GROUP CREATE` begins.
     Check(Vec<Address>),
+    Remove(Removal),
     Exit(Exit),
 }
 
 /// The status or the error with which a procedure is answered. `None` while it goes on.
 pub(super) type Outcome = Option<Result<String, String>>;
+
+fn refusal(reason: impl Display) -> CommandError {
+    CommandError::line(format!("ERR {reason}"))
+}
 
 impl Subsystems {
     /// Handles the result of a disk operation on one of the group's files.
@@ -52,6 +59,8 @@ impl Subsystems {
                     _ => return,
                 };
                 match content {
+                    // A member that has a group goes on without the file, since its group may have no other way to start.
+                    Ok(None) if !engine.config.appendonly => self.effects.fatal(group::NEEDS_LOG),
                     Ok(content) if engine.config.cluster_groups && !self.is_up => {
                         let own = content.as_ref().map(|stored| stored.address.clone());
                         reading.content = Some(content);
@@ -94,6 +103,10 @@ impl Subsystems {
             }
             GroupPart::Running(state) if state.file.owns(done.ticket) => {
                 let Some(outcome) = state.file.advance(&mut self.effects, done) else { return };
+                if let FileOutcome::Written(_) = outcome {
+                    self.write_line(engine);
+                }
+                let Some(state) = self.group_state.running_mut() else { return };
                 state.conf_written(&mut self.effects, outcome, engine.data.now.mono);
             }
             GroupPart::Absent | GroupPart::Reading(_) | GroupPart::Running(_) => {}
@@ -134,7 +147,9 @@ impl Subsystems {
         let kept = group::kept(engine);
         let mut group = Group::new(options, saved, end, has_data, kept, seed, engine.data.now.mono);
         group.remember_committed(committed);
-        self.group_state.begin(|reading| GroupState::new(group, reading.file));
+        let lacks_line = engine.config.has_entered_group && !engine.config.names("group-members");
+        let line = if lacks_line { Line::Missing } else { Line::Present };
+        self.group_state.begin(|reading| GroupState::new(group, reading.file, line, engine.data.now));
     }
 
     /// Forgets to which history the data belongs if the log ends where it did, but is smaller. The member then has no
@@ -180,6 +195,7 @@ impl Subsystems {
         }
         if let Some(state) = self.group_state.running_mut() {
             state.links.close_overdue(engine, &mut self.effects);
+            state.logins.poll(engine, &mut self.effects, &state.group, &mut state.links);
             self.effects.release_committed(state.group.committed());
             self.replication.set_committed(&mut self.effects, Some(state.group.committed()));
         }
@@ -280,6 +296,16 @@ impl Subsystems {
         }
         match event {
             GroupEvent::Send { to, envelope } => state.links.send(engine, &mut self.effects, to, envelope),
+            // There it gets no reply, which would wake this member once more for each commit.
+            GroupEvent::Acknowledge { to, envelope } => match self.replication.stream_link() {
+                Some(link) if state.links.takes_stream_acks(&to) => {
+                    if let Some(output) = self.effects.links.output_mut(link) {
+                        output.tail().extend_from_slice(&group::encode_message(&envelope));
+                        self.effects.push(Effect::WakeLink(link));
+                    }
+                }
+                _ => state.links.send(engine, &mut self.effects, to, envelope),
+            },
             GroupEvent::Store(text) => state.file.write(&mut self.effects, 0, text),
             GroupEvent::Lead(record) => {
                 if engine.config.replica_priority == 0 {
@@ -336,7 +362,7 @@ impl Subsystems {
     }
 
     /// Appends a record of the protocol to this primary's replication stream.
-    fn write_record(&mut self, engine: &mut Engine, record: Record) {
+    pub(super) fn write_record(&mut self, engine: &mut Engine, record: Record) {
         let (begin, end) = self.replication.write_record(engine, &mut self.effects, &record.to_string());
         self.record_applied(engine, record, begin, end);
     }
@@ -426,9 +452,16 @@ impl Subsystems {
         reply: &mut Reply<'_>,
     ) -> CommandResult {
         group::check_sender(engine, session)?;
-        session.peer = Peer::Member;
         let envelope =
             Envelope::parse(args.iter().skip(2)).ok_or(CommandError::line(group::NOT_UNDERSTOOD))?;
+        // A replica sends only acknowledgements, and a reply would end up in its stream.
+        if session.is_replica() {
+            if let Some(state) = self.group_state.running_mut() {
+                state.group.receive(envelope, engine.data.now.mono);
+            }
+            return Ok(());
+        }
+        session.peer = Peer::Member;
         if let Message::Invite(invitation) = &envelope.message
             && !self.group_state.is_configured()
         {
@@ -461,6 +494,11 @@ impl Subsystems {
         self.review_phases(engine);
     }
 
+    /// Whether a procedure is in progress that does more than wait for others.
+    pub(super) fn has_unfinished_procedure(&self) -> bool {
+        self.procedure.as_ref().is_some_and(|(_, it)| !matches!(it, Procedure::Create(it) if it.is_founded()))
+    }
+
     /// Continues the way into or out of a group. The role must not change in the middle of a script.
     fn advance_procedures(&mut self, engine: &mut Engine) {
         if engine.scripts.is_suspended() {
@@ -474,6 +512,7 @@ impl Subsystems {
             let result = match &mut procedure {
                 Procedure::Create(creation) => self.advance_creation(engine, creation),
                 Procedure::Check(members) => self.advance_check(engine, members),
+                Procedure::Remove(removal) => self.advance_removal(engine, removal),
                 Procedure::Exit(exit) => self.advance_exit(engine, exit),
             };
             match result {
@@ -486,51 +525,33 @@ impl Subsystems {
         self.review_phases(engine);
     }
 
-    /// Executes GROUP ADD, GROUP REMOVE or GROUP RECOVER. The reply to a new list of members waits for its commit, like that to a
-    /// write. Otherwise a primary without a majority would confirm a removal that its successor never learns of.
-    pub fn change_members(&mut self, engine: &mut Engine, change: GroupChange) -> CommandResult {
-        let is_recovery = change == GroupChange::Recover;
-        if let Some(record) = self.group_state.change_members(engine, change)? {
-            self.write_record(engine, record);
-            engine.must_await_commit = true;
-        }
-        if is_recovery {
-            while let Some(event) = self.group_state.next_event(engine) {
-                self.carry_out(engine, event);
-            }
-            engine.must_await_commit = true;
-        }
+    pub(super) fn add_member(&mut self, engine: &mut Engine, address: Address) -> CommandResult {
+        self.group_state.for_command()?.group.add(address, engine.data.now.mono).map_err(refusal)?;
+        self.group_state.publish(engine);
         Ok(())
     }
 
-    /// Executes FAILOVER in a group: another member or a replica outside becomes the primary, and no request is lost.
-    pub fn fail_over_group(
-        &mut self,
-        engine: &mut Engine,
-        session: &mut Session,
-        request: FailoverRequest,
-        reply: &mut Reply<'_>,
-    ) -> CommandResult {
+    /// Executes GROUP RECOVER. The reply waits for the commit of the new list, like that to a write.
+    pub(super) fn recover_group(&mut self, engine: &mut Engine, is_forced: bool) -> CommandResult {
+        self.group_state.for_command()?.group.recover(is_forced, engine.data.now.mono).map_err(refusal)?;
+        while let Some(event) = self.group_state.next_event(engine) {
+            self.carry_out(engine, event);
+        }
+        engine.must_await_commit = true;
+        Ok(())
+    }
+
+    /// Executes FAILOVER in a group: another member becomes the primary, and no request is lost.
+    pub fn fail_over_group(&mut self, engine: &mut Engine, request: FailoverRequest) -> CommandResult {
         let FailoverRequest::Begin { target, timeout, .. } = request else {
             let state = self.group_state.running_mut().filter(|state| state.group.is_ending());
             state.ok_or(CommandError::line("ERR No failover in progress."))?.group.abandon_ending();
-            reply.ok();
             return Ok(());
         };
         let target = target.map(|(host, port)| Address { host, port: u16::try_from(port).unwrap_or(0) });
-        let list = self.group_state.running().and_then(|state| state.group.list());
-        let may_end =
-            self.group_state.leads() && !engine.config.cluster_enabled && engine.config.site_id.is_empty();
-        if let Some(target) =
-            target.clone().filter(|target| may_end && list.is_some_and(|it| it.at(target).is_none()))
-        {
-            return self.hand_over_to_outsider(engine, session, target, timeout);
-        }
-        self.give_up_leading(engine, target.as_ref(), timeout)
-            .map_err(|reason| CommandError::line(format!("ERR {reason}")))?;
+        self.give_up_leading(engine, target.as_ref(), timeout).map_err(refusal)?;
         // The rest of this batch must wait for the handover too, so the engine learns of it at once.
         self.group_state.update_service(engine);
-        reply.ok();
         Ok(())
     }
 

@@ -1,8 +1,10 @@
 //! The way into a group without a restart: `GROUP CREATE` at a primary, and the invitation that a replica gets.
 //!
-//! 1. The primary asks each address who answers there, and has each replica ask the same. Nothing has changed if that fails.
+//! 1. The primary asks each address who answers there, and has each replica ask the same. Each server also has to be able to
+//!    write its configuration file. Nothing has changed if that fails.
 //! 2. It begins the append-only file if it has none. A member commits nothing without it, so writes would wait meanwhile.
-//! 3. It founds a group of its own, and invites the replicas (`squall_group::Invitation`).
+//! 3. It founds a group of its own, and invites the replicas (`squall_group::Invitation`). Each server writes `group-members`
+//!    into its file as it enters (`group::Line`).
 //! 4. The command gets its reply when all of them vote.
 
 use std::collections::BTreeMap;
@@ -18,14 +20,17 @@ use squall_resp::{Args, Reply};
 
 use super::group::{Outcome, Procedure};
 use super::subsystems::Subsystems;
+use crate::config_rewrite::Scope;
 use crate::effect::DiskOwner;
 use crate::group::inquiry::Failure;
-use crate::group::{self, GroupPart, GroupState};
+use crate::group::{self, GroupPart, GroupState, Line};
 use crate::state_file::StateFile;
 
 /// `REPLCONF group-check [address ...]` asks a server for its run id and its replication id. It answers only if it can
 /// enter a group, and finds the same history at all the addresses.
 pub(super) const CHECK_OPTION: &str = "group-check";
+/// `REPLCONF group-file` asks a server whether it can replace its configuration file.
+pub(super) const FILE_OPTION: &str = "group-file";
 /// The code of the error with which a server fails that check.
 const UNFIT: &str = "UNFIT";
 
@@ -36,12 +41,18 @@ const CHECK_TIMEOUT: Nanos = Nanos::from_secs(5);
 /// `GROUP CREATE` at the primary.
 pub(crate) struct Creation {
     members: Vec<Address>,
+    /// Whether the operator adds `group-members` where a server cannot.
+    is_forced: bool,
     stage: Stage,
 }
 
 enum Stage {
     Checking,
-    /// The append-only file is being begun. This server has the address `own`.
+    /// The servers try their configuration files. This one has the address `own`.
+    TryingFiles {
+        own: Address,
+    },
+    /// The append-only file is being begun.
     Logging {
         own: Address,
     },
@@ -64,6 +75,7 @@ impl Subsystems {
         engine: &mut Engine,
         session: &mut Session,
         members: Vec<Address>,
+        is_forced: bool,
     ) -> CommandResult {
         let refuse = |reason: &str| Err(CommandError::line(format!("ERR No group was created: {reason}")));
         if !(MEMBERS_MIN..=JOINING_MAX + 1).contains(&members.len()) {
@@ -84,7 +96,7 @@ impl Subsystems {
         self.begin_procedure(
             engine,
             session,
-            Procedure::Create(Creation { members, stage: Stage::Checking }),
+            Procedure::Create(Creation { members, is_forced, stage: Stage::Checking }),
         );
         Ok(())
     }
@@ -95,9 +107,24 @@ impl Subsystems {
         let now = engine.data.now.mono;
         if let Stage::Checking = creation.stage {
             match self.judge_answers(engine, &creation.members)? {
-                Ok(own) => creation.stage = Stage::Logging { own },
+                Ok(own) => creation.stage = Stage::TryingFiles { own },
                 Err(reason) => return fail(reason),
             }
+            let asked = if creation.is_forced { &[][..] } else { &creation.members };
+            let words = ["REPLCONF", FILE_OPTION].map(str::to_owned);
+            self.inquiry.begin(engine, &mut self.effects, asked, &words, CHECK_TIMEOUT);
+        }
+        if let Stage::TryingFiles { own } = &creation.stage {
+            // Without the line, a member that loses its directory would start as a plain server, and take writes alone.
+            if let Err(Failure { address, cause, .. }) = self.inquiry.take_answers(&mut self.effects, now)? {
+                let line = Vec::from_iter(creation.members.iter().map(Address::to_string)).join(" ");
+                return fail(format!(
+                    "{address} cannot write its configuration file ({}). Repeat the command with FORCE, and then give \
+                     each server 'group-members {line}' in place of 'replicaof'",
+                    cause.trim_start_matches("ERR ")
+                ));
+            }
+            creation.stage = Stage::Logging { own: own.clone() };
             self.reconfigure(engine, Config::imply_persistence_of_member);
         }
         if let Stage::Logging { own } = &creation.stage {
@@ -228,7 +255,15 @@ impl Subsystems {
     /// Checks that this server can enter a group with the data that it has. The error continues a sentence about it.
     fn check_entry(&self, engine: &Engine) -> Result<(), &'static str> {
         self.check_fitness(engine)?;
-        if engine.node_status.primary_link_down { Err("has no link to its primary") } else { Ok(()) }
+        if engine.node_status.primary_link_down {
+            Err("has no link to its primary")
+        } else if !engine.config.appendonly && engine.config.names("appendonly") {
+            Err(
+                "has 'appendonly no', with which a crash loses acknowledged writes. Send it CONFIG SET appendonly yes",
+            )
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks that this server can become a member now.
@@ -262,7 +297,7 @@ impl Subsystems {
     fn judge_answers(&mut self, engine: &Engine, members: &[Address]) -> Option<Result<Address, String>> {
         let answers = match self.inquiry.take_answers(&mut self.effects, engine.data.now.mono)? {
             Ok(answers) => answers,
-            Err(Failure { address, cause }) => {
+            Err(Failure { address, cause, .. }) => {
                 return Some(Err(match cause.split_once(' ') {
                     Some((UNFIT, reason)) => format!("{address} cannot be a member: {reason}"),
                     Some(("ERR", reason)) => {
@@ -316,9 +351,31 @@ impl Subsystems {
             Group::new(options, None, end, has_data, group::kept(engine), seed, engine.data.now.mono);
         group.enter_while_running(engine.config.dbfilename.clone());
         let file = StateFile::unread(DiskOwner::GroupConf, group::FILE_NAME.to_owned());
-        self.group_state = GroupPart::Running(Box::new(GroupState::new(group, file)));
+        self.group_state =
+            GroupPart::Running(Box::new(GroupState::new(group, file, Line::Due, engine.data.now)));
         self.review_phases(engine);
         &mut self.group_state.running_mut().expect("it has just begun").group
+    }
+
+    /// Begins to write `group-members` into the configuration file, if this server has just entered its group.
+    pub(super) fn write_line(&mut self, engine: &Engine) {
+        if self.group_state.running().is_some_and(|state| state.line == Line::Due) {
+            let has_begun = self.rewrite_config(engine, Scope::Membership).is_ok();
+            self.group_state.running_mut().expect("looked at above").line =
+                if has_begun { Line::Writing } else { Line::Missing };
+        }
+    }
+
+    /// Handles the end of a rewrite of the configuration file. That of CONFIG REWRITE writes the line too.
+    pub(super) fn line_written(&mut self, engine: &Engine, has_succeeded: bool) {
+        let Some(state) = self.group_state.running_mut() else { return };
+        if state.line == Line::Writing {
+            state.line = Line::Missing;
+            state.group.stored(engine.data.now.mono);
+        }
+        if state.line == Line::Missing && has_succeeded {
+            state.line = Line::Present;
+        }
     }
 
     /// Changes parameters as CONFIG SET does.

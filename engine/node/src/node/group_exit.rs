@@ -1,4 +1,4 @@
-//! The way out of a group without a restart: `FAILOVER TO` a replica outside it.
+//! The way out of a group without a restart: `GROUP END` names a replica outside it.
 //!
 //! 1. The primary checks that it can log in at that replica. Nothing has changed if that fails.
 //! 2. It holds requests back until the replica has all writes, and until it is the only member (`Group::shrink`).
@@ -7,7 +7,7 @@
 //!
 //! The replica is asked only when the files are durable. Otherwise a restart would bring the group back beside it.
 
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
 use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_group::{Address, Membership};
 
@@ -20,7 +20,7 @@ use crate::group::inquiry::Failure;
 /// How long requests may wait for each half of the handover, unless the command says otherwise.
 const DEFAULT_TIMEOUT: Nanos = Nanos::from_secs(5);
 
-/// `FAILOVER TO` at the primary.
+/// `GROUP END` at the primary.
 pub(crate) struct Exit {
     target: Address,
     timeout: Nanos,
@@ -33,28 +33,35 @@ enum Stage {
     /// Requests wait until the target has acknowledged this offset.
     CatchingUp(u64),
     Shrinking,
-    /// The group has ended, and the failover of a plain primary is in progress.
-    HandingOver,
+    /// The group has ended, and the failover of a plain primary is in progress. The reply waits for it until this time.
+    HandingOver(Mono),
 }
 
 impl Subsystems {
     /// Begins the handover to a replica outside the group, which is answered later.
-    pub(super) fn hand_over_to_outsider(
+    pub(super) fn end_group(
         &mut self,
         engine: &mut Engine,
         session: &mut Session,
         target: Address,
         timeout: Option<Nanos>,
     ) -> CommandResult {
-        let is_busy = |procedure: &Procedure| !matches!(procedure, Procedure::Create(it) if it.is_founded());
-        if self.procedure.as_ref().is_some_and(|(_, procedure)| is_busy(procedure)) {
-            return Err(CommandError::line("ERR FAILOVER already in progress."));
-        }
-        if self.replication.acknowledged_by_outsider(engine, &target).is_none() {
-            return Err(CommandError::line(format!(
-                "ERR {target} is neither a member nor a replica in sync that INFO replication lists here. If it follows \
-                 another member, hand the role to that one first"
-            )));
+        let group = &self.group_state.for_command()?.group;
+        let refuse = |reason: &str| Err(CommandError::line(format!("ERR The group goes on: {reason}")));
+        if engine.config.cluster_enabled || !engine.config.site_id.is_empty() {
+            return refuse("a group cannot end in a cluster or at a site");
+        } else if !group.is_primary() {
+            return refuse("this member is not the primary");
+        } else if group.joining().contains(&target) || group.list().is_some_and(|it| it.at(&target).is_some())
+        {
+            return refuse(&format!("{target} belongs to the group. FAILOVER TO hands the role to a member"));
+        } else if self.has_unfinished_procedure() {
+            return refuse("another GROUP END or a GROUP REMOVE is in progress");
+        } else if self.replication.acknowledged_by_outsider(engine, &target).is_none() {
+            return refuse(&format!(
+                "{target} is no replica in sync that INFO replication lists here. If it follows another member, hand the \
+                 role to that one first"
+            ));
         }
         let timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
         self.inquiry.begin(
@@ -79,14 +86,20 @@ impl Subsystems {
             Some(Err(format!("ERR The group goes on, and {target} has not taken over: {reason}")))
         };
         let now = engine.data.now.mono;
-        if let Stage::HandingOver = stage {
-            return (!self.replication.is_changing_role()).then(|| match self.replication.is_following() {
-                true => Ok("OK".to_owned()),
-                false => Err(format!(
+        if let Stage::HandingOver(deadline) = *stage {
+            return match (self.replication.is_changing_role(), self.replication.is_following()) {
+                (false, true) => Some(Ok("OK".to_owned())),
+                (false, false) => Some(Err(format!(
                     "ERR The group has ended, but {target} has not taken over: the log says why. This server is a plain \
-                     primary. Repeat the command, or use GROUP CREATE"
-                )),
-            });
+                     primary. Use FAILOVER TO, or GROUP CREATE"
+                ))),
+                (true, _) => (deadline <= now).then(|| {
+                    Err(format!(
+                        "ERR The group has ended, but {target} does not answer, and may have taken over. If it is gone, \
+                         FAILOVER ABORT makes this server a plain primary"
+                    ))
+                }),
+            };
         }
         self.report_to_group(engine);
         let Some(state) = self.group_state.running_mut() else {
@@ -116,7 +129,7 @@ impl Subsystems {
                 Membership { joining: Vec::new(), ..state.group.membership().expect("a primary has a list") };
             self.leave_ended_group(engine, last, None);
             self.replication.hand_over_after_group(engine, &mut self.effects, target.clone(), *timeout);
-            *stage = Stage::HandingOver;
+            *stage = Stage::HandingOver(now + *timeout + DEFAULT_TIMEOUT);
         }
         None
     }
@@ -151,6 +164,7 @@ impl Subsystems {
     pub(super) fn forget_group(&mut self, engine: &mut Engine) {
         if let GroupPart::Running(mut state) = std::mem::take(&mut self.group_state) {
             state.links.close_all(&mut self.effects);
+            state.logins.inquiry.end(&mut self.effects);
             state.position_file.close(&mut self.effects);
         }
         self.effects.release_committed(u64::MAX);

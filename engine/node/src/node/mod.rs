@@ -45,6 +45,7 @@ mod decisions;
 mod group;
 mod group_entry;
 mod group_exit;
+mod group_removal;
 mod half_close;
 pub(crate) mod invariants;
 mod log_reload;

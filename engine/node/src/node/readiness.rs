@@ -53,6 +53,10 @@ impl Subsystems {
             unless(self.shutdown.is_some(), Trouble::outage("the server is shutting down")),
             unless(self.persistence.log.hangs(), Trouble::outage("the disk of the append-only file hangs")),
             self.cluster_state.check_readiness(engine),
+            unless(
+                self.group_state.running().is_some_and(|state| state.group.overruled_by().is_some()),
+                Trouble::outage("the majority of the group has overruled GROUP RECOVER"),
+            ),
             check_group_readiness(engine),
             self.check_site_readiness(engine),
             // A replica must have finished its sync. Otherwise:
@@ -138,6 +142,8 @@ impl Subsystems {
             Some(trouble.cause)
         } else if engine.node_status.primary_link_down && !is_catching_up {
             Some("this replica has no link to its primary")
+        } else if self.group_state.running().is_some_and(|state| !state.logins.refusals.is_empty()) {
+            Some("another member refuses new connections of this one, so a failover may not work")
         } else if engine.exceeds_sizing_rule() {
             Some("the process takes more memory than the sizing rule allows for maxmemory")
         } else {

@@ -277,11 +277,7 @@ impl Subsystems {
                 _ = self.with_migrator(engine, |migrator, cx| migrator.link_opened(cx, id))
             }
             LinkId::Member(_) if self.inquiry.owns(id) => self.inquiry.opened(&mut self.effects, id),
-            LinkId::Member(_) => {
-                if let Some(state) = self.group_state.running_mut() {
-                    state.links.opened(&mut self.effects, id, engine.data.now.mono);
-                }
-            }
+            LinkId::Member(_) => self.group_state.link_opened(&mut self.effects, id, engine.data.now.mono),
             LinkId::Primary(_) if self.replication.asks_replica_over(id) => {
                 self.replication.question_opened(&mut self.effects, id)
             }
@@ -319,9 +315,7 @@ impl Subsystems {
             }
             LinkId::Member(_) if self.inquiry.owns(id) => self.inquiry.closed(id, reason),
             LinkId::Member(_) => {
-                if let Some(state) = self.group_state.running_mut() {
-                    state.links.closed(&mut self.effects, id, reason);
-                }
+                self.group_state.link_closed(&mut self.effects, id, reason, engine.data.now.mono)
             }
             LinkId::Primary(_) if self.replication.asks_replica_over(id) => {
                 self.replication.question_closed(engine, &mut self.effects, id, reason)

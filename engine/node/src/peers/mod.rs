@@ -274,6 +274,11 @@ impl PeerLink {
         self.unanswered.extend(iter::repeat_n(now, count));
     }
 
+    /// Whether a reply that `expect_replies` has announced is still to come.
+    pub fn awaits_reply(&self) -> bool {
+        !self.unanswered.is_empty()
+    }
+
     /// When the attempt to connect, or the oldest expected reply, is overdue. None if the link is idle.
     pub fn deadline(&self, timeout: Nanos) -> Option<Mono> {
         self.connecting_since.or(self.unanswered.front().copied()).map(|since| since + timeout)

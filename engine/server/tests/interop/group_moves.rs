@@ -31,10 +31,10 @@ fn move_in_and_out(program: Program) {
         eventually("the replica is in sync", || replica.info("master_link_status") == "up");
         replica
     };
-    let hand_over = |from: &Server, to: &Server| {
+    let hand_over = |[command, option]: [&str; 2], from: &Server, to: &Server| {
         let port = to.port().to_string();
         eventually("the handover is accepted", || {
-            from.client().ask(&["FAILOVER", "TO", "127.0.0.1", &port]) == Value::Simple("OK".into())
+            from.client().ask(&[command, option, "127.0.0.1", &port]) == Value::Simple("OK".into())
         });
         eventually("the replica leads", || to.info("role") == "master");
     };
@@ -47,9 +47,9 @@ fn move_in_and_out(program: Program) {
     let acknowledged = thread::scope(|scope| {
         let writer = scope.spawn(|| write_ledger(&[&old, first], &is_over));
         let steps = scope.spawn(|| {
-            hand_over(&old, first);
+            hand_over(["FAILOVER", "TO"], &old, first);
             eventually("the group is created", || {
-                let create = ["GROUP", "CREATE", &addresses[0], &addresses[1], &addresses[2]];
+                let create = ["GROUP", "CREATE", &addresses[0], &addresses[1], &addresses[2], "FORCE"];
                 first.client().ask(&create);
                 first.info("role") == "master"
                     && first.client().ask(&["READY"]) == Value::Simple("OK".into())
@@ -57,7 +57,7 @@ fn move_in_and_out(program: Program) {
             });
             eventually("all members vote", || first.info("group_members_online") == "3");
             eventually("the old server follows the group", || old.info("master_link_status") == "up");
-            hand_over(first, &old);
+            hand_over(["GROUP", "END"], first, &old);
         });
         let outcome = steps.join();
         is_over.store(true, Ordering::Relaxed);

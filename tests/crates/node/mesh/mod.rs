@@ -74,6 +74,9 @@ enum End {
 const FIRST_PORT: usize = 7000;
 const BUS_PORT_OFFSET: usize = 10_000;
 
+/// A server whose disk has this file takes it for its configuration file, but does not read it.
+pub const CONFIG_FILE: &str = "squall.conf";
+
 pub const A: usize = 0;
 pub const B: usize = 1;
 pub const C: usize = 2;
@@ -638,6 +641,9 @@ impl Server {
     fn start(settings: Vec<String>, disk: MemoryDisk, seed: u8, now: Now) -> Server {
         let config = Config::from_command_line(&settings, &mut |path| Err(format!("no file {path}")));
         let mut config = config.expect("the test's settings are right");
+        if disk.files.contains_key(CONFIG_FILE) {
+            config.config_file = CONFIG_FILE.to_owned();
+        }
         // A real start does this when it claims its files.
         let text = |name: &str| disk.files.get(name).map(|bytes| String::from_utf8_lossy(bytes));
         match (text(check::GROUP_CONF), text(check::GROUP_ENDED)) {

@@ -2,6 +2,7 @@
 //! own replies, so it works for any address.
 
 mod cluster_nodes;
+mod group_advice;
 mod outlook;
 mod whole_cluster;
 
@@ -310,6 +311,10 @@ impl Page {
                 |name| Some(part_of(conflict, name)).filter(|text| *text != "self").unwrap_or(server);
             let target = address("send_to");
             let other = Some(address("with")).filter(|other| *other != target).unwrap_or(server);
+            if let Some(fault) = group_advice::conflict_of_groups(part_of(conflict, "kind"), other) {
+                self.fault(fault);
+                continue;
+            }
             let cause = match part_of(conflict, "kind") {
                 "refused-sync" | "refused-dataset" => {
                     format!("the replica {target} keeps writes that its primary {other} lacks")
@@ -441,14 +446,7 @@ impl Page {
             let missing = if awaited.is_empty() { "a majority of the members" } else { awaited };
             self.fault(format!("the group has no primary: it waits for {missing}"));
         }
-        let survivor = info.get("group_best_survivor");
-        if !survivor.is_empty() {
-            self.fault(format!(
-                "if the missing members are gone for good, send GROUP RECOVER to {survivor}. The servers that answer then \
-                 go on as a smaller group. That loses the acknowledged writes that only the missing members had, and \
-                 those must stay off: together they could elect a second primary"
-            ));
-        }
+        self.group_advice(info, members.len());
     }
 
     /// What clients get for a write. `persistence` explains MISCONF.
