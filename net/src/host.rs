@@ -307,6 +307,16 @@ pub trait DiskFile: Clone + 'static {
         self.append(data)
     }
 
+    /// Appends `data` and syncs the file. The outer error is that of the append, after which nothing is synced, and the
+    /// inner one that of the sync. On a real machine, a thread that lasts as long as the file is open does both.
+    fn append_and_sync(&self, data: Bytes) -> impl Future<Output = io::Result<io::Result<()>>> + 'static {
+        let file = self.clone();
+        async move {
+            file.append(data).await?;
+            Ok(file.sync().await)
+        }
+    }
+
     /// Cuts the file to `len` bytes.
     fn truncate(&self, len: u64) -> impl Future<Output = io::Result<()>> + 'static;
 

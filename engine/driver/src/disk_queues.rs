@@ -96,9 +96,11 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
         };
         let began = driver.host.now().mono;
         let appended_file = match request.op {
-            DiskOp::Append { file, .. } => Some(file),
+            DiskOp::Append { file, .. } | DiskOp::AppendAndSync { file, .. } => Some(file),
             _ => None,
         };
+        let is_note = matches!(request.op, DiskOp::AppendNote { .. });
+        let waits_for_device = matches!(request.op, DiskOp::AppendAndSync { .. });
         let done = if appended_file.is_some_and(|file| abandoned_logs.contains(&file)) {
             done(request.ticket, Err(io::Error::other("an earlier append has failed")))
         } else if let DiskOp::Rename { from, to } = &request.op
@@ -110,6 +112,9 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
         } else {
             driver.disk_queues.execute(&driver.host, request).await
         };
+        if is_note && done.result.is_ok() {
+            continue;
+        }
         let report = |node: &mut Node, now| {
             // A writer that is still open repeats a failed append. One that is closing must write nothing more:
             // 1. The node closes the append-only file during an append, and queues its remaining commands.
@@ -129,6 +134,10 @@ async fn run<H: Host>(driver: Rc<Driver<H>>, queue: DiskQueue) {
             driver.watchdogs.disk_done(owner, node);
         };
         driver.turn_after_pause(report).await;
+        // The other tasks have run during the sync. A yield would cost each commit one more poll of the network.
+        if waits_for_device {
+            continue;
+        }
         // If operations finish at once, this task must not run without a break.
         let now = driver.host.now().mono;
         if !share.lasts_after(began, now) {
@@ -166,10 +175,16 @@ async fn perform<H: Host>(
         DiskOp::Read { file, offset, len } => {
             return Ok(DiskResult::Bytes(disk_queues.file(file)?.read(offset, len).await?));
         }
-        // Replies wait for the log, and a member's note of its position has to keep up with the log. Nothing waits for any
-        // other file, so a volume that is frozen during a snapshot must not stop the clients.
-        DiskOp::Append { file, data } if matches!(queue, DiskQueue::Log | DiskQueue::Load) => {
+        // Replies wait for the log. Nothing waits for any other file, so a volume that is frozen during a snapshot must not
+        // stop the clients.
+        DiskOp::Append { file, data } if queue == DiskQueue::Log => {
             disk_queues.file(file)?.append_at_once(data).await?;
+        }
+        DiskOp::AppendNote { file, data } => disk_queues.file(file)?.append_at_once(data).await?,
+        DiskOp::AppendAndSync { file, data } => {
+            if let Err(error) = disk_queues.file(file)?.append_and_sync(data).await? {
+                return Ok(DiskResult::NotSynced(error.to_string()));
+            }
         }
         DiskOp::Append { file, data } => disk_queues.file(file)?.append(data).await?,
         DiskOp::Truncate { file, len } => disk_queues.file(file)?.truncate(len).await?,

@@ -384,7 +384,10 @@ impl<H: Host> Driver<H> {
 /// Counts what an operation costs the node's thread. Reads are copied by another thread.
 fn count_disk_work(operation: &DiskOp) {
     work::count(Work::DiskOperation, 1);
-    if let DiskOp::Append { data, .. } = operation {
+    if let DiskOp::Append { data, .. }
+    | DiskOp::AppendAndSync { data, .. }
+    | DiskOp::AppendNote { data, .. } = operation
+    {
         work::count(Work::TransferredByte, data.len());
     }
 }

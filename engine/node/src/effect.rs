@@ -162,7 +162,7 @@ pub enum DiskQueue {
     Snapshot,
     /// Syncing a snapshot while it is written.
     SnapshotSync,
-    /// Appending to the append-only file.
+    /// Appending to the append-only file, with the sync if replies wait for that.
     Log,
     /// Syncing the append-only file, beside the appends.
     LogSync,
@@ -234,6 +234,16 @@ pub enum DiskOp {
         file: FileId,
         data: Bytes,
     },
+    /// An append and then a sync. An error is that of the append. A failed sync is a [`DiskResult::NotSynced`].
+    AppendAndSync {
+        file: FileId,
+        data: Bytes,
+    },
+    /// A short append that nothing waits for. The driver need not report it unless it fails, which spares a turn.
+    AppendNote {
+        file: FileId,
+        data: Bytes,
+    },
     Truncate {
         file: FileId,
         len: u64,
@@ -295,6 +305,8 @@ pub struct DiskDone {
 pub enum DiskResult {
     /// The result of every operation other than `Len`, `Read`, `List`, `Identify` and `FreeSpace`.
     Done,
+    /// `AppendAndSync` has appended its data, but the sync has failed for this reason.
+    NotSynced(String),
     Len(u64),
     Bytes(Bytes),
     Names(Vec<String>),

@@ -1,6 +1,6 @@
-//! Files on a real disk. Operations that may wait for the device run on the runtime's blocking threads. Only
-//! `append_at_once` is a plain `write(2)` on the main thread. The caller orders the operations on one file: it awaits each
-//! one before it starts the next.
+//! Files on a real disk. Operations that may wait for the device run on the runtime's blocking threads. But
+//! `append_at_once` is a plain `write(2)` on the main thread, and `append_and_sync` has a thread of its own (`appender`).
+//! The caller orders the operations on one file: it awaits each one before it starts the next.
 //!
 //! While a file is written under a temporary name, only its owner can read it, because it may hold passwords. Afterwards
 //! it gets its `permissions`. It is also locked for as long as it has that name, so that a server which starts in the same
@@ -14,13 +14,14 @@ use std::io::{self, Write};
 use std::num::NonZeroU64;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{Mode, OFlags, fstat, open};
 
+use super::appender::{self, Appender};
 use super::lock;
 use tokio::task::JoinHandle;
 
@@ -96,6 +97,8 @@ impl TemporaryFiles {
 #[derive(Clone)]
 pub struct RealFile {
     file: Arc<File>,
+    /// It is started by the first `append_and_sync`. `None` if the process could not get another thread.
+    appender: Arc<OnceLock<Option<Appender>>>,
 }
 
 impl RealDisk {
@@ -132,7 +135,7 @@ impl Disk for RealDisk {
             if mode == OpenMode::Read
                 && let Some(file) = temporaries.get(&path)
             {
-                return Ok(RealFile { file });
+                return Ok(RealFile { file, appender: Arc::default() });
             }
             let is_new = mode != OpenMode::Read && !path.exists();
             let is_new_temporary = mode == OpenMode::Truncate && is_temporary(&path);
@@ -151,7 +154,7 @@ impl Disk for RealDisk {
             if mode == OpenMode::Truncate {
                 file.set_len(0)?;
             }
-            Ok(RealFile { file })
+            Ok(RealFile { file, appender: Arc::default() })
         })
     }
 
@@ -288,6 +291,16 @@ impl DiskFile for RealFile {
     fn append_at_once(&self, data: Bytes) -> impl Future<Output = io::Result<()>> + 'static {
         let file = self.file.clone();
         async move { (&*file).write_all(&data) }
+    }
+
+    fn append_and_sync(&self, data: Bytes) -> impl Future<Output = io::Result<io::Result<()>>> + 'static {
+        let RealFile { file, appender } = self.clone();
+        async move {
+            match appender.get_or_init(|| Appender::start(Arc::clone(&file)).ok()) {
+                Some(appender) => appender.append_and_sync(data).await,
+                None => blocking(move || appender::append_and_sync(&file, &data)).await,
+            }
+        }
     }
 
     fn truncate(&self, len: u64) -> impl Future<Output = io::Result<()>> + 'static {

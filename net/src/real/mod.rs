@@ -2,6 +2,7 @@
 //! [`LocalRuntime`] runs tasks that are not `Send` without a `LocalSet`.
 //!
 //! This file has the clocks, random numbers and tasks; [`network`], [`stream`], [`tls`] and [`disk`] have the rest.
+mod appender;
 mod disk;
 mod lock;
 mod network;

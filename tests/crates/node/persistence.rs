@@ -235,18 +235,22 @@ fn each_signal_ends_the_server_as_it_is_configured() {
 /// LATENCY shows what has waited for a slow disk.
 #[test]
 fn a_slow_disk_is_seen_in_latency() {
-    let mut world = World::new(&["--save", "", "--appendonly", "yes", "--appendfsync", "always"]);
-    let client = world.connect();
-    world.call(client, &["CONFIG", "SET", "latency-monitor-threshold", "50"]);
-    world.hold_disk = true;
-    world.send(client, b"SET k v\r\n");
-    world.advance(Nanos::from_millis(100));
-    world.hold_disk = false;
-    world.settle();
-    assert_eq!(world.reply(client), Some(ok()));
-    let latest = format!("{:?}", world.call(client, &["LATENCY", "LATEST"]));
-    assert!(latest.contains("aof-write\"") && latest.contains("aof-write-alone"), "{latest}");
-    assert!(!latest.contains("pending"), "{latest}");
+    for (policy, events) in
+        [("everysec", &["aof-write", "aof-write-alone"][..]), ("always", &["aof-fsync-always"])]
+    {
+        let mut world = World::new(&["--save", "", "--appendonly", "yes", "--appendfsync", policy]);
+        let client = world.connect();
+        world.call(client, &["CONFIG", "SET", "latency-monitor-threshold", "50"]);
+        world.hold_disk = true;
+        world.send(client, b"SET k v\r\n");
+        world.advance(Nanos::from_millis(100));
+        world.hold_disk = false;
+        world.settle();
+        assert_eq!(world.reply(client), Some(ok()));
+        let latest = format!("{:?}", world.call(client, &["LATENCY", "LATEST"]));
+        assert!(events.iter().all(|event| latest.contains(&format!("{event}\""))), "{latest}");
+        assert!(!latest.contains("pending"), "{latest}");
+    }
 }
 
 #[test]

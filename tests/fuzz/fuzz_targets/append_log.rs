@@ -88,7 +88,9 @@ impl Disk {
                 let rest = self.file(file).get(offset as usize..).unwrap_or_default();
                 return Ok(DiskResult::Bytes(Bytes::copy_from_slice(&rest[..len.min(rest.len())])));
             }
-            DiskOp::Append { file, data } => self.file(file).extend_from_slice(&data),
+            DiskOp::Append { file, data }
+            | DiskOp::AppendAndSync { file, data }
+            | DiskOp::AppendNote { file, data } => self.file(file).extend_from_slice(&data),
             DiskOp::Truncate { file, len } => self.file(file).truncate(len as usize),
             DiskOp::Rename { from, to } => {
                 let content = self.files.remove(&from).ok_or_else(missing)?;

@@ -35,12 +35,14 @@ pub(crate) struct Extent {
     pub bytes: u64,
 }
 
-/// The writer of the file. It has one operation under way at a time, and then goes on with the latest position.
+/// The writer of the file. It does not wait for its lines to be written, so a commit costs no turn for them. Those that
+/// pile up behind a hanging disk fill one file at most, because the writer does wait for the next one to be opened.
 #[derive(Default)]
 pub(crate) struct PositionFile {
     /// The open file, and its size.
     file: Option<(FileId, usize)>,
-    pending: Option<DiskTicket>,
+    /// The latest operation, whose result may never be reported if it is a line.
+    latest: Option<DiskTicket>,
     /// The position of the latest line, or of the latest attempt that has failed.
     attempted: Option<LogEnd>,
     /// The position for which the file is being opened.
@@ -48,7 +50,7 @@ pub(crate) struct PositionFile {
 }
 
 impl PositionFile {
-    /// Writes `end`, unless the file has it or is busy. The caller repeats this at the end of every turn.
+    /// Writes `end`, unless the file has it or is being opened. The caller repeats this at the end of every turn.
     pub fn note(
         &mut self,
         effects: &mut Effects,
@@ -57,7 +59,7 @@ impl PositionFile {
         extent: Extent,
         boot_id: &str,
     ) {
-        if self.pending.is_some() || self.attempted == Some(end) {
+        if self.opening_for.is_some() || self.attempted == Some(end) {
             return;
         }
         let op = match &mut self.file {
@@ -67,7 +69,7 @@ impl PositionFile {
                     format!("{} {} {} {} {boot_id}\n", id.as_str(), end.offset, extent.base, extent.bytes);
                 *size += line.len();
                 self.attempted = Some(end);
-                DiskOp::Append { file: *file, data: Bytes::from(line) }
+                DiskOp::AppendNote { file: *file, data: Bytes::from(line) }
             }
             _ => {
                 self.close(effects);
@@ -76,16 +78,16 @@ impl PositionFile {
                 DiskOp::Open { file, path: FILE_NAME.to_owned(), mode: OpenFor::Replacing }
             }
         };
-        self.pending = Some(effects.disk(DiskOwner::GroupConf, QUEUE, op));
+        self.latest = Some(effects.disk(DiskOwner::GroupConf, QUEUE, op));
     }
 
     pub fn owns(&self, ticket: DiskTicket) -> bool {
-        self.pending == Some(ticket)
+        self.latest == Some(ticket)
     }
 
     /// Handles the result of an operation. After a failure, the next position begins the file anew.
     pub fn disk_done(&mut self, effects: &mut Effects, done: &DiskDone) {
-        self.pending = None;
+        self.latest = None;
         match (self.opening_for.take(), done.result.is_ok()) {
             (Some((file, _)), true) => self.file = Some((file, 0)),
             // Otherwise the next turn would try again at once, and so on for as long as the disk fails.

@@ -231,8 +231,7 @@ impl World {
             }
             check_invariants(&mut self.node, &mut self.observed, self.now);
             if let Some(request) = self.next_request() {
-                let result = self.disk.perform(request.op);
-                self.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
+                self.perform(request);
                 continue;
             }
             if self.node.poll_timeout().is_some_and(|due| due <= self.now.mono) {
@@ -253,10 +252,15 @@ impl World {
     pub fn perform_one(&mut self, lane: DiskQueue) -> bool {
         let Some(at) = self.pending.iter().position(|request| request.queue == lane) else { return false };
         let request = self.pending.remove(at).expect("it was found there");
-        let result = self.disk.perform(request.op);
-        self.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
+        self.perform(request);
         self.settle();
         true
+    }
+
+    fn perform(&mut self, request: DiskRequest) {
+        if let Some(done) = self.disk.advance(request, &mut self.pending) {
+            self.node.disk_done(done, self.now);
+        }
     }
 
     /// A field of INFO.
@@ -366,7 +370,32 @@ impl World {
 }
 
 impl MemoryDisk {
-    pub fn perform(&mut self, op: DiskOp) -> Result<DiskResult, DiskError> {
+    /// Performs a request, and returns its result if it is complete. An `AppendAndSync` takes two steps, so that a test
+    /// can hold each or let it fail: its sync returns to `pending`, in the queue of syncs.
+    pub fn advance(&mut self, request: DiskRequest, pending: &mut VecDeque<DiskRequest>) -> Option<DiskDone> {
+        let DiskRequest { ticket, queue, op } = request;
+        let result = match op {
+            DiskOp::AppendAndSync { file, .. } if queue == DiskQueue::LogSync => {
+                self.perform(DiskOp::Sync { file }).or_else(|error| Ok(DiskResult::NotSynced(error.message)))
+            }
+            DiskOp::AppendAndSync { file, ref data } => {
+                let appended = self.perform(DiskOp::Append { file, data: data.clone() });
+                if appended.is_ok() {
+                    pending.push_front(DiskRequest { ticket, queue: DiskQueue::LogSync, op });
+                    return None;
+                }
+                appended
+            }
+            DiskOp::AppendNote { file, data } => {
+                let error = self.perform(DiskOp::Append { file, data }).err()?;
+                Err(error)
+            }
+            op => self.perform(op),
+        };
+        Some(DiskDone { ticket, result })
+    }
+
+    fn perform(&mut self, op: DiskOp) -> Result<DiskResult, DiskError> {
         // These only check the files, a log's names each second. They would shift the numbers of all other operations.
         if matches!(op, DiskOp::Identify { .. } | DiskOp::Verify { .. } | DiskOp::FreeSpace { .. }) {
             return self.carry_out(op);
@@ -419,6 +448,9 @@ impl MemoryDisk {
                 return Ok(DiskResult::Bytes(Bytes::copy_from_slice(&data[from..to])));
             }
             DiskOp::Append { file, data } => self.file(file).extend_from_slice(&data),
+            DiskOp::AppendAndSync { .. } | DiskOp::AppendNote { .. } => {
+                unreachable!("`advance` takes it apart")
+            }
             DiskOp::Truncate { file, len } => self.file(file).truncate(len as usize),
             DiskOp::Close { file } => {
                 self.open.remove(&file);

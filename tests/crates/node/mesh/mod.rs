@@ -8,8 +8,7 @@ use std::io::{ErrorKind, IoSlice};
 use bytes::BytesMut;
 use squall_clock::{Mono, Nanos, Now};
 use squall_node::{
-    ClientId, Config, DiskDone, DiskQueue, DiskRequest, Effect, LinkId, Node, NodeOptions, Observed,
-    ProcessInfo, check,
+    ClientId, Config, DiskQueue, DiskRequest, Effect, LinkId, Node, NodeOptions, Observed, ProcessInfo, check,
 };
 use squall_resp::{Value, decode, encode_command};
 
@@ -513,8 +512,7 @@ impl Mesh {
                     && let Some(next) = server.pending.iter().position(may_run)
                     && let Some(request) = server.pending.remove(next)
                 {
-                    let result = server.disk.perform(request.op);
-                    server.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
+                    server.perform(request, self.now);
                     acted = true;
                 }
                 server.take_own_output(self.now);
@@ -535,8 +533,7 @@ impl Mesh {
         let server = &mut self.servers[at];
         let place = server.pending.iter().position(fits);
         if let Some(request) = place.and_then(|place| server.pending.remove(place)) {
-            let result = server.disk.perform(request.op);
-            server.node.disk_done(DiskDone { ticket: request.ticket, result }, self.now);
+            server.perform(request, self.now);
             self.settle();
         }
     }
@@ -667,6 +664,12 @@ impl Server {
             client_input: BytesMut::new(),
             client_output: BytesMut::new(),
             pending: VecDeque::new(),
+        }
+    }
+
+    fn perform(&mut self, request: DiskRequest, now: Now) {
+        if let Some(done) = self.disk.advance(request, &mut self.pending) {
+            self.node.disk_done(done, now);
         }
     }
 

@@ -644,7 +644,7 @@ impl AppendLog {
             return Err(reason);
         }
         if let Some(writer) = self.writer.as_mut().filter(|writer| writer.owns(done.ticket)) {
-            let is_failed_sync = done.result.is_err() && writer.is_syncing(done.ticket);
+            let is_failed_sync = writer.is_failed_sync(&done);
             let verdict = writer.disk_done(policy(config, saving), effects, done, now);
             return if is_failed_sync { self.sync_failed(verdict, effects) } else { verdict };
         }

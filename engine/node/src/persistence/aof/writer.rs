@@ -1,6 +1,6 @@
 //! Appends commands to the log and syncs them, with group commit. Whatever is recorded while an append is
-//! under way goes into the next append. So a hundred clients that write at once cost two appends and, with
-//! `appendfsync always`, two syncs.
+//! under way goes into the next append. So a hundred clients that write at once cost two appends. With
+//! `appendfsync always`, an append and its sync are one disk operation.
 //!
 //! ```text
 //!            synced            written             end
@@ -28,7 +28,7 @@ use self::target::Target;
 use super::recorded::{Recorded, SyncPolicy};
 use super::time_notes::{Stamp, TimeNotes};
 use super::unsynced_note::FailedSync;
-use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskTicket, Effects, FileId};
+use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects, FileId};
 use crate::key_copy::put_select;
 use crate::probes::Probe;
 
@@ -87,6 +87,8 @@ enum Appending {
         data: Bytes,
         end: LogPosition,
         began: Mono,
+        /// Whether the same operation also syncs the file.
+        syncs: bool,
     },
     /// An append has failed. Its partial data is being cut off.
     Cutting {
@@ -362,12 +364,20 @@ impl Writer {
         self.failed_sync.is_some()
     }
 
-    pub fn is_syncing(&self, ticket: DiskTicket) -> bool {
+    /// Whether this finished operation has failed in its sync.
+    pub fn is_failed_sync(&self, done: &DiskDone) -> bool {
+        match done.result {
+            Ok(ref result) => matches!(result, DiskResult::NotSynced(_)),
+            Err(_) => self.is_syncing(done.ticket),
+        }
+    }
+
+    fn is_syncing(&self, ticket: DiskTicket) -> bool {
         self.syncing.as_ref().is_some_and(|syncing| syncing.ticket == ticket)
     }
 
     pub fn sync_under_way(&self) -> bool {
-        self.syncing.is_some()
+        self.syncing.is_some() || matches!(self.appending, Appending::Underway { syncs: true, .. })
     }
 
     pub fn delayed_syncs(&self) -> u64 {
@@ -448,7 +458,7 @@ impl Writer {
             self.sync(effects, now);
         }
         if matches!(self.appending, Appending::Idle) && !self.is_held_up(policy, effects, now) {
-            self.append(effects, now);
+            self.append(policy, effects, now);
         }
     }
 
@@ -456,6 +466,11 @@ impl Writer {
     /// replies wait for it.
     pub fn delays(&self, ticket: DiskTicket, policy: SyncPolicy, saving: bool) -> Vec<(&'static str, Mono)> {
         match (&self.appending, &self.syncing) {
+            (Appending::Underway { ticket: appending, began, syncs: true, .. }, _)
+                if *appending == ticket =>
+            {
+                vec![("aof-fsync-always", *began)]
+            }
             (Appending::Underway { ticket: appending, began, .. }, syncing) if *appending == ticket => {
                 let beside = match syncing {
                     Some(_) => "aof-write-pending-fsync",
@@ -488,7 +503,15 @@ impl Writer {
             );
         }
         match (std::mem::replace(&mut self.appending, Appending::Idle), done.result) {
-            (Appending::Underway { data, end, .. }, Ok(_)) => self.appended(effects, data.len(), end),
+            (Appending::Underway { ticket, data, end, began, syncs }, Ok(result)) => {
+                self.appended(effects, data.len(), end);
+                if syncs {
+                    let syncing = self.cover_written(ticket, began);
+                    let result =
+                        if let DiskResult::NotSynced(reason) = result { Err(reason) } else { Ok(()) };
+                    return self.sync_done(policy, effects, syncing, result);
+                }
+            }
             (Appending::Underway { data, end, .. }, Err(error)) => {
                 if policy.fsync == AppendFsync::Always {
                     return Err(format!(
@@ -511,7 +534,7 @@ impl Writer {
 
     // --- Appending ---
 
-    fn append(&mut self, effects: &mut Effects, now: Mono) {
+    fn append(&mut self, policy: SyncPolicy, effects: &mut Effects, now: Mono) {
         let position = self.position;
         let first = self.files.front_mut().expect("there is always a file");
         if first.recorded.is_empty() {
@@ -519,7 +542,7 @@ impl Writer {
         }
         if let Some(slice) = first.next_long_slice() {
             // A slice does not advance `written`, because the loader would cut off the incomplete frame.
-            return self.start_append(effects, slice, self.written, now);
+            return self.start_append(effects, slice, self.written, false, now);
         }
         // `switch` has already ended the last frame of a sealed file. The current position belongs to a later
         // file.
@@ -530,14 +553,17 @@ impl Writer {
         first.frame_start = 0;
         let data = first.recorded.split().freeze();
         let end = first.end;
-        self.start_append(effects, data, end, now);
+        self.start_append(effects, data, end, policy.holds_replies() && self.syncing.is_none(), now);
     }
 
-    fn start_append(&mut self, effects: &mut Effects, data: Bytes, end: LogPosition, now: Mono) {
+    fn start_append(&mut self, effects: &mut Effects, data: Bytes, end: LogPosition, syncs: bool, now: Mono) {
         let file = self.files[0].file;
-        let ticket =
-            effects.disk(DiskOwner::AppendLog, DiskQueue::Log, DiskOp::Append { file, data: data.clone() });
-        self.appending = Appending::Underway { ticket, data, end, began: now };
+        let op = match syncs {
+            true => DiskOp::AppendAndSync { file, data: data.clone() },
+            false => DiskOp::Append { file, data: data.clone() },
+        };
+        let ticket = effects.disk(DiskOwner::AppendLog, DiskQueue::Log, op);
+        self.appending = Appending::Underway { ticket, data, end, began: now, syncs };
     }
 
     fn appended(&mut self, effects: &mut Effects, bytes: usize, end: LogPosition) {
@@ -578,7 +604,7 @@ impl Writer {
         match std::mem::replace(&mut self.appending, Appending::Idle) {
             Appending::Waiting { until, data, end, clean } if until <= now => {
                 if clean {
-                    self.start_append(effects, data, end, now);
+                    self.start_append(effects, data, end, false, now);
                 } else {
                     self.cut(effects, data, end);
                 }
@@ -606,6 +632,11 @@ impl Writer {
     /// failure can lose would otherwise grow without limit.
     fn is_held_up(&mut self, policy: SyncPolicy, effects: &mut Effects, now: Mono) -> bool {
         let Some(syncing) = &mut self.syncing else { return false };
+        // With `always`, only long frames and retries get a sync of their own. An append beside that would need
+        // another one, and so on for as long as clients write.
+        if policy.holds_replies() {
+            return self.files[0].long_frames.is_empty();
+        }
         let held = policy.fsync == AppendFsync::Everysec && now.since(syncing.began) > SYNC_TIMEOUT;
         if held && !syncing.delayed && self.files.front().is_some_and(|first| !first.recorded.is_empty()) {
             syncing.delayed = true;
@@ -631,20 +662,25 @@ impl Writer {
     }
 
     fn sync(&mut self, effects: &mut Effects, now: Mono) {
-        let first = &self.files[0];
-        let ticket =
-            effects.disk(DiskOwner::AppendLog, DiskQueue::LogSync, DiskOp::Sync { file: first.file });
-        self.last_sync_began = now;
+        let op = DiskOp::Sync { file: self.files[0].file };
+        let ticket = effects.disk(DiskOwner::AppendLog, DiskQueue::LogSync, op);
         self.owes_sync = false;
-        self.syncing = Some(Syncing {
+        self.syncing = Some(self.cover_written(ticket, now));
+    }
+
+    /// Notes that the operation `ticket` syncs all that is written now.
+    fn cover_written(&mut self, ticket: DiskTicket, began: Mono) -> Syncing {
+        self.last_sync_began = began;
+        let first = &self.files[0];
+        Syncing {
             ticket,
             file: first.file,
             covers: self.written,
             position: first.written_to,
             size_bytes: first.size_bytes,
-            began: now,
+            began,
             delayed: false,
-        });
+        }
     }
 
     fn sync_done(

@@ -37,13 +37,10 @@ fn offsets_that_were_given_up_do_not_count_as_written() {
     let mut writer = Writer::open(file, "log".to_owned(), 0, LogPosition::default(), Mono(0));
     record(&mut writer, at(1, 900));
     step(&mut writer, &mut effects);
-    step(&mut writer, &mut effects);
     assert_eq!((writer.written_position, writer.durable_position()), (Some(at(1, 900)), Some(at(1, 900))));
     writer.forget_positions();
     record(&mut writer, at(2, 500));
     assert_eq!((writer.written_position, writer.durable_position()), (None, None));
     step(&mut writer, &mut effects);
-    assert_eq!((writer.written_position, writer.durable_position()), (Some(at(2, 500)), None));
-    step(&mut writer, &mut effects);
-    assert_eq!(writer.durable_position(), Some(at(2, 500)));
+    assert_eq!((writer.written_position, writer.durable_position()), (Some(at(2, 500)), Some(at(2, 500))));
 }
