@@ -363,7 +363,11 @@ impl Subsystems {
         } else if self.persistence.log.is_published() && !self.persistence.delays_load() {
             self.loaded(engine);
         } else if engine.data.loading && self.persistence.log.has_failed_to_begin() {
-            self.effects.push(Effect::Exit { status: 1 });
+            // A member starts without its log. It acknowledges nothing, and tries again as it does after a full sync.
+            match self.group_state.is_configured() {
+                true => self.loaded(engine),
+                false => self.effects.push(Effect::Exit { status: 1 }),
+            }
         }
         self.answer_for_log(engine);
         self.persistence.answer_for_backup(engine, &mut self.effects);

@@ -782,5 +782,9 @@ impl FileNames {
 }
 
 fn policy(config: &Config, saving: bool) -> SyncPolicy {
-    SyncPolicy { fsync: config.appendfsync, suspended: config.no_appendfsync_on_rewrite && saving }
+    SyncPolicy {
+        fsync: config.appendfsync,
+        suspended: config.no_appendfsync_on_rewrite && saving,
+        is_member: !config.group_members.is_empty(),
+    }
 }

@@ -12,12 +12,20 @@ pub(crate) struct SyncPolicy {
     pub fsync: AppendFsync,
     /// Whether `no-appendfsync-on-rewrite` suspends syncs, because a snapshot is being written.
     pub suspended: bool,
+    /// Whether this server is a member of a group, whose replies wait for the commit and not for this log.
+    pub is_member: bool,
 }
 
 impl SyncPolicy {
     /// Whether replies wait for syncs.
     pub fn holds_replies(self) -> bool {
         self.fsync == AppendFsync::Always && !self.suspended
+    }
+
+    /// Whether a failed append or sync ends the process, as it does in Redis. A member stays, because equal logs fill
+    /// their disks together, and the whole group would end.
+    pub fn exits_on_failure(self) -> bool {
+        self.fsync == AppendFsync::Always && !self.is_member
     }
 }
 

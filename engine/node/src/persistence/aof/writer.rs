@@ -437,12 +437,20 @@ impl Writer {
         appending == Some(ticket) || self.is_syncing(ticket)
     }
 
+    /// The policy by which syncs begin. After a failed sync none counts, so a member syncs only each second. With
+    /// `always` it would repeat a failing sync without a pause.
+    fn pace(&self, policy: SyncPolicy) -> SyncPolicy {
+        let is_futile = self.sync_failed() && policy.is_member && policy.fsync == AppendFsync::Always;
+        SyncPolicy { fsync: if is_futile { AppendFsync::Everysec } else { policy.fsync }, ..policy }
+    }
+
     /// The time at which `pump` has to be called. `None` if the writer waits for no timer.
     pub fn next_timeout(&self, policy: SyncPolicy) -> Option<Mono> {
         let retry = match self.appending {
             Appending::Waiting { until, .. } => Some(until),
             _ => None,
         };
+        let policy = self.pace(policy);
         let every_second = policy.fsync == AppendFsync::Everysec && !policy.suspended;
         let first = self.files.front()?;
         let sync = (every_second && self.syncing.is_none() && first.synced_bytes < first.size_bytes)
@@ -452,6 +460,7 @@ impl Writer {
 
     /// Starts the disk operations that are possible now.
     pub fn pump(&mut self, policy: SyncPolicy, effects: &mut Effects, now: Mono) {
+        let policy = self.pace(policy);
         self.retry(effects, now);
         self.drop_finished(effects);
         if self.syncing.is_none() && self.wants_sync(policy, now) {
@@ -513,7 +522,7 @@ impl Writer {
                 }
             }
             (Appending::Underway { data, end, .. }, Err(error)) => {
-                if policy.fsync == AppendFsync::Always {
+                if policy.exits_on_failure() {
                     return Err(format!(
                         "Can't recover from AOF write error when the AOF fsync policy is 'always': {}. Exiting...",
                         error.message
@@ -704,7 +713,7 @@ impl Writer {
                 }
                 Ok(())
             }
-            Err(reason) if policy.fsync == AppendFsync::Always => Err(format!(
+            Err(reason) if policy.exits_on_failure() => Err(format!(
                 "Can't persist AOF for fsync error when the AOF fsync policy is 'always': {reason}. Exiting..."
             )),
             Err(reason) => {

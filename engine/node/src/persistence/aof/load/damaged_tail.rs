@@ -72,7 +72,7 @@ impl LogLoad {
             return self.fail(effects, &path, &format!("{what}, and more follows"));
         }
         if !self.replay.tail_limits().truncated || self.origin == Origin::Preload {
-            return self.fail(effects, &path, &format!("{what}; {ADVICE}"));
+            return self.fail(effects, &path, &self.with_advice(&what));
         }
         effects.warning(format!(
             "{path}: {what}. Nothing of it is executed; it is cut off ({} bytes).",
@@ -153,7 +153,7 @@ impl LogLoad {
                 Some(false) => format!("{damage}, in what was durable"),
                 _ => damage.to_string(),
             };
-            return self.fail(effects, &path, &format!("{what}; {ADVICE}"));
+            return self.fail(effects, &path, &self.with_advice(&what));
         }
         let cut = self.offset - from;
         effects.warning(format!("{path}: {damage}. The end of the file is cut off ({cut} bytes)."));
@@ -256,8 +256,12 @@ impl LogLoad {
         self.offset = len;
         self.take_steps(effects, steps, then);
     }
+
+    /// Adds to the damage how it can be cut off. A member has a better way, which `fail` names.
+    fn with_advice(&self, damage: &str) -> String {
+        if self.is_of_member { damage.to_owned() } else { format!("{damage}; {ADVICE}") }
+    }
 }
 
 const ADVICE: &str = "'squall-server --check-aof' shows more. With '--fix' it discards all writes from the damage on, \
-    including acknowledged ones, so first look for a replica or a backup that has them. A member of a group gets them \
-    back from the others";
+    including acknowledged ones, so first look for a replica or a backup that has them";

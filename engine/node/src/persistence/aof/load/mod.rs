@@ -49,6 +49,8 @@ use damaged_tail::{Cut, TailCheck};
 pub(crate) struct LogLoad {
     names: FileNames,
     origin: Origin,
+    /// Whether the server is a member of a group, which can get its data from the others.
+    is_of_member: bool,
     /// Set if the node has the dataset already, so that the files need not be read.
     pub in_memory: Option<Aux>,
     stage: Stage,
@@ -177,6 +179,9 @@ pub(crate) enum LogLoaded {
 
 const CHUNK_BYTES: usize = 256 * 1024;
 
+const RESTORE_MEMBER: &str = "To restore this member, move all files out of its directory and start it again: the other \
+    members then give it the data. Keep the files until 'squall-server status' shows the group as healthy. ";
+
 impl LogLoad {
     pub fn begin(engine: &mut Engine, effects: &mut Effects) -> LogLoad {
         LogLoad::new(engine).read_manifest(effects)
@@ -191,6 +196,7 @@ impl LogLoad {
         LogLoad {
             names: FileNames::of(&engine.config),
             origin: Origin::AppendOnlyFile,
+            is_of_member: !engine.config.group_members.is_empty(),
             in_memory: None,
             stage: Stage::Over,
             manifest: Manifest::default(),
@@ -644,8 +650,9 @@ impl LogLoad {
     }
 
     fn fail(&self, effects: &mut Effects, path: &str, what: &str) -> Option<LogLoaded> {
+        let advice = if self.is_of_member { RESTORE_MEMBER } else { "" };
         effects.fatal(format!(
-            "Can't load the append-only file: {path}: {what}. The files are left as they are. Exiting."
+            "Can't load the append-only file: {path}: {what}. {advice}The files are left as they are. Exiting."
         ));
         Some(LogLoaded::Failed)
     }

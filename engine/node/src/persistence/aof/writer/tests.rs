@@ -18,7 +18,7 @@ fn record(writer: &mut Writer, position: Position) {
 
 /// Starts the disk operations that are possible, and lets them succeed.
 fn step(writer: &mut Writer, effects: &mut Effects) {
-    let policy = SyncPolicy { fsync: AppendFsync::Always, suspended: false };
+    let policy = SyncPolicy { fsync: AppendFsync::Always, suspended: false, is_member: true };
     writer.pump(policy, effects, Mono(0));
     while let Some(effect) = effects.pop() {
         if let Effect::Disk(request) = effect {
