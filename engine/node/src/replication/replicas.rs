@@ -226,8 +226,9 @@ impl Replication {
     /// all are evaluated together. Otherwise a slow replica that leaves would let writes in during a
     /// failover.
     pub(super) fn decide_on_writes(&mut self, engine: &mut Engine) {
-        let is_throttled = self.primary.awaited_replica().is_some();
-        self.write_delay.set(engine, is_throttled);
+        let awaited = self.primary.awaited_replica();
+        let is_throttled = awaited.is_some();
+        self.write_delay.set(engine, awaited);
         engine.data.write_holds.by_node = self.role_holds_writes(engine.data.now.mono) || is_throttled;
     }
 

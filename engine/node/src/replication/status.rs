@@ -227,6 +227,9 @@ impl Replication {
         self.foreign.info(engine.data.now.mono, &mut fields);
         fields.add("master_failover_state", self.failover_state());
         fields.add("writes_throttled_ms", self.write_delay.total(engine.data.now.mono).as_millis());
+        if let Some(replica) = self.write_delay.replica(engine.data.now.mono) {
+            fields.add("writes_throttled_for", replica.to_string());
+        }
         let conflicts = self.ask(engine, |rules, server| rules.conflicts(server, &claims(engine)));
         for (number, conflict) in
             conflicts.into_iter().flatten().chain(self.conflict_in_cluster(engine)).enumerate()

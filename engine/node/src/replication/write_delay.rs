@@ -1,5 +1,6 @@
 //! How long clients' writes have waited for a replica that is catching up, for INFO, LATENCY and the log.
 
+use squall_base::Address;
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
 
@@ -8,6 +9,8 @@ use crate::effect::Effects;
 
 /// While clients wait, the log says so this often.
 const NOTE_PERIOD: Nanos = Nanos::from_secs(60);
+/// A throttle consists of many short waits, so INFO goes on naming its replica for this long after each.
+const SHOWN_PERIOD: Nanos = Nanos::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct WriteDelay {
@@ -16,6 +19,10 @@ pub(super) struct WriteDelay {
     /// The sum of all earlier waits.
     before: Nanos,
     last_note: Option<Mono>,
+    /// The replica of the latest wait.
+    replica: Option<Address>,
+    /// When the latest wait has ended.
+    ended: Mono,
 }
 
 impl WriteDelay {
@@ -23,11 +30,20 @@ impl WriteDelay {
         Nanos(self.before.0 + self.since.map_or(0, |since| now.since(since).0))
     }
 
-    pub fn set(&mut self, engine: &mut Engine, waits: bool) {
+    /// The replica for which writes wait, or have waited just now.
+    pub fn replica(&self, now: Mono) -> Option<&Address> {
+        self.replica.as_ref().filter(|_| self.since.is_some() || now.since(self.ended) < SHOWN_PERIOD)
+    }
+
+    pub fn set(&mut self, engine: &mut Engine, awaited: Option<&Address>) {
         let now = engine.data.now.mono;
-        if waits {
+        if awaited.is_some() {
             self.since.get_or_insert(now);
+            if self.replica.as_ref() != awaited {
+                self.replica = awaited.cloned();
+            }
         } else if let Some(since) = self.since.take() {
+            self.ended = now;
             self.before = Nanos(self.before.0 + now.since(since).0);
             engine.latency_monitor.record_delay("replica-throttle", now.since(since), &engine.data);
         }

@@ -27,6 +27,8 @@
 //!
 //! Unless the operator has set the limit, a replica that is in sync gets the same throttle when a burst takes it to the
 //! limit, which spares it a full synchronisation. Clients wait only briefly for such a replica if it has stopped reading.
+//!
+//! A group goes at the pace of its members, so a replica outside it gets no throttle.
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
@@ -126,7 +128,10 @@ impl Primary {
         let (limit, end) = (self.stream_limit(), self.history.offset);
         let overrun = self.keys_where(|primary, replica| {
             let hard = limit.saturating_add(primary.oversized_write_for(replica));
-            replica.is_online() && replica.throttle.is_none() && replica.pending(end) > hard
+            primary.may_wait_for(replica)
+                && replica.is_online()
+                && replica.throttle.is_none()
+                && replica.pending(end) > hard
         });
         for key in overrun {
             let replica = self.replicas.get_mut(&key).expect("it was just found");
@@ -136,13 +141,13 @@ impl Primary {
 
     /// The replica that clients' writes should wait for, because it is catching up.
     pub fn awaited_replica(&self) -> Option<&Address> {
-        let mut replicas = self.replicas.values().filter(|_| self.can_throttle());
+        let mut replicas = self.replicas.values().filter(|replica| self.may_wait_for(replica));
         replicas.find(|replica| self.exceeds_allowance(replica)).map(|replica| &replica.address)
     }
 
     /// Whether the replica is catching up, so that `client-output-buffer-limit` does not apply.
     pub(super) fn is_exempt_from_limits(&self, replica: &AttachedReplica) -> bool {
-        self.can_throttle() && replica.throttle.is_some()
+        self.may_wait_for(replica) && replica.throttle.is_some()
     }
 
     /// The replicas for which clients wait although they make too little progress.
@@ -151,13 +156,15 @@ impl Primary {
         let end = self.history.offset;
         let can_throttle = self.can_throttle();
         let is_sending = self.is_sending_dataset();
+        let is_in_group = self.committed.is_some();
         let mut stalled = Vec::new();
         for (key, replica) in &mut self.replicas {
             let pending = replica.pending(end);
             // A dataset that is not being sent yet cannot be read, so the delay is not the replica's fault.
             let can_progress = is_sending || !replica.is_receiving_dataset();
+            let is_outsider = is_in_group && !replica.capabilities.group;
             let Some(throttle) = &mut replica.throttle else { continue };
-            if !can_throttle || !can_progress || pending <= throttle.allowance(limit) {
+            if !can_throttle || is_outsider || !can_progress || pending <= throttle.allowance(limit) {
                 throttle.last_progress = None;
                 continue;
             }
@@ -180,6 +187,11 @@ impl Primary {
     fn exceeds_allowance(&self, replica: &AttachedReplica) -> bool {
         let allowance = replica.throttle.as_ref().map(|throttle| throttle.allowance(self.stream_limit()));
         allowance.is_some_and(|allowance| replica.pending(self.history.offset) > allowance)
+    }
+
+    /// Whether clients' writes may wait for this replica. One outside this server's group must not set its pace.
+    fn may_wait_for(&self, replica: &AttachedReplica) -> bool {
+        self.can_throttle() && self.limit_for(replica).is_none()
     }
 
     /// Whether clients' writes can be slowed down. A server that is a replica itself has no hold on its

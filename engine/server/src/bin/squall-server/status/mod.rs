@@ -220,6 +220,7 @@ impl Page {
         page.certificates(info);
         page.persistence(info, now, zone);
         page.disk(info);
+        page.throttle(info);
         page.writes(info);
         page.health(info, replies.not_ready.as_deref());
         page

@@ -1,5 +1,5 @@
-//! What will go wrong if nobody acts: certificates that expire, a `maxmemory` that does not fit into the memory limit, and a
-//! disk that is too small.
+//! What will go wrong if nobody acts: certificates that expire, a `maxmemory` that does not fit into the memory limit, a
+//! disk that is too small, and a replica that slows writes down.
 
 use super::{Info, Page, duration, mebibytes};
 
@@ -49,6 +49,13 @@ impl Page {
                 mebibytes(free),
                 mebibytes(FREE_BYTES_MIN)
             ));
+        }
+    }
+
+    pub(super) fn throttle(&mut self, info: Info<'_>) {
+        let replica = info.get("writes_throttled_for");
+        if !replica.is_empty() {
+            self.warnings.push(format!("writes are slowed down until the replica {replica} has caught up"));
         }
     }
 
