@@ -580,8 +580,9 @@ impl Writer {
         self.appended_bytes += bytes as u64;
         let first = &mut self.files[0];
         first.size_bytes += bytes as u64;
-        // After a switch, `handed_over` may lie beyond long frames that are still being appended.
-        if first.long_frames.is_empty() {
+        // After a switch, `handed_over` lies beyond all that has yet to be appended to this file. If that counted as
+        // written, a member would acknowledge writes that are only in its memory.
+        if first.long_frames.is_empty() && (!first.sealed || first.recorded.is_empty()) {
             first.written_to = first.handed_over;
         }
         self.written_position = first.written_to.or(self.written_position);

@@ -8,6 +8,8 @@ use squall_replication::ReplId;
 use super::*;
 use crate::effect::{DiskResult, Effect};
 
+const ALWAYS: SyncPolicy = SyncPolicy { fsync: AppendFsync::Always, suspended: false, is_member: true };
+
 fn record(writer: &mut Writer, position: Position) {
     let stream = &[Bytes::from_static(b"*2\r\n$4\r\nINCR\r\n$1\r\nk\r\n")];
     let begins_in = Some(0);
@@ -18,12 +20,11 @@ fn record(writer: &mut Writer, position: Position) {
 
 /// Starts the disk operations that are possible, and lets them succeed.
 fn step(writer: &mut Writer, effects: &mut Effects) {
-    let policy = SyncPolicy { fsync: AppendFsync::Always, suspended: false, is_member: true };
-    writer.pump(policy, effects, Mono(0));
+    writer.pump(ALWAYS, effects, Mono(0));
     while let Some(effect) = effects.pop() {
         if let Effect::Disk(request) = effect {
             let done = DiskDone { ticket: request.ticket, result: Ok(DiskResult::Done) };
-            writer.disk_done(policy, effects, done, Mono(0)).expect("the disk works");
+            writer.disk_done(ALWAYS, effects, done, Mono(0)).expect("the disk works");
         }
     }
 }
@@ -43,4 +44,20 @@ fn offsets_that_were_given_up_do_not_count_as_written() {
     assert_eq!((writer.written_position, writer.durable_position()), (None, None));
     step(&mut writer, &mut effects);
     assert_eq!((writer.written_position, writer.durable_position()), (Some(at(2, 500)), Some(at(2, 500))));
+}
+
+#[test]
+fn a_switch_during_an_append_lets_no_later_offset_count_as_durable() {
+    let at = |offset| Position { id: ReplId::from_random([1; 20]), offset: ReplOffset(offset) };
+    let mut effects = Effects::new(&Config::default());
+    let mut writer =
+        Writer::open(effects.next_file(), "first".to_owned(), 0, LogPosition::default(), Mono(0));
+    record(&mut writer, at(100));
+    writer.pump(ALWAYS, &mut effects, Mono(0));
+    record(&mut writer, at(200));
+    writer.switch(effects.next_file(), "second".to_owned());
+    step(&mut writer, &mut effects);
+    assert_ne!(writer.durable_position(), Some(at(200)));
+    step(&mut writer, &mut effects);
+    assert_eq!(writer.durable_position(), Some(at(200)));
 }
