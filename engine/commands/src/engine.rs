@@ -84,7 +84,8 @@ pub struct Engine {
     pub group_view: GroupView,
     /// The records of this server's group, for snapshots.
     pub group_records: Vec<String>,
-    /// Whether a request of this turn may have shown or changed data. Only kept for members of a group.
+    /// Whether the replies of this turn wait for the commit of the whole stream, whichever keys they show. Only kept for
+    /// members of a group.
     pub must_await_commit: bool,
     /// In a cluster: the owner of each slot.
     pub routing: Option<Box<Routing>>,

@@ -8,7 +8,7 @@ use crate::request::Request;
 use crate::session::ClientId;
 use crate::state::command_log::FinishedCommand;
 use crate::state::frontend::{UNBLOCKED, is_about_routing};
-use crate::{BlockedOn, Dataset, Engine, NodeControl, Role, Writer};
+use crate::{BlockedOn, Dataset, Engine, NodeControl, Writer};
 
 const ROLE_CHANGED: &str =
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
@@ -88,7 +88,6 @@ impl Engine {
         let session = &mut client.session;
         session.blocked = None;
         session.last_command = Some(row);
-        session.has_read_stream = self.data.role == Role::Replica;
         self.set_caller(session);
         let mut discarded = Output::new();
         let output = if session.suppresses_replies() { &mut discarded } else { &mut client.output };

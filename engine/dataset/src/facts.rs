@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use squall_resp::Args;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::table::{Command, Flag};
 use crate::{ClientId, Dataset};
@@ -41,9 +42,21 @@ impl<F> FactList<F> {
 
 /// The node's `Fact` explains the variants.
 pub enum DataFact {
-    Read { client: ClientId, reply_at: u64 },
+    Read { client: ClientId, reply_at: u64, keys: Vec<KeyHash> },
+    Changed { key: KeyHash },
     Removed { db: usize, key: Bytes, cause: Cause },
     Flushed { db: usize },
+}
+
+/// Stands for the name of a key, in whichever database. It spares the simulator an allocation for each look-up.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct KeyHash(u64);
+
+impl KeyHash {
+    #[cold]
+    pub fn of(key: &[u8]) -> KeyHash {
+        KeyHash(xxh3_64(key))
+    }
 }
 
 /// Why a key has lost its value, or a part of it.
@@ -62,6 +75,19 @@ impl Dataset {
     #[inline(always)]
     pub(crate) fn report_removal(&mut self, db: usize, key: &[u8], cause: Cause) {
         self.facts.report(|| DataFact::Removed { db, key: Bytes::copy_from_slice(key), cause });
+    }
+
+    /// Only the invariants of a group need this fact.
+    #[inline(always)]
+    pub(crate) fn report_change(&mut self, key: &[u8]) {
+        if self.facts.is_observed() && self.observer.unwritten.is_for_group() {
+            self.facts.report(|| DataFact::Changed { key: KeyHash::of(key) });
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn report_look_up(&mut self, key: &[u8]) {
+        self.looked_up.report(|| KeyHash::of(key));
     }
 
     /// A load only repeats what was reported when it happened first.
@@ -89,20 +115,21 @@ impl Dataset {
     /// result has to be passed to [`Dataset::end_replies`].
     #[inline(always)]
     pub fn begin_replies(&mut self, reply_at: impl FnOnce() -> u64) -> Option<Replies> {
-        self.facts
-            .is_observed()
-            .then(|| Replies { reply_at: reply_at(), outer_has_read: std::mem::take(&mut self.has_read) })
+        self.facts.is_observed().then(|| Replies {
+            reply_at: reply_at(),
+            outer: std::mem::replace(&mut self.looked_up, FactList::new(true)),
+        })
     }
 
     /// Reports a read if a key was looked up since [`Dataset::begin_replies`]. `answered` is the client, unless it is
     /// shown nothing.
     #[inline(always)]
     pub fn end_replies(&mut self, replies: Option<Replies>, answered: Option<ClientId>) {
-        if let Some(Replies { reply_at, outer_has_read }) = replies
-            && std::mem::replace(&mut self.has_read, outer_has_read)
-            && let Some(client) = answered
+        if let Some(Replies { reply_at, outer }) = replies
+            && let keys = std::mem::replace(&mut self.looked_up, outer).take()
+            && let Some(client) = answered.filter(|_| !keys.is_empty())
         {
-            self.facts.report(|| DataFact::Read { client, reply_at });
+            self.facts.report(|| DataFact::Read { client, reply_at, keys });
         }
     }
 }
@@ -111,5 +138,5 @@ impl Dataset {
 pub struct Replies {
     reply_at: u64,
     /// A blocked client is served in the middle of another one's batch.
-    outer_has_read: bool,
+    outer: FactList<KeyHash>,
 }

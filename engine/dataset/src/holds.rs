@@ -34,7 +34,8 @@ pub enum Hold {
     KeysInTransit,
     /// The append-only file cannot be written.
     Disk,
-    /// More writes would take the room on the disk that the running rewrite or snapshot needs.
+    /// More writes would take the room on the disk that the running rewrite or snapshot needs, or pile up in front of
+    /// the disk of a group's primary.
     Room,
     /// The owner of this slot is about to change.
     Slot(Slot),
@@ -87,7 +88,7 @@ pub struct WriteHolds {
     pub by_node: bool,
     /// This primary of a group has not heard from the others for a moment.
     pub by_group: bool,
-    /// The disk has no room for writes until a rewrite or a snapshot has ended.
+    /// The disk has no room for writes until a rewrite or a snapshot has ended, or is too far behind them.
     pub by_room: bool,
     /// A shutdown waits for the replicas, at most until then.
     pub by_shutdown: Option<Mono>,

@@ -15,7 +15,7 @@ use squall_resp::OwnedArgs;
 use squall_store::entry::{Content, with_content};
 use squall_store::{EncodingLimits, Entry, LazyFreeQueue};
 
-use crate::facts::{DataFact, FactList};
+use crate::facts::{DataFact, FactList, KeyHash};
 use crate::notifications::Notification;
 use crate::propagation::{LentEffects, Propagation};
 use crate::{Change, DataStats, Dataset, Role};
@@ -47,7 +47,7 @@ pub struct SideEffects {
     /// Large values that the request has deleted or replaced.
     discarded: LazyFreeQueue,
     facts: Vec<DataFact>,
-    has_read: bool,
+    looked_up: Vec<KeyHash>,
 }
 
 /// A copy of an entry that [`Dataset::may_lend`] accepts. A large value shares its parts with the original.
@@ -115,7 +115,9 @@ impl Dataset {
         self.stats.expired_keys += effects.stats.expired_keys;
         self.stats.expired_fields += effects.stats.expired_fields;
         self.free_later(effects.discarded);
-        self.has_read |= effects.has_read;
+        for key in effects.looked_up {
+            self.looked_up.report(|| key);
+        }
         for fact in effects.facts {
             if let DataFact::Removed { key, cause, .. } = fact {
                 self.facts.report(|| DataFact::Removed { db, key, cause });
@@ -150,7 +152,7 @@ impl Dataset {
         self.rng = ChaCha8Rng::seed_from_u64(seed);
         self.observer.journal.keep_unread(true);
         self.facts = FactList::new(setting.is_observed);
-        self.has_read = false;
+        self.looked_up = FactList::new(setting.is_observed);
     }
 
     /// Takes all that the request has left here, apart from the entries.
@@ -175,7 +177,7 @@ impl Dataset {
             stats: std::mem::take(&mut self.stats),
             discarded: std::mem::take(&mut self.lazy_free_queue),
             facts: self.facts.take(),
-            has_read: self.has_read,
+            looked_up: self.looked_up.take(),
         }
     }
 }

@@ -117,8 +117,8 @@ pub struct Dataset {
     pub propagation: Propagation,
     pub observer: Observer,
     pub facts: FactList<DataFact>,
-    /// Whether a key was looked up for reading. It serves only to report reads among the facts.
-    has_read: bool,
+    /// The keys that were looked up for the replies that are being written. They serve only to report reads among the facts.
+    looked_up: FactList<facts::KeyHash>,
     /// Other servers write these keys concurrently, and the observer's consumer merges their changes.
     pub is_shared: bool,
     /// What the server's other shards take of `maxmemory`, and cannot evict.
@@ -222,7 +222,7 @@ impl Dataset {
             propagation: Propagation::default(),
             observer: Observer::default(),
             facts: FactList::default(),
-            has_read: false,
+            looked_up: FactList::default(),
             watches: Watches::new(databases),
             blocked_clients: BlockedClients::new(databases),
             tracking: Tracking::default(),

@@ -27,7 +27,7 @@ impl Dataset {
     /// Looks up a key for reading. Counts a hit or miss and updates the access word.
     #[inline]
     pub fn lookup_read(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
-        self.has_read = true;
+        self.report_look_up(key);
         let entry = if self.is_missing(db, key) { None } else { self.keyspace.db(db).lookup(key) };
         let Some(entry) = entry else {
             self.stats.keyspace_misses += 1;
@@ -45,7 +45,7 @@ impl Dataset {
 
     /// Like [`Dataset::lookup_read`], but does not update the access word (TYPE, TTL).
     pub fn lookup_no_touch(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
-        self.has_read = true;
+        self.report_look_up(key);
         if self.is_missing(db, key) {
             self.stats.keyspace_misses += 1;
             return None;
@@ -55,7 +55,7 @@ impl Dataset {
 
     /// Like [`Dataset::lookup_no_touch`], but a missing key does not publish a `keymiss` event (OBJECT).
     pub fn lookup_no_notify(&mut self, db: usize, key: &[u8]) -> Option<&Entry> {
-        self.has_read = true;
+        self.report_look_up(key);
         self.lookup_for_debugging(db, key)
     }
 
@@ -117,6 +117,7 @@ impl Dataset {
         self.dirty += 1;
         self.observer.journal.record_key(db, key);
         self.observer.unwritten.note_key(key);
+        self.report_change(key);
     }
 
     /// Notifies clients that watch the key, are blocked on it, or track it.
@@ -128,6 +129,7 @@ impl Dataset {
     #[inline]
     pub(crate) fn signal_modified_by(&mut self, by: Option<ClientId>, db: usize, key: &[u8]) {
         self.observer.record_key(db, key);
+        self.report_change(key);
         self.cas_numbers.note_change(db, key);
         if !self.watches.is_empty() {
             let (keyspace, now) = (&self.keyspace, self.now.unix_ms());

@@ -7,21 +7,23 @@
 use bytes::Bytes;
 use squall_commands::ClientId;
 pub use squall_commands::facts::Cause;
-use squall_commands::facts::DataFact;
+use squall_commands::facts::{DataFact, KeyHash};
 
 /// Something that a node has done. A position in a client's output counts the bytes since its connection was opened.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Fact {
-    /// Requests of the client have looked keys up while the data was at this replication offset. Their replies begin at
+    /// Requests of the client have looked these keys up while the data was at this replication offset. Their replies begin at
     /// the position `reply_at`.
-    Read { client: ClientId, reply_at: u64, at_offset: u64 },
+    Read { client: ClientId, reply_at: u64, keys: Vec<KeyHash>, at_offset: u64 },
+    /// The key has changed at a member of a group, whose data was at this replication offset afterwards.
+    Changed { key: KeyHash, at_offset: u64 },
     /// The client's output before the position `until` has left a member of a group, which knew this offset to be
     /// committed.
     Released { client: ClientId, until: u64, committed: u64 },
     /// The key has lost its value, or may have lost a part of it.
     Removed { db: usize, key: Bytes, cause: Cause },
     /// The database was emptied, or swapped with another one.
-    Flushed { db: usize },
+    Flushed { db: usize, at_offset: u64 },
     /// The node has left its history, and given up its data or a part of it. `has_tried_copy` says whether it had begun
     /// to save the writes of that history in a file, with whatever success.
     Discarded { has_tried_copy: bool },
@@ -42,9 +44,10 @@ impl Fact {
     /// `at_offset` is the offset that the data has reached.
     pub(crate) fn of_data(fact: DataFact, at_offset: u64) -> Fact {
         match fact {
-            DataFact::Read { client, reply_at } => Fact::Read { client, reply_at, at_offset },
+            DataFact::Read { client, reply_at, keys } => Fact::Read { client, reply_at, keys, at_offset },
+            DataFact::Changed { key } => Fact::Changed { key, at_offset },
             DataFact::Removed { db, key, cause } => Fact::Removed { db, key, cause },
-            DataFact::Flushed { db } => Fact::Flushed { db },
+            DataFact::Flushed { db } => Fact::Flushed { db, at_offset },
         }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A reply can wait for three things: the append-only file, the commit in a group, and the securing of a key
 //! that has moved here. Each is measured by a growing number. A session stores the numbers that its latest
-//! replies need, and the gate stores those that have been reached.
+//! replies need, and the gate stores those that have been reached. At a member of a group, the commit takes the place
+//! of the append-only file.
 //!
 //! A client's requests go on running while its replies wait, so that a pipeline does not stand still for each
 //! sync or round trip. Its earlier replies then form *segments* with numbers of their own, and leave as soon as
@@ -13,6 +14,7 @@ use std::iter;
 
 use squall_commands::session::ReplyWait;
 use squall_commands::{BlockedOn, Client, ClientId, Clients, Session};
+use squall_replication::Position;
 
 /// A client's requests stop when its replies wait for more than this much of the append-only file or of the
 /// replication stream. The writes of all clients count, so a hanging disk costs this and one batch of each.
@@ -29,6 +31,8 @@ pub(crate) struct ReplyGate {
     pub secured: Progress,
     /// The clients whose output has been held in this turn, although they have sent no request in it.
     pub held_receivers: Vec<ClientId>,
+    /// At a member of a group: where its stream ended at the last flush. `None` after its dataset has been replaced.
+    pub stream_end: Option<Position>,
 }
 
 /// The progress of one of the three things that replies wait for, and the clients that wait for it.
@@ -52,6 +56,7 @@ impl ReplyGate {
             committed: open(),
             secured: Progress { reached: 0, ..open() },
             held_receivers: Vec::new(),
+            stream_end: None,
         }
     }
 
@@ -174,11 +179,12 @@ impl Progress {
     }
 
     fn hold(&mut self, client: ClientId, awaited: &mut u64, position: Option<u64>) {
-        // A client that awaits this position is in the queue already. Its further reads must not lengthen that.
-        if let Some(position) = position.filter(|position| *position != *awaited) {
-            *awaited = position;
-            self.clients.push_back((position, client));
-        }
+        // A client that awaits this position or a later one is in the queue already, and its replies leave in their order.
+        let Some(position) = position.filter(|position| *position > *awaited) else { return };
+        *awaited = position;
+        // A read may wait for less than the writes before it.
+        let place = self.clients.partition_point(|(earlier, _)| *earlier <= position);
+        self.clients.insert(place, (position, client));
     }
 
     /// Advances to `position`, and yields the clients whose wait for it is over.

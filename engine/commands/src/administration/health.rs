@@ -37,10 +37,10 @@ pub fn check_readiness(engine: &Engine, node: &dyn NodeControl) -> Result<(), Tr
 fn limitation(engine: &Engine) -> Option<&'static str> {
     let holds = [
         (Hold::Pause, "requests are paused by CLIENT PAUSE or a shutdown"),
-        (Hold::Failover, "writes wait for a failover"),
+        (Hold::Failover, "writes wait for a failover, or for a replica that is catching up"),
         (Hold::Group, "requests wait until this primary hears from a majority of its group"),
         (Hold::Backpressure, "writes wait for other sites: SITES says for which"),
-        (Hold::Room, "writes wait for a rewrite or a snapshot, because the disk is nearly full"),
+        (Hold::Room, "writes wait for the disk, which is nearly full or far behind"),
     ];
     if let Some((_, cause)) = holds.into_iter().find(|(hold, _)| engine.is_held(*hold)) {
         Some(cause)

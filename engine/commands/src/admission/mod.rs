@@ -8,6 +8,7 @@ mod breaks;
 mod group;
 mod permissions;
 mod routing;
+mod shown_keys;
 mod unlogged;
 
 use squall_dataset::error::{OUT_OF_MEMORY, READONLY};
@@ -68,6 +69,7 @@ impl Engine {
     pub(crate) fn admit(&mut self, request: &Request<'_>, session: &Session) -> Result<(), Admission> {
         let call = &request.call;
         let mut needs_stalled_group = false;
+        let mut needs_working_group = false;
         if let Some(service) = &self.node_status.group
             && !session.is_primary_link()
         {
@@ -88,8 +90,7 @@ impl Engine {
             if uses_data && self.takes_break(self.config.group_timeout_ms / 16) {
                 return Err(Admission::Wait(Hold::Break));
             }
-            // The refusal shows no data, and would never leave if it waited for a commit.
-            self.must_await_commit |= uses_data && !needs_stalled_group;
+            needs_working_group = uses_data && !needs_stalled_group;
             if !needs_stalled_group && !call.row.preconditions.intersects(self.unmet_preconditions(session)) {
                 return Ok(());
             }
@@ -128,7 +129,11 @@ impl Engine {
         if call.row.is_routed()
             && (!session.frontend.uses_proxy() || !call.row.placement.is_routed_by_proxy())
         {
-            self.routed_slot = self.route(request, session, db, session.asking)?;
+            let route = self.route(request, session, db, session.asking);
+            // A redirection shows that a key or a slot has left, which a failover must not take back. In a stalled
+            // group it would never leave if it waited for a commit.
+            self.must_await_commit |= needs_working_group && route.is_err();
+            self.routed_slot = route?;
             if session.asking || call.row.command.flags.has(Flag::Asking) {
                 self.note_moved_key(call.row);
             }

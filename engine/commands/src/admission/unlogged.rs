@@ -1,5 +1,5 @@
 //! Reads at a primary whose append-only file lacks some writes. While an append is under way, the reply to a read of
-//! their keys waits for it. While appends fail, such a read is refused. Otherwise:
+//! their keys waits for it (`shown_keys`). While appends fail, such a read is refused. Otherwise:
 //!
 //! 1. A client sets a key, the append fails or hangs, and the client gets no reply.
 //! 2. Other clients read the new value, and act on it.
@@ -10,9 +10,10 @@ use squall_site::{Change, Record};
 use squall_site_data::parse_record;
 use squall_store::time_series::TimeSeries;
 
+use super::shown_keys::reads_unnamed_keys;
 use crate::node_status::Unlogged;
 use crate::table::{Call, Flag, Footprint};
-use crate::{CommandResult, Engine, Role, Session};
+use crate::{CommandResult, Engine, Role};
 
 impl Engine {
     /// Notes what a command has changed that the append-only file lacks.
@@ -47,17 +48,6 @@ impl Engine {
             && may_show(call, &self.node_status.unlogged);
         if is_refused { self.node_status.check_log() } else { Ok(()) }
     }
-
-    /// Makes the session's reply wait for the append-only file, if the call could show a change that is on its way there.
-    #[inline(never)]
-    pub(crate) fn note_shown_keys(&self, call: &Call<'_>, session: &mut Session) {
-        let unwritten = &self.data.observer.unwritten;
-        // A write shows its keys too, also if it changes nothing, as when SETNX finds a lock taken.
-        let shows_keys = call.has(Flag::ReadOnly) || call.has(Flag::Write);
-        session.may_show_unwritten = session.may_show_unwritten
-            || reads_unnamed_keys(call)
-            || shows_keys && call.key_names().any(|key| unwritten.may_contain(key));
-    }
 }
 
 /// A site logs batches of effects in place of its clients' commands.
@@ -82,18 +72,4 @@ fn may_show(call: &Call<'_>, unlogged: &Unlogged) -> bool {
     }
     let may_read = call.has(Flag::ReadOnly) || call.has(Flag::NoMandatoryKeys);
     may_read && call.key_names().any(|key| unlogged.has_any_key || unlogged.keys.contains(key))
-}
-
-/// Whether the call reads values of keys that it finds by itself, as queries and the patterns of SORT_RO do.
-fn reads_unnamed_keys(call: &Call<'_>) -> bool {
-    // Each command of a script is checked when the script calls it.
-    if !call.has(Flag::ReadOnly) || call.has(Flag::NoMandatoryKeys) {
-        return false;
-    }
-    match call.row.command.name {
-        // Monitors and tools that rescue the data need these commands, which show no values.
-        "scan" | "clusterscan" | "keys" | "dbsize" | "randomkey" => false,
-        "sort_ro" => true,
-        _ => call.keys().is_empty(),
-    }
 }

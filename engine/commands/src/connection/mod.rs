@@ -113,7 +113,7 @@ fn reset(context: &mut Context<'_>) -> CommandResult {
     session.last_write_replication_offset = before.last_write_replication_offset;
     session.last_write_aof_offset = before.last_write_aof_offset;
     session.reply_wait = before.reply_wait;
-    session.may_show_unwritten = before.may_show_unwritten;
+    session.shown_until = before.shown_until;
     session.library_name = before.library_name;
     session.library_version = before.library_version;
     session.commands_processed = before.commands_processed;

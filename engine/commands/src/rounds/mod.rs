@@ -199,9 +199,9 @@ fn lend(engine: &mut Engine, chosen: Vec<HeavyRequest>) -> Vec<Loan> {
     let mut loans = Vec::with_capacity(chosen.len());
     for (place, request) in chosen.into_iter().enumerate() {
         let session = &mut engine.clients.get_mut(request.client).expect("it was admitted").session;
-        // The borrower knows nothing of the append-only file.
-        let unwritten = &engine.data.observer.unwritten;
-        session.may_show_unwritten |= request.keys.as_args().iter().any(|key| unwritten.may_contain(key));
+        // The borrower knows nothing of the append-only file or of the group.
+        let latest_change = engine.data.observer.unwritten.latest_change(request.keys.as_args().iter());
+        session.shown_until = session.shown_until.max(latest_change);
         let has_scripts = !request.scripts.is_empty();
         // Admission has checked all commands but those of scripts.
         let user = engine.acl.user(&session.user).filter(|_| has_scripts && engine.acl.has_restrictions());

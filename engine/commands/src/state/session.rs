@@ -117,8 +117,6 @@ pub struct Session {
     /// The number of bytes that the client had sent before its current request, and so far.
     pub request_start: u64,
     pub input_end: u64,
-    /// Whether a blocked read has been served with the primary's stream since the last flush.
-    pub has_read_stream: bool,
     /// `ASKING`: the next command was redirected to this node.
     pub asking: bool,
     pub close_after_reply: bool,
@@ -128,8 +126,9 @@ pub struct Session {
     pub last_write_aof_offset: u64,
     /// What the replies to this session's last requests wait for.
     pub reply_wait: ReplyWait,
-    /// Whether a reply that has yet to reach the reply gate may show a change that the append-only file lacks.
-    pub may_show_unwritten: bool,
+    /// The end of the latest change that a reply may show which has yet to reach the reply gate, as a position of
+    /// [`squall_dataset::UnwrittenKeys`]. Zero if none has to wait, and `u64::MAX` for all changes so far.
+    pub shown_until: u64,
     pub created: Now,
     pub last_interaction: Mono,
     /// When the search for idle clients last found this one waiting for the server.
@@ -262,13 +261,12 @@ impl Session {
             read_question: None,
             request_start: 0,
             input_end: 0,
-            has_read_stream: false,
             asking: false,
             close_after_reply: false,
             last_write_replication_offset: 0,
             last_write_aof_offset: 0,
             reply_wait: ReplyWait::default(),
-            may_show_unwritten: false,
+            shown_until: 0,
             created: now,
             last_interaction: now.mono,
             last_seen_waiting: now.mono,

@@ -49,10 +49,6 @@ impl GroupPart {
         self.running().is_some_and(|state| state.group.is_primary())
     }
 
-    pub fn has_stalled_log(&self) -> bool {
-        self.running().is_some_and(|state| state.group.has_stalled_log())
-    }
-
     /// Begins to read `group.conf`, if `group-members` is set. Meanwhile this member is a replica without a
     /// primary.
     pub fn start(&mut self, engine: &mut Engine, effects: &mut Effects) {

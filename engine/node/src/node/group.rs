@@ -204,7 +204,7 @@ impl Subsystems {
         }
     }
 
-    /// Closes the clients whose replies wait for a commit or a disk that has stalled. Their writes have been executed
+    /// Closes the clients whose replies wait for a commit that has stalled. Their writes have been executed
     /// and may still be committed, so an error could be false.
     fn close_stalled_clients(&mut self, engine: &mut Engine) {
         // Without a primary, a replica cannot tell whether the writes that its replies show will ever be committed.
@@ -213,10 +213,6 @@ impl Subsystems {
         let group = self.group_state.running().map(|state| &state.group);
         if group.is_some_and(|group| group.has_stalled_commit() || is_abandoned(group)) {
             self.close_unanswered_clients(engine);
-        }
-        if self.group_state.has_stalled_log() {
-            let unlogged = self.effects.gate.log.take_clients();
-            self.close_without_reply(engine, unlogged);
         }
     }
 
@@ -613,13 +609,13 @@ impl Subsystems {
 
     // --- Replies ---
 
-    /// The offset that has to be committed before the replies of this turn may leave. Returns `None` if they
-    /// show no uncommitted data.
+    /// The offset that has to be committed before a reply may leave that shows the stream up to `shown_until`, or up to
+    /// its end if that is less. Returns `None` if it is committed.
     ///
     /// Reads wait too, even at a replica. Otherwise a client could read a value that a failover then
     /// discards.
-    pub fn awaited_commit(&self, engine: &Engine, has_written: bool) -> Option<u64> {
-        let state = self.group_state.running().filter(|_| has_written || engine.must_await_commit)?;
-        Some(self.replication.shown_offset()).filter(|offset| state.is_uncommitted(*offset))
+    pub fn awaited_commit(&self, shown_until: u64) -> Option<u64> {
+        let state = self.group_state.running()?;
+        Some(self.replication.shown_offset().min(shown_until)).filter(|offset| state.is_uncommitted(*offset))
     }
 }

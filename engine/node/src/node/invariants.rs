@@ -2,11 +2,13 @@
 //! simulator and the tests check them. A server in production does not.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use squall_base::invariants::{Checked, ensure};
 use squall_clock::Mono;
 use squall_cluster::{NodeId, ShardId};
+use squall_commands::facts::KeyHash;
 use squall_commands::{ClientId, Engine, Role};
 
 use super::subsystems::Subsystems;
@@ -34,9 +36,11 @@ pub struct Observed {
 struct Member {
     leads: bool,
     uncommitted_reads: Vec<Read>,
+    /// The offset after the latest change of each key, until that is committed. `None` stands for a flush.
+    uncommitted_changes: BTreeMap<Option<KeyHash>, u64>,
 }
 
-/// The fields of a [`Fact::Read`].
+/// A [`Fact::Read`], with the offset after the latest change that it shows.
 struct Read {
     client: ClientId,
     reply_at: u64,
@@ -126,19 +130,29 @@ fn check_group(engine: &Engine, subsystems: &Subsystems, facts: &[Fact], observe
         let waits = open.any(|client| gate.is_before(client.session.reply_wait.committed));
         ensure(!waits, "a former primary answers no request that its group has not committed")?;
     }
-    check_reads(&mut member.uncommitted_reads, facts)?;
+    check_reads(member, facts)?;
     // The committed offset begins anew with another dataset, so a read is forgotten as soon as it is safe.
     let is_pending =
         |read: &Read| read.at_offset > group.committed() && engine.clients.get(read.client).is_some();
     member.uncommitted_reads.retain(is_pending);
+    // A change beyond the end of the stream has been taken back.
+    let pending = group.committed() + 1..=subsystems.replication.shown_offset();
+    member.uncommitted_changes.retain(|_, offset| pending.contains(offset));
     Ok(())
 }
 
-/// Compares each release of output with the reads before it.
-fn check_reads(reads: &mut Vec<Read>, facts: &[Fact]) -> Checked {
+/// Compares each release of output with the reads before it, and with the changes of their keys before those.
+fn check_reads(member: &mut Member, facts: &[Fact]) -> Checked {
+    let Member { uncommitted_reads: reads, uncommitted_changes: changes, .. } = member;
     for fact in facts {
         match *fact {
-            Fact::Read { client, reply_at, at_offset } => reads.push(Read { client, reply_at, at_offset }),
+            Fact::Changed { key, at_offset } => _ = changes.insert(Some(key), at_offset),
+            Fact::Flushed { at_offset, .. } => _ = changes.insert(None, at_offset),
+            Fact::Read { client, reply_at, ref keys, at_offset } => {
+                let shown =
+                    keys.iter().copied().map(Some).chain([None]).filter_map(|key| changes.get(&key)).max();
+                reads.extend(shown.map(|shown| Read { client, reply_at, at_offset: at_offset.min(*shown) }));
+            }
             Fact::Released { client, until, committed } => {
                 let mut shown = reads.iter().filter(|read| read.client == client && read.reply_at < until);
                 ensure(
@@ -235,15 +249,18 @@ mod tests {
 
     #[test]
     fn only_the_reply_to_a_read_has_to_wait_for_its_commit() {
-        let check = |client, until, committed| {
-            let read = Fact::Read { client: ClientId(1), reply_at: 5, at_offset: 100 };
-            check_reads(
-                &mut Vec::new(),
-                &[read, Fact::Released { client: ClientId(client), until, committed }],
-            )
+        let check_key = |key: &[u8], client, until, committed| {
+            let facts = [
+                Fact::Changed { key: KeyHash::of(b"changed"), at_offset: 100 },
+                Fact::Read { client: ClientId(1), reply_at: 5, keys: vec![KeyHash::of(key)], at_offset: 200 },
+                Fact::Released { client: ClientId(client), until, committed },
+            ];
+            check_reads(&mut Member::default(), &facts)
         };
+        let check = |client, until, committed| check_key(b"changed", client, until, committed);
         assert!(check(1, 6, 99).is_err());
         assert!(check(1, 6, 100).is_ok());
+        assert!(check_key(b"other", 1, 6, 99).is_ok(), "a read of another key may leave");
         assert!(check(1, 5, 99).is_ok(), "earlier replies of a pipeline may leave");
         assert!(check(2, 6, 99).is_ok(), "so may those of other clients");
     }

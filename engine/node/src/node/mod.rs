@@ -28,6 +28,7 @@
 //! # Other modules
 //!
 //! - `memcached` and `loopback` feed the request loop from Memcached clients and from this node's own proxy.
+//! - `replies` decides what the output of a turn has to wait for at the reply gate.
 //! - `half_close` finishes the requests of a client that has closed its sending side.
 //! - `rounds` lets heavy requests of several clients run side by side.
 //! - `securing` makes keys that move to this shard durable before their source deletes them.
@@ -53,6 +54,7 @@ mod memcached;
 mod output_limits;
 pub(crate) mod previews;
 mod readiness;
+mod replies;
 mod requests;
 mod resharding;
 mod rounds;

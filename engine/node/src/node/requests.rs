@@ -679,8 +679,8 @@ impl Surroundings for Subsystems {
             .map(|position| StreamPosition::of(position.id.as_str(), position.offset.0))
     }
 
-    fn has_uncommitted_writes(&self, engine: &Engine) -> bool {
-        self.awaited_commit(engine, true).is_some()
+    fn has_uncommitted_writes(&self) -> bool {
+        self.awaited_commit(u64::MAX).is_some()
     }
 }
 

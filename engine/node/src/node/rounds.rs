@@ -37,7 +37,7 @@ impl Node {
             // wait for the append-only file or the group.
             for Answered { client, has_written } in answered {
                 let Some(mut client) = engine.clients.take(client) else { continue };
-                subsystems.release_output(engine, Some(&mut client.session), has_written);
+                subsystems.release_replies(engine, &mut client.session, has_written);
                 engine.clients.put_back(client);
             }
             super::output_limits::evict_if_over_limit(engine, subsystems);

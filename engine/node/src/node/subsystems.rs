@@ -420,6 +420,7 @@ impl Subsystems {
             // may be outdated. The primary sends the current ones to each new replica.
             self.tell_cluster(engine, |cluster, now| cluster.clear_open_slots(now));
             self.group_dataset_replaced(engine, &records);
+            self.effects.gate.stream_end = None;
             if self.persistence.dataset_received(engine) {
                 self.queue_for_cursor(CursorUser::Save);
             }

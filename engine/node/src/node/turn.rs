@@ -7,12 +7,11 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use squall_commands::session::Peer;
 use squall_commands::{Engine, Hold, Session};
 
 use super::scheduler::CursorUser;
+use super::shutdown;
 use super::subsystems::Subsystems;
-use super::{output_limits, shutdown};
 use crate::effect::Effect;
 use crate::facts::Fact;
 use crate::persistence::Recorded;
@@ -155,7 +154,7 @@ impl Subsystems {
                     if self.group_state.is_configured() || self.site.is_some() {
                         self.due = self.due.and(Phase::Commit).and(Phase::SiteRole);
                     }
-                    // Reads at a replica of a group wait for the commit of the whole stream. So even a PING in it has to
+                    // Reads at a replica of a group may wait for the commit of the whole stream. So even a PING in it has to
                     // reach the log now, and not with the next timer.
                     if self.group_state.has_left_primary_to_others() && engine.config.appendonly {
                         self.due.mark(Phase::Persist);
@@ -198,8 +197,13 @@ impl Subsystems {
         if engine.data.facts.is_observed() {
             self.collect_facts(engine);
         }
-        if session.is_some() || engine.clients.has_unflushed() {
-            self.release_output(engine, session, has_written);
+        let is_member = self.group_state.running().is_some() || engine.data.observer.unwritten.is_for_group();
+        let has_applied = is_member && self.note_stream_end(engine);
+        if engine.clients.has_unflushed() {
+            self.release_to_receivers(engine, has_written, has_applied);
+        }
+        if let Some(session) = session {
+            self.release_replies(engine, session, has_written);
         }
     }
 
@@ -247,9 +251,13 @@ impl Subsystems {
             self.replication.note_write(self.replication.offset());
         }
         self.persistence.record(engine, &mut self.effects, &recorded);
+        // The commit of a message may need this primary's log, which would otherwise get its offset with the next timer.
+        if self.group_state.leads() && recorded.is_for_replicas_alone() {
+            self.due.mark(Phase::Persist);
+        }
         self.persistence.decide_on_writes(engine);
         // The writes of a suspended script are recorded only when it ends.
-        if !engine.scripts.is_suspended() {
+        if !engine.scripts.is_suspended() && !engine.data.observer.unwritten.is_for_group() {
             engine.data.observer.unwritten.recorded_until(self.persistence.log.position().0);
         }
         self.persistence.report_written(engine, &self.effects);
@@ -257,69 +265,6 @@ impl Subsystems {
             // The primary's commands go to the same file and may select another database there, so the next
             // local write needs its own SELECT.
             engine.data.propagation.force_select();
-        }
-    }
-
-    /// Tells the reply gate what the new output of `session` and of all other clients has to wait for.
-    ///
-    /// Output waits for the append-only file after a write, and after a read of a key whose change the file lacks.
-    /// With `appendfsync always` it does so after any request. In a group it also waits for the commit.
-    pub(super) fn release_output(
-        &mut self,
-        engine: &mut Engine,
-        mut session: Option<&mut Session>,
-        has_written: bool,
-    ) {
-        let has_read_write =
-            session.as_mut().is_some_and(|session| std::mem::take(&mut session.may_show_unwritten));
-        let shows_write = has_written || has_read_write;
-        let shown = self.persistence.shown_position(engine, shows_write).map(|position| position.0);
-        // A member with a stalled log has to answer READY and INFO, which would wait with `appendfsync always`. Its
-        // reads lose nothing by that: they still wait for the commit, and so for the disks of a majority.
-        let needs_log = || has_written || !self.group_state.has_stalled_log();
-        let log = shown.filter(|position| self.effects.gate.log.is_before(*position) && needs_log());
-        let commit = self.awaited_commit(engine, has_written);
-        let written = has_written.then(|| (self.replication.offset(), self.persistence.log.position().0));
-        self.proxy.queue_messages(engine, &mut self.effects);
-        if engine.clients.has_unflushed() {
-            for id in engine.clients.take_unflushed() {
-                let Some(mut client) = engine.clients.take(id) else { continue };
-                if let Some((offset, position)) = written {
-                    // The batch may have written on behalf of this client, as when it serves a BLPOP. A later
-                    // WAIT of the client has to cover that write.
-                    client.session.wrote(offset, position);
-                }
-                // A blocked read at a replica of a group is served by a write that may not be committed yet.
-                let awaited = match std::mem::take(&mut client.session.has_read_stream) {
-                    true => self.awaited_commit(engine, true),
-                    false => commit.filter(|_| has_written),
-                };
-                self.effects.gate.hold(&mut client.session, log, awaited);
-                if self.effects.gate.holds(&client.session) {
-                    self.effects.gate.held_receivers.push(id);
-                    self.due.mark(Phase::Segments);
-                }
-                if log.is_none() {
-                    self.effects.push(Effect::WakeClient(id));
-                }
-                output_limits::close_if_over_limit(engine, self, &mut client);
-                engine.clients.put_back(client);
-            }
-        }
-        // An answer to another member of the group shows no data. If it waited for a slow disk, that member
-        // would take the link for dead.
-        let may_show_data = |session: &&mut Session| has_written || session.peer != Peer::Member;
-        if let Some(session) = session.filter(|session| !session.is_replica()).filter(may_show_data) {
-            if let Some((offset, position)) = written {
-                session.wrote(offset, position);
-            }
-            self.effects.gate.hold(session, log, commit);
-            if engine.has_taken_moved_key {
-                self.hold_until_secured(engine, session);
-            }
-            if self.securing.has_flushed {
-                self.hold_until_saved(session);
-            }
         }
     }
 

@@ -13,6 +13,7 @@
 use squall_clock::{Mono, Nanos};
 use squall_commands::Engine;
 use squall_commands::administration::info::InfoFields;
+use squall_commands::node_status::GroupService;
 
 use super::Persistence;
 use crate::effect::{DiskDone, DiskOp, DiskOwner, DiskQueue, DiskResult, DiskTicket, Effects};
@@ -32,6 +33,9 @@ const MARGIN_BYTES: u64 = 64 << 10;
 const WRITES_SHARE: u64 = 8;
 /// A rewrite for the sake of room has to free this much.
 const GAIN_BYTES_MIN: u64 = 4 << 10;
+/// The most that may wait for the disk of a group's primary. Its replies do not wait for that disk, so faster replicas
+/// would otherwise let the writes pile up in its memory.
+const BEHIND_BYTES_MAX: u64 = 8 << 20;
 
 #[derive(Default)]
 pub(super) struct Room {
@@ -270,18 +274,22 @@ impl Persistence {
         self.log.is_busy() || self.is_saving()
     }
 
-    /// Holds writes back while they would take the room of a copy that is being written.
+    /// Holds writes back while they would take the room of a copy that is being written, or while the log of a group's
+    /// primary is far behind.
     #[inline]
     pub fn decide_on_writes(&mut self, engine: &mut Engine) {
         if self.room.free_before_copy.is_none() && self.is_copying() {
             self.room.free_before_copy = self.free_bytes(engine);
         }
-        engine.data.write_holds.by_room = self.room.free_before_copy.is_some_and(|before| {
-            // A log that cannot be written refuses writes, which tells clients more than a wait.
-            let takes_writes = self.log.is_recording() && self.log.stuck_at().is_none();
+        // A log that cannot be written refuses writes, which tells clients more than a wait. So does a stalled primary.
+        let takes_writes = || self.log.is_recording() && self.log.stuck_at().is_none();
+        let is_behind = matches!(engine.node_status.group, Some(GroupService::Serves))
+            && self.log.waiting_bytes() > BEHIND_BYTES_MAX;
+        let lacks_room = self.room.free_before_copy.is_some_and(|before| {
             let is_used_up = |free| free <= self.room.reserve(self.room.copy_size(engine), before);
-            takes_writes && self.free_bytes(engine).is_some_and(is_used_up)
+            self.free_bytes(engine).is_some_and(is_used_up)
         });
+        engine.data.write_holds.by_room = (is_behind || lacks_room) && takes_writes();
     }
 
     pub(super) fn info_of_room(&self, engine: &Engine, fields: &mut InfoFields<'_>) {

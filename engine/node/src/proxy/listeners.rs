@@ -151,6 +151,8 @@ impl Proxy {
                 let encoded = client.queue.copy(encoded.contiguous());
                 client.push(Kind::Ready(encoded));
                 receivers.insert(id);
+                // The reply gate has to learn now what the message waits for, even if it leaves the queue only later.
+                engine.clients.flushed_later(id);
             }
             self.deliver_to(engine, effects, receivers);
         }

@@ -118,7 +118,7 @@ pub(crate) trait Surroundings: NodeControl {
     fn stream_position(&self) -> Option<StreamPosition>;
 
     /// Whether this server is a member of a group, and has writes that it does not know to be committed.
-    fn has_uncommitted_writes(&self, engine: &Engine) -> bool;
+    fn has_uncommitted_writes(&self) -> bool;
 }
 
 /// Why a request has not been taken. It has had no effect.

@@ -78,7 +78,7 @@ impl<N: Surroundings> Request<'_, N> {
     /// 1. The reply waits for the commit of a write, and the member is cut off before it hears of that.
     /// 2. All later replies of the client wait too, and its connection is closed if the write is taken back.
     fn reads_in_session(&self, replica: AtReplica) -> bool {
-        replica.server == THIS_SERVER && !self.node.has_uncommitted_writes(self.engine)
+        replica.server == THIS_SERVER && !self.node.has_uncommitted_writes()
     }
 
     fn replica_for(&mut self, slot: Slot) -> Option<AtReplica> {

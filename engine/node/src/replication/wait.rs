@@ -25,7 +25,7 @@ pub(super) struct WaitClients {
     awaited_offset: u64,
     /// How far this server's append-only file is durable.
     log_durable: Option<LogPosition>,
-    /// Whether no reply leaves before the append-only file is synced (`appendfsync always`).
+    /// Whether no reply leaves before the append-only file is synced (`appendfsync always` outside a group).
     syncs_before_replies: bool,
 }
 
@@ -162,6 +162,7 @@ impl Replication {
         }
         let config = &engine.config;
         let syncs = durable.is_some()
+            && engine.node_status.group.is_none()
             && config.appendfsync == AppendFsync::Always
             && !config.no_appendfsync_on_rewrite;
         let has_new_policy = std::mem::replace(&mut self.wait_clients.syncs_before_replies, syncs) != syncs;

@@ -40,7 +40,7 @@ impl LossLog {
                 Loss::CachedKey { db, key }
             }
             Fact::Removed { db, key, cause } => Loss::Key { db, key, cause },
-            Fact::Flushed { db } => Loss::Database(db),
+            Fact::Flushed { db, .. } => Loss::Database(db),
             Fact::Discarded { has_tried_copy } => Loss::History { node: node.to_owned(), has_tried_copy },
             _ => return,
         };
