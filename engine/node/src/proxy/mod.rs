@@ -82,7 +82,7 @@ pub(crate) use invariants::Observed;
 pub(crate) use requests::dispatch;
 use squall_clock::Mono;
 use squall_commands::proxy::StreamPosition;
-use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, NodeControl};
+use squall_commands::{BlockedOn, Client, ClientId, Hold, NodeControl};
 use squall_resp::Output;
 
 use self::links::ShardLinks;

@@ -41,7 +41,7 @@ const RETRY_DELAY: Nanos = Nanos::from_secs(5);
 /// A new snapshot shortens the log once the log exceeds both this size and that of the last snapshot.
 const LOG_BYTES_MAX: u64 = 64 << 20;
 /// No reply waits for this log, except those that have asked for a sync.
-const POLICY: SyncPolicy = SyncPolicy { fsync: AppendFsync::Everysec, suspended: false };
+const POLICY: SyncPolicy = SyncPolicy { fsync: AppendFsync::Everysec, suspended: false, is_member: false };
 
 /// The name of one file of an import log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
