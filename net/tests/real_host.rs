@@ -308,6 +308,21 @@ fn appended_data_can_be_read_back() {
 }
 
 #[test]
+fn an_append_with_its_sync_keeps_the_order_and_tells_a_failed_append() {
+    in_host(async |host, path| {
+        let file = host.disk().open("log", OpenMode::Append).await.expect("opened");
+        for word in ["one ", "two "] {
+            file.append_and_sync(word.into()).await.expect("appended").expect("synced");
+        }
+        file.append("three".into()).await.expect("appended");
+        drop(file);
+        assert_eq!(std::fs::read(path.join("log")).expect("read"), b"one two three");
+        let file = host.disk().open("log", OpenMode::Read).await.expect("opened");
+        assert!(file.append_and_sync("x".into()).await.is_err(), "opened for reading");
+    });
+}
+
+#[test]
 fn spawned_tasks_run_concurrently() {
     in_host(async |host, _| {
         let (sender, receiver) = tokio::sync::oneshot::channel();

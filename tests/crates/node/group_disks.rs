@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_clock::Nanos;
+use squall_node::DiskQueue;
 use squall_resp::Value;
 
 use crate::common::MemoryDisk;
@@ -36,12 +37,12 @@ fn a_primary_whose_syncs_hang_is_replaced_and_says_why() {
     for fsync in ["everysec", "always"] {
         let mut mesh = logging_group(fsync);
         mesh.servers[A].hold_syncs = true;
-        if fsync == "everysec" {
-            // Writes wait only when a sync has been under way for two seconds.
-            assert_eq!(mesh.text(A, &["SET", "early", "1"]), "OK");
-            mesh.run(millis(3500));
+        for _ in 0..2 {
+            assert_eq!(mesh.text(A, &["SET", "early", "1"]), "OK", "the replicas are a majority");
+            mesh.run(seconds(4));
         }
-        assert_write_is_given_up(&mut mesh);
+        assert_eq!(primary(&mut mesh), A);
+        mesh.run(seconds(6));
         assert_eq!(ask_anew(&mut mesh, A, &["READY"]), "NOTREADY the disk of the append-only file hangs");
         let next = primary(&mut mesh);
         assert_ne!(next, A, "{}", logs(&mesh));
@@ -55,6 +56,113 @@ fn a_primary_whose_syncs_hang_is_replaced_and_says_why() {
         assert_eq!(mesh.info(next, "group_members_online"), "3");
         assert_in_step(&mut mesh, &[A, B, C]);
     }
+}
+
+#[test]
+fn only_waitaof_waits_for_the_disk_of_a_primary_whose_replicas_have_the_write() {
+    let mut mesh = logging_group("always");
+    mesh.servers[A].hold_syncs = true;
+    assert_eq!(mesh.text(A, &["INCR", "begun"]), "2");
+    assert_eq!(mesh.text(A, &["GET", "begun"]), "2");
+    let local_copies = |reply| match reply {
+        Some(Value::Array(counts)) => counts.into_iter().next(),
+        _ => None,
+    };
+    assert_eq!(local_copies(mesh.try_call(A, &["WAITAOF", "0", "0", "0"])), Some(Value::Integer(0)));
+    assert_eq!(mesh.try_call(A, &["WAITAOF", "1", "0", "0"]), None);
+    mesh.servers[A].hold_syncs = false;
+    mesh.run(millis(1));
+    assert_eq!(local_copies(mesh.reply(A)), Some(Value::Integer(1)));
+}
+
+#[test]
+fn the_copy_of_a_primary_counts_only_when_it_is_synced() {
+    let mut mesh = logging_group("always");
+    mesh.isolate(C);
+    mesh.servers[A].hold_syncs = true;
+    assert_eq!(mesh.try_call(A, &["INCR", "begun"]), None);
+    mesh.servers[A].hold_syncs = false;
+    mesh.run(millis(1));
+    assert_eq!(mesh.reply(A), Some(Value::Integer(2)));
+}
+
+#[test]
+fn writers_wait_while_the_log_of_their_primary_is_far_behind() {
+    let mut mesh = logging_group("always");
+    mesh.servers[A].hold_syncs = true;
+    let value = "v".repeat(200_000);
+    let answered = (0..60).take_while(|_| mesh.try_call(A, &["SET", "k", &value]).is_some()).count();
+    assert!((40..45).contains(&answered), "{answered}");
+    mesh.servers[A].hold_syncs = false;
+    mesh.run(millis(200));
+    assert_eq!(mesh.reply(A), Some(Value::Simple("OK".into())));
+}
+
+#[track_caller]
+fn assert_nobody_has_exited(mesh: &Mesh) {
+    assert!([A, B, C].iter().all(|at| !mesh.has_logged(*at, "exit 1")), "{}", logs(mesh));
+}
+
+#[test]
+fn a_primary_whose_disk_is_full_hands_its_role_over_and_stays() {
+    let mut mesh = logging_group("always");
+    mesh.servers[A].disk.is_full = true;
+    assert_eq!(mesh.text(A, &["INCR", "begun"]), "2");
+    mesh.run(seconds(3));
+    mesh.another_client(A);
+    let next = primary(&mut mesh);
+    assert_ne!(next, A, "{}", logs(&mesh));
+    assert_eq!(mesh.text(next, &["INCR", "begun"]), "3");
+    mesh.servers[A].disk.is_full = false;
+    mesh.run(seconds(10));
+    assert_nobody_has_exited(&mesh);
+    assert_in_step(&mut mesh, &[A, B, C]);
+}
+
+#[test]
+fn members_outlast_full_disks_also_at_their_start() {
+    let mut mesh = logging_group("always");
+    mesh.servers.iter_mut().for_each(|server| server.disk.is_full = true);
+    assert_eq!(mesh.try_call(A, &["SET", "k", "v"]), None);
+    mesh.run(seconds(3));
+    assert_nobody_has_exited(&mesh);
+    // C cannot even write the first base of its log.
+    mesh.servers[C].disk = MemoryDisk::default();
+    mesh.servers[C].disk.is_full = true;
+    for at in [A, B, C] {
+        mesh.restart(at, &[]);
+    }
+    mesh.run(seconds(3));
+    mesh.servers.iter_mut().for_each(|server| server.disk.is_full = false);
+    mesh.run(seconds(15));
+    assert_nobody_has_exited(&mesh);
+    [A, B, C].into_iter().for_each(|at| mesh.another_client(at));
+    let next = primary(&mut mesh);
+    assert_eq!(mesh.text(next, &["INCR", "begun"]), "2", "{}", logs(&mesh));
+    assert_eq!(mesh.info(next, "group_members_online"), "3");
+}
+
+#[test]
+fn after_a_failed_sync_a_member_acknowledges_nothing_until_it_has_a_new_base() {
+    let mut mesh = logging_group("always");
+    mesh.isolate(C);
+    mesh.servers[B].hold_syncs = true;
+    assert_eq!(mesh.try_call(A, &["INCR", "begun"]), None);
+    mesh.servers[B].hold_disk = true;
+    let failed_at = mesh.servers[B].disk.log.len();
+    mesh.servers[B].disk.fail_at = Some(failed_at);
+    for _ in 0..25 {
+        mesh.perform_first(B, |request| matches!(request.queue, DiskQueue::Log | DiskQueue::LogSync));
+        mesh.run(millis(100));
+    }
+    assert!(mesh.has_logged(B, "Syncing the append-only file"), "{}", logs(&mesh));
+    assert!(mesh.servers[B].disk.log[failed_at + 1..].contains(&"Sync".to_owned()));
+    assert_eq!(mesh.reply(A), None, "the later sync proves nothing");
+    mesh.servers[B].hold_syncs = false;
+    mesh.servers[B].hold_disk = false;
+    mesh.run(seconds(2));
+    assert_eq!(mesh.reply(A), Some(Value::Integer(2)), "{}", logs(&mesh));
+    assert_nobody_has_exited(&mesh);
 }
 
 #[test]
@@ -190,6 +298,20 @@ fn a_member_whose_log_was_cut_has_no_vote() {
         files.get_mut(INCREMENT).unwrap().truncate(length);
         files.remove("group.position").unwrap();
     });
+}
+
+#[test]
+fn a_member_with_a_damaged_log_says_how_to_restore_it() {
+    let mut mesh = logging_group("always");
+    for key in ["damaged", "later", "last"] {
+        assert_eq!(mesh.text(A, &["SET", key, "1"]), "OK");
+    }
+    let log = mesh.servers[B].disk.files.get_mut(INCREMENT).unwrap();
+    let at = log.windows(7).position(|part| part == b"damaged").unwrap();
+    log[at] = b'D';
+    mesh.restart(B, &[]);
+    assert!(mesh.has_logged(B, "move all files out of its directory"), "{}", logs(&mesh));
+    assert!(!mesh.has_logged(B, "--fix"));
 }
 
 #[test]

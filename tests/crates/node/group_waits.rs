@@ -214,3 +214,36 @@ fn a_long_pipeline_is_interrupted_for_the_cluster_bus_too() {
     assert_eq!(answered + std::iter::from_fn(|| mesh.reply(A)).count(), 100);
     assert_eq!(mesh.text(A, &["GET", "count"]), "100");
 }
+
+/// A member's backlog, which is also its limit for replicas, is then 8 MB. Writes would wait from a quarter of that on.
+const SMALL_BUFFERS: [&str; 4] = ["--client-output-buffer-limit", "replica 1mb 0 0", "--maxmemory", "16mb"];
+
+/// Lets `replica` stop reading in the middle of a full sync from A. Returns how many of 50 writes of 100 kB are answered.
+fn writes_beside_a_stuck_sync(mesh: &mut Mesh, replica: usize) -> usize {
+    let value = "v".repeat(100_000);
+    assert_eq!(mesh.text(A, &["SET", "old", &value]), "OK");
+    mesh.ask(replica, &["REPLICAOF", "h", "7000"]);
+    let has_begun = (0..3_000).any(|_| {
+        mesh.step(1_000);
+        mesh.wires.values().any(|wire| wire.replica == replica && wire.down_bytes > 5_000)
+    });
+    assert!(has_begun, "{}", logs(mesh));
+    mesh.wires.values_mut().filter(|wire| wire.replica == replica).for_each(|wire| wire.stalled = true);
+    (0..50).take_while(|_| mesh.try_call(A, &["SET", "k", &value]).is_some()).count()
+}
+
+#[test]
+fn a_replica_outside_a_group_does_not_throttle_it() {
+    let mut plain = Mesh::of(2, &SMALL_BUFFERS);
+    assert!(writes_beside_a_stuck_sync(&mut plain, B) < 50);
+    plain.another_client(A);
+    assert!(plain.info(A, "writes_throttled_for").ends_with(":7001"));
+
+    let outsider = 3;
+    let mut mesh = Mesh::of(4, &[&["--group-members", "h:7000 h:7001 h:7002"][..], &SMALL_BUFFERS].concat());
+    mesh.forget_setting(outsider, "--group-members");
+    mesh.servers[outsider].disk = Default::default();
+    mesh.restart(outsider, &[]);
+    mesh.run(seconds(5));
+    assert_eq!(writes_beside_a_stuck_sync(&mut mesh, outsider), 50, "{}", logs(&mesh));
+}
