@@ -82,7 +82,7 @@ pub(crate) use invariants::Observed;
 pub(crate) use requests::dispatch;
 use squall_clock::Mono;
 use squall_commands::proxy::StreamPosition;
-use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, NodeControl};
+use squall_commands::{BlockedOn, Client, ClientId, Hold, NodeControl};
 use squall_resp::Output;
 
 use self::links::ShardLinks;
@@ -118,7 +118,7 @@ pub(crate) trait Surroundings: NodeControl {
     fn stream_position(&self) -> Option<StreamPosition>;
 
     /// Whether this server is a member of a group, and has writes that it does not know to be committed.
-    fn has_uncommitted_writes(&self, engine: &Engine) -> bool;
+    fn has_uncommitted_writes(&self) -> bool;
 }
 
 /// Why a request has not been taken. It has had no effect.

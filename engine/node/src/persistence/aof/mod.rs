@@ -644,7 +644,7 @@ impl AppendLog {
             return Err(reason);
         }
         if let Some(writer) = self.writer.as_mut().filter(|writer| writer.owns(done.ticket)) {
-            let is_failed_sync = done.result.is_err() && writer.is_syncing(done.ticket);
+            let is_failed_sync = writer.is_failed_sync(&done);
             let verdict = writer.disk_done(policy(config, saving), effects, done, now);
             return if is_failed_sync { self.sync_failed(verdict, effects) } else { verdict };
         }
@@ -782,5 +782,9 @@ impl FileNames {
 }
 
 fn policy(config: &Config, saving: bool) -> SyncPolicy {
-    SyncPolicy { fsync: config.appendfsync, suspended: config.no_appendfsync_on_rewrite && saving }
+    SyncPolicy {
+        fsync: config.appendfsync,
+        suspended: config.no_appendfsync_on_rewrite && saving,
+        is_member: !config.group_members.is_empty(),
+    }
 }
