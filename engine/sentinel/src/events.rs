@@ -1,6 +1,7 @@
 //! Events: a line of the log, a message to subscribers, and for warnings a run of the notification script.
 
 use squall_base::{Address, LogLevel};
+use squall_sentinel_format::Instance;
 
 use crate::core::Core;
 use crate::peer::Peers;
@@ -29,7 +30,7 @@ impl ReplicaSet {
 
     /// An event about the primary. `more` begins with a blank, or is empty.
     pub fn event_of_primary(&self, core: &mut Core, level: LogLevel, name: &str, more: &str) {
-        let text = format!("master {} {}{more}", self.name, self.shown(core, &self.primary).words());
+        let text = format!("{}{more}", self.shown_primary(core));
         self.event(core, level, name, &text);
     }
 
@@ -45,17 +46,19 @@ impl ReplicaSet {
         if *address == self.primary {
             return self.event_of_primary(core, level, name, more);
         }
-        let (shown, primary) = (self.shown(core, address), self.shown(core, &self.primary));
-        let (host, port) = (&shown.host, shown.port);
-        let text = format!("slave {host}:{port} {} @ {} {}{more}", shown.words(), self.name, primary.words());
+        let text =
+            Instance::replica(self.shown(core, address)).message_under(&self.shown_primary(core)) + more;
         self.event(core, level, name, &text);
     }
 
     /// An event about another sentinel.
     pub fn event_of_peer(&self, core: &mut Core, level: LogLevel, name: &str, id: &str, peers: &Peers) {
         let Some(peer) = peers.get(id) else { return };
-        let primary = self.shown(core, &self.primary);
-        let text = format!("sentinel {id} {} @ {} {}", peer.address.words(), self.name, primary.words());
+        let text = Instance::sentinel(id, peer.address.clone()).message_under(&self.shown_primary(core));
         self.event(core, level, name, &text);
+    }
+
+    fn shown_primary(&self, core: &Core) -> Instance {
+        Instance::primary(&self.name, self.shown(core, &self.primary))
     }
 }

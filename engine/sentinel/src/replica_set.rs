@@ -158,7 +158,7 @@ impl ReplicaSet {
         self.opinions.values_mut().for_each(|opinion| opinion.primary_down = None);
         core.changed();
         let (from, to) = (self.shown(core, &old), self.shown(core, address));
-        let text = format!("{} {} {}", self.name, from.words(), to.words());
+        let text = squall_sentinel_format::switch_message(&self.name, &from, &to);
         self.event(core, LogLevel::Warning, "+switch-master", &text);
         let replicas: Vec<Address> = self.replicas().map(|replica| replica.address.clone()).collect();
         for replica in replicas {

@@ -1,8 +1,9 @@
 //! The SENTINEL command.
 
 use squall_base::{Address, LogLevel, glob_match};
+use squall_sentinel_format::write_fields;
 
-use super::status::{primary_fields, replica_fields, sentinel_fields, write_fields};
+use super::status::{primary_fields, replica_fields, sentinel_fields};
 use super::{Call, Outcome};
 use crate::config::{ReplicaSetConfig, SetError, Settings, is_replica_set_name};
 use crate::core::Crash;

@@ -1,7 +1,7 @@
 //! What SENTINEL MASTERS, REPLICAS and SENTINELS show: pairs of names and values, all of them text.
 
 use squall_clock::Mono;
-use squall_resp::Reply;
+use squall_sentinel_format::{Condition, Fields, Instance, replication_fields};
 
 use crate::core::Core;
 use crate::failover::Step;
@@ -10,33 +10,23 @@ use crate::peer::{Opinion, Peer};
 use crate::replica_set::ReplicaSet;
 use crate::server::{Role, Server, Stage};
 
-type Fields = Vec<(&'static str, String)>;
-
-pub(super) fn write_fields(reply: &mut Reply<'_>, fields: &Fields) {
-    reply.map(fields.len());
-    for (name, value) in fields {
-        reply.bulk_str(name);
-        reply.bulk_str(value);
-    }
-}
-
 pub(super) fn primary_fields(core: &Core, replica_set: &ReplicaSet) -> Fields {
     let server = replica_set.primary();
     let address = replica_set.shown(core, &replica_set.current_primary().address);
-    let mut fields: Fields = vec![("name", replica_set.name.clone()), ("ip", address.host)];
-    fields.push(("port", address.port.to_string()));
-    fields.push(("runid", server.info.run_id.clone()));
-    let mut flags = vec!["master"];
-    add_health_flags(&mut flags, server.down_since, &server.commands);
+    let mut flags = Vec::new();
     if replica_set.is_objectively_down() {
         flags.push("o_down");
     }
-    if let Some(failover) = &replica_set.failover {
+    if replica_set.failover.is_some() {
         flags.push("failover_in_progress");
+    }
+    let condition = condition(core, server.down_since, &server.commands);
+    let mut fields =
+        Instance::primary(&replica_set.name, address).fields(&server.info.run_id, condition, &flags);
+    if let Some(failover) = &replica_set.failover {
         fields.push(("failover-state", step_name(&failover.step).to_owned()));
     }
-    fields.push(("flags", flags.join(",")));
-    add_link(&mut fields, core, &server.commands, &server.health, server.down_since);
+    add_link(&mut fields, core, &server.commands, &server.health);
     if let Some(since) = replica_set.objectively_down_since {
         fields.push(("o-down-time", core.now.mono.since(since).as_millis().to_string()));
     }
@@ -63,33 +53,20 @@ pub(super) fn primary_fields(core: &Core, replica_set: &ReplicaSet) -> Fields {
 
 pub(super) fn replica_fields(core: &Core, replica_set: &ReplicaSet, server: &Server) -> Fields {
     let address = replica_set.shown(core, &server.address);
-    let mut fields: Fields =
-        vec![("name", format!("{}:{}", address.host, address.port)), ("ip", address.host.clone())];
-    fields.push(("port", address.port.to_string()));
-    fields.push(("runid", server.info.run_id.clone()));
-    let mut flags = vec!["slave"];
-    add_health_flags(&mut flags, server.down_since, &server.commands);
-    match server.reconfiguration.map(|state| state.stage) {
-        Some(Stage::Sent) => flags.push("reconf_sent"),
-        Some(Stage::InProgress) => flags.push("reconf_inprog"),
-        Some(Stage::Done) => flags.push("reconf_done"),
-        None => {}
-    }
-    fields.push(("flags", flags.join(",")));
-    add_link(&mut fields, core, &server.commands, &server.health, server.down_since);
-    add_report(&mut fields, core, replica_set, server);
+    let flag = server.reconfiguration.map(|state| match state.stage {
+        Stage::Sent => "reconf_sent",
+        Stage::InProgress => "reconf_inprog",
+        Stage::Done => "reconf_done",
+    });
     let info = &server.info;
-    let (host, port) = match &info.primary {
-        Some(primary) => (primary.host.clone(), primary.port),
-        None => ("?".to_owned(), 0),
-    };
+    let condition = condition(core, server.down_since, &server.commands);
+    let mut fields = Instance::replica(address).fields(&info.run_id, condition, flag.as_slice());
+    add_link(&mut fields, core, &server.commands, &server.health);
+    add_report(&mut fields, core, replica_set, server);
     let down_ms = info.link_down_seconds.filter(|_| !info.is_linked).unwrap_or_default() * 1_000;
+    fields.push(("master-link-down-time", down_ms.to_string()));
+    fields.extend(replication_fields(info.primary.as_ref(), info.is_linked, info.priority));
     fields.extend([
-        ("master-link-down-time", down_ms.to_string()),
-        ("master-link-status", if info.is_linked { "ok" } else { "err" }.to_owned()),
-        ("master-host", host),
-        ("master-port", port.to_string()),
-        ("slave-priority", info.priority.to_string()),
         ("slave-repl-offset", info.offset.to_string()),
         ("replica-announced", u8::from(info.is_announced).to_string()),
     ]);
@@ -103,16 +80,10 @@ pub(super) fn sentinel_fields(
     peer: &Peer,
     opinion: &Opinion,
 ) -> Fields {
-    let mut fields: Fields = vec![("name", id.to_owned()), ("ip", peer.address.host.clone())];
-    fields.push(("port", peer.address.port.to_string()));
-    fields.push(("runid", id.to_owned()));
-    let mut flags = vec!["sentinel"];
-    add_health_flags(&mut flags, opinion.down_since, &peer.link);
-    if opinion.primary_down.is_some_and(|(_, is_down)| is_down) {
-        flags.push("master_down");
-    }
-    fields.push(("flags", flags.join(",")));
-    add_link(&mut fields, core, &peer.link, &peer.health, opinion.down_since);
+    let flag = opinion.primary_down.is_some_and(|(_, is_down)| is_down).then_some("master_down");
+    let condition = condition(core, opinion.down_since, &peer.link);
+    let mut fields = Instance::sentinel(id, peer.address.clone()).fields(id, condition, flag.as_slice());
+    add_link(&mut fields, core, &peer.link, &peer.health);
     let (leader, epoch) = opinion.vote.clone().unwrap_or_else(|| ("?".to_owned(), 0));
     fields.extend([
         ("down-after-milliseconds", replica_set.settings.down_after_ms.to_string()),
@@ -123,17 +94,14 @@ pub(super) fn sentinel_fields(
     fields
 }
 
-fn add_health_flags(flags: &mut Vec<&str>, down_since: Option<Mono>, link: &Link) {
-    if down_since.is_some() {
-        // Clients look for this word at the beginning or anywhere.
-        flags.insert(0, "s_down");
-    }
-    if !link.is_open() {
-        flags.push("disconnected");
+fn condition(core: &Core, down_since: Option<Mono>, link: &Link) -> Condition {
+    Condition {
+        down_for: down_since.map(|since| core.now.mono.since(since)),
+        is_disconnected: !link.is_open(),
     }
 }
 
-fn add_link(fields: &mut Fields, core: &Core, link: &Link, health: &Health, down_since: Option<Mono>) {
+fn add_link(fields: &mut Fields, core: &Core, link: &Link, health: &Health) {
     let ago = |at: Mono| core.now.mono.since(at).as_millis().to_string();
     fields.extend([
         ("link-pending-commands", link.pending().to_string()),
@@ -142,9 +110,6 @@ fn add_link(fields: &mut Fields, core: &Core, link: &Link, health: &Health, down
         ("last-ok-ping-reply", ago(health.available_at)),
         ("last-ping-reply", ago(health.answered_at)),
     ]);
-    if let Some(since) = down_since {
-        fields.push(("s-down-time", ago(since)));
-    }
 }
 
 fn add_report(fields: &mut Fields, core: &Core, replica_set: &ReplicaSet, server: &Server) {
