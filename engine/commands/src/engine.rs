@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand_core::Rng;
+use squall_base::Address;
 use squall_clock::{Mono, Nanos, Now, UnixMs};
 use squall_dataset::Caller;
 use squall_dataset::notifications::Notification;
@@ -82,6 +83,8 @@ pub struct Engine {
     pub node_status: NodeStatus,
     /// The members of this server's group.
     pub group_view: GroupView,
+    /// The members that Sentinel clients are told to pass over, and since when.
+    pub down_members: BTreeMap<Address, Mono>,
     /// The records of this server's group, for snapshots.
     pub group_records: Vec<String>,
     /// Whether a request of this turn may have shown or changed data. Only kept for members of a group.
@@ -188,6 +191,7 @@ impl Engine {
             plain_handlers: handlers,
             node_status: NodeStatus::default(),
             group_view: GroupView::default(),
+            down_members: BTreeMap::new(),
             group_records: Vec::new(),
             must_await_commit: false,
             routing: None,

@@ -18,6 +18,7 @@ mod disk_budget;
 mod drains;
 mod failover;
 mod group_disks;
+mod group_events;
 mod group_moves;
 mod group_reads;
 mod group_waits;

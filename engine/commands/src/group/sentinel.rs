@@ -1,15 +1,19 @@
 //! SENTINEL, as far as client libraries use it to find the primary. Each member of a group answers as a Sentinel that
 //! watches the group under the name `group-name`, and the other members count as Sentinels, too.
 
+use squall_base::Address;
 use squall_resp::Reply;
+use squall_sentinel_format::{Condition, Fields, Instance, replication_fields, write_fields};
 
-use super::{QUERY, command, shows_group};
+use super::{QUERY, command, is_sentinel_connection, shows_group};
 use crate::dispatch::unknown_command;
 use crate::node_status::{GroupMember, MemberState};
 use crate::table::{Argument, Group};
 use crate::{Command, CommandError, CommandResult, Context, Engine, Session};
 
 const NAME: &[Argument] = &[Argument::string("group-name")];
+/// Members do not know each other's priority. Libraries pass over a replica with zero, and any member can lead.
+const REPLICA_PRIORITY: u32 = 100;
 
 pub(super) const SUBCOMMANDS: &[Command] = &[
     command("ckquorum", 3, quorum, QUERY).summary("Checks that the group has a primary.").arguments(NAME),
@@ -88,91 +92,92 @@ fn id(context: &mut Context<'_>) -> CommandResult {
 fn primary(context: &mut Context<'_>) -> CommandResult {
     let engine = &*context.engine;
     let members = members(engine, context.session, context.args)?;
-    let primary = members.iter().find(|member| member.is_primary);
-    let primary = primary.ok_or(CommandError::line("ERR No primary is known"))?;
-    describe(&mut context.reply, engine, primary, members.len());
+    let fields = primary_fields(engine, members).ok_or(CommandError::line("ERR No primary is known"))?;
+    write_fields(&mut context.reply, &fields);
     Ok(())
 }
 
 fn primaries(context: &mut Context<'_>) -> CommandResult {
     let engine = &*context.engine;
     let members = members(engine, context.session, context.args)?;
-    let primary = members.iter().find(|member| member.is_primary);
-    context.reply.array(usize::from(primary.is_some()));
-    if let Some(primary) = primary {
-        describe(&mut context.reply, engine, primary, members.len());
-    }
+    write_list(&mut context.reply, primary_fields(engine, members).as_slice());
     Ok(())
 }
 
 fn replicas(context: &mut Context<'_>) -> CommandResult {
     let engine = &*context.engine;
     let members = members(engine, context.session, context.args)?;
-    let primary = members.iter().find(|member| member.is_primary);
-    let (host, port) = primary.map_or(("?", 0), |primary| (&primary.host, primary.port));
-    let replicas = Vec::from_iter(members.iter().filter(|member| !member.is_primary));
-    context.reply.array(replicas.len());
-    for replica in replicas {
-        let is_linked = replica.state == MemberState::Online;
-        let fields: [(&str, &str); 5] = [
-            ("role-reported", "slave"),
-            ("master-link-status", if is_linked { "ok" } else { "err" }),
-            ("master-host", host),
-            ("master-port", &port.to_string()),
-            // Members do not know each other's priority. Libraries pass over a replica with zero, and any member can lead.
-            ("slave-priority", "100"),
-        ];
-        write_member(&mut context.reply, &format!("{}:{}", replica.host, replica.port), replica, &fields);
-    }
+    let primary = members.iter().find(|member| member.is_primary).map(GroupMember::address);
+    let describe = |member: &GroupMember| {
+        let condition = condition(engine, member);
+        let mut fields = Instance::replica(member.address()).fields(&run_id(member), condition, &[]);
+        fields.push(("role-reported", "slave".to_owned()));
+        let is_linked = member.state == MemberState::Online && condition.down_for.is_none();
+        fields.extend(replication_fields(primary.as_ref(), is_linked, REPLICA_PRIORITY));
+        fields
+    };
+    let replicas = Vec::from_iter(members.iter().filter(|member| !member.is_primary).map(describe));
+    write_list(&mut context.reply, &replicas);
     Ok(())
 }
 
 fn sentinels(context: &mut Context<'_>) -> CommandResult {
     let engine = &*context.engine;
     let members = members(engine, context.session, context.args)?;
-    let wanted: Vec<&GroupMember> = members.iter().filter(|member| !member.is_me).collect();
-    context.reply.array(wanted.len());
-    for member in wanted {
-        describe(&mut context.reply, engine, member, members.len());
-    }
+    let is_at_sentinel_port = is_sentinel_connection(engine, context.session);
+    let describe = |member: &GroupMember| {
+        let port = if is_at_sentinel_port { sentinel_port(engine, member)? } else { member.port };
+        let id = run_id(member);
+        Some(Instance::sentinel(&id, Address::new(&member.host, port)).fields(
+            &id,
+            condition(engine, member),
+            &[],
+        ))
+    };
+    let others = Vec::from_iter(members.iter().filter(|member| !member.is_me).filter_map(describe));
+    write_list(&mut context.reply, &others);
     Ok(())
 }
 
-/// The fields that client libraries read.
-fn describe(reply: &mut Reply<'_>, engine: &Engine, member: &GroupMember, members: usize) {
-    let others = (members - 1).to_string();
-    let majority = (members / 2 + 1).to_string();
-    let fields: [(&str, &str); 4] = [
-        ("config-epoch", &engine.group_view.term.to_string()),
-        ("num-slaves", &others),
-        ("num-other-sentinels", &others),
-        ("quorum", &majority),
-    ];
-    write_member(reply, &engine.config.group_name, member, &fields);
+/// The `group-sentinel-port` of another member. Members do not tell it to each other, so it is taken to be as far from that
+/// member's port as it is here. That holds for machines with the same ports, and for ports that are counted up together.
+fn sentinel_port(engine: &Engine, other: &GroupMember) -> Option<u16> {
+    let me = engine.group_view.members.iter().find(|member| member.is_me)?;
+    let distance = i32::from(engine.config.group_sentinel_port) - i32::from(me.port);
+    u16::try_from(i32::from(other.port) + distance).ok().filter(|port| *port != 0)
 }
 
-fn flags(member: &GroupMember) -> &'static str {
-    match (member.is_primary, member.state) {
-        (true, _) => "master",
-        (false, MemberState::Silent) => "s_down,slave,disconnected",
-        // Such a replica would refuse reads.
-        (false, MemberState::Syncing | MemberState::Stalled) => "s_down,slave",
-        (false, _) => "slave",
+/// Describes the primary, if one is known. Otherwise clients get no description, and so ask another member.
+fn primary_fields(engine: &Engine, members: &[GroupMember]) -> Option<Fields> {
+    let primary = members.iter().find(|member| member.is_primary)?;
+    let instance = Instance::primary(&engine.config.group_name, primary.address());
+    let mut fields =
+        instance.fields(&run_id(primary), Condition { down_for: None, is_disconnected: false }, &[]);
+    let others = members.len() - 1;
+    fields.extend([
+        ("config-epoch", engine.group_view.term.to_string()),
+        ("num-slaves", others.to_string()),
+        ("num-other-sentinels", others.to_string()),
+        ("quorum", (members.len() / 2 + 1).to_string()),
+    ]);
+    Some(fields)
+}
+
+fn condition(engine: &Engine, member: &GroupMember) -> Condition {
+    let down_since = engine.down_members.get(&member.address());
+    Condition {
+        down_for: down_since.map(|since| engine.data.now.mono.since(*since)),
+        is_disconnected: member.state == MemberState::Silent,
     }
 }
 
-/// Writes the fields that every member has, and then `more`.
-fn write_member(reply: &mut Reply<'_>, name: &str, member: &GroupMember, more: &[(&str, &str)]) {
-    let common: [(&str, &str); 5] = [
-        ("name", name),
-        ("ip", &member.host),
-        ("port", &member.port.to_string()),
-        ("runid", &format!("{:040x}", member.id)),
-        ("flags", flags(member)),
-    ];
-    reply.map(common.len() + more.len());
-    for (name, value) in common.iter().chain(more) {
-        reply.bulk_str(name);
-        reply.bulk_str(value);
+fn run_id(member: &GroupMember) -> String {
+    format!("{:040x}", member.id)
+}
+
+fn write_list(reply: &mut Reply<'_>, instances: &[Fields]) {
+    reply.array(instances.len());
+    for fields in instances {
+        write_fields(reply, fields);
     }
 }

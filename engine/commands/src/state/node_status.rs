@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use squall_base::Address;
 use squall_clock::Mono;
 
 use super::routing::NodeAddress;
@@ -173,6 +174,12 @@ pub struct GroupMember {
     pub state: MemberState,
     /// By how many bytes of the stream the member is behind, if that is known.
     pub lag_bytes: Option<u64>,
+}
+
+impl GroupMember {
+    pub fn address(&self) -> Address {
+        Address::new(&self.host, self.port)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

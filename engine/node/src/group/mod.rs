@@ -17,11 +17,12 @@
 //!    (`links`), and arrive as requests of clients (`part`). The data travels by ordinary replication.
 //! 3. Each turn begins by telling the engine the current service, and ends by carrying out the protocol's
 //!    events (`part`). Replies wait until the data that they show is committed.
-//! 4. Commands, INFO and subscribers learn who the members and the primary are (`view`).
+//! 4. Commands, INFO and subscribers learn who the members and the primary are (`view`, `events`).
 //!
 //! A running server can also enter and leave a group. It checks the other servers first (`inquiry`), and its `files` tell
 //! the next start.
 
+mod events;
 pub(crate) mod files;
 pub(crate) mod inquiry;
 mod links;
@@ -84,8 +85,8 @@ pub(crate) struct GroupState {
     pub store_error: String,
     /// `group.conf` says that the process ends in an orderly way.
     pub has_noted_end: bool,
-    /// The last primary that clients were told of.
-    pub last_primary: Option<Address>,
+    /// What Sentinel clients have been told.
+    announced: events::Announced,
     /// The primary that lacks committed writes of this member, and the file in which the dataset has to be set aside
     /// before this member follows it.
     pub setting_aside: Option<(Address, String)>,
@@ -124,7 +125,7 @@ impl GroupState {
             joined: None,
             store_error: String::new(),
             has_noted_end: false,
-            last_primary: None,
+            announced: events::Announced::default(),
             setting_aside: None,
             reported_end: None,
             woken_for: 0,

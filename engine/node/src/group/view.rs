@@ -1,5 +1,5 @@
 //! What a member tells about its group: to commands, to INFO, and to clients that subscribe to
-//! `+switch-master` as they would at a Sentinel.
+//! its `events` as they would at a Sentinel.
 
 use squall_commands::Engine;
 use squall_commands::administration::info::InfoFields;
@@ -10,7 +10,7 @@ use squall_group::{Address, MemberStatus};
 use super::GroupPart;
 
 impl GroupPart {
-    /// Updates the engine's view of the group, and publishes `+switch-master` if the primary has changed.
+    /// Updates the engine's view of the group, and publishes the events that follow from its changes.
     pub fn publish(&mut self, engine: &mut Engine) {
         let Some(state) = self.running_mut() else { return };
         let group = &state.group;
@@ -47,15 +47,8 @@ impl GroupPart {
             // Reads at a replica wait for the same commit.
             has_overdue_commit: group.has_overdue_commit(),
         };
-        let primary = view.members.iter().find(|member| member.is_primary);
-        let primary = primary.map(|member| Address::new(&member.host, member.port));
         engine.group_view = view;
-        let Some(primary) = primary else { return };
-        let before = state.last_primary.replace(primary.clone());
-        if let Some(old) = before.filter(|before| *before != primary) {
-            let message = format!("{} {} {}", engine.config.group_name, old.words(), primary.words());
-            engine.publish(b"+switch-master", message.as_bytes());
-        }
+        state.announced.update(engine);
     }
 }
 
