@@ -30,6 +30,8 @@ pub struct Row {
 pub enum Goal {
     /// Squall's figure is at most this multiple of each peer's.
     RatioAtMost(f64),
+    /// Squall's figure is at least this multiple of each peer's.
+    RatioAtLeast(f64),
     /// Squall's figure is at most this value.
     AtMost(f64),
 }
@@ -69,6 +71,7 @@ impl Row {
     pub fn goal_met(&self) -> Option<bool> {
         Some(match self.goal? {
             Goal::RatioAtMost(limit) => self.ratios.iter().all(|&ratio| ratio <= limit),
+            Goal::RatioAtLeast(limit) => self.ratios.iter().all(|&ratio| ratio >= limit),
             Goal::AtMost(limit) => self.values[0] <= limit,
         })
     }
@@ -113,6 +116,8 @@ mod tests {
         assert_eq!(row(None).goal_met(), None);
         assert_eq!(row(Some(Goal::RatioAtMost(1.0))).goal_met(), Some(false));
         assert_eq!(row(Some(Goal::RatioAtMost(1.5))).goal_met(), Some(true));
+        assert_eq!(row(Some(Goal::RatioAtLeast(1.0))).goal_met(), Some(false));
+        assert_eq!(row(Some(Goal::RatioAtLeast(0.75))).goal_met(), Some(true));
         assert_eq!(row(Some(Goal::AtMost(2.0))).goal_met(), Some(false));
     }
 }

@@ -44,6 +44,7 @@ fn goal_of(row: &Row) -> String {
     let limit = match row.goal {
         None => return String::new(),
         Some(Goal::RatioAtMost(limit)) => format!("ratio at most {limit}"),
+        Some(Goal::RatioAtLeast(limit)) => format!("ratio at least {limit}"),
         Some(Goal::AtMost(limit)) => format!("at most {limit}"),
     };
     match row.goal_met() {

@@ -16,7 +16,7 @@ use crate::{CompareOptions, Failure};
 
 /// Options of `compare`.
 const WORKLOAD: &str = "compare --rounds 1 --requests 30000 --vectors 1000 --documents 10000 --row-milliseconds 5 --keys 250000 \
-    --parts commands,command-table,io-threads-tls,append-log,groups,transfers,search,vectors";
+    --parts commands,command-table,io-threads-tls,groups,transfers,search,vectors";
 const STRING_COMMANDS: [&[&str]; 3] = [
     &["SET", "key:__rand_int__", "value:__rand_int__", "EX", "60"],
     &["GET", "key:__rand_int__"],
@@ -62,4 +62,14 @@ fn use_cache(comparison: &Comparison<'_>) -> Result<(), Failure> {
         load::run_text(&load, server.pid(), text_port, interrupt)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{CompareOptions, Parser, WORKLOAD};
+
+    #[test]
+    fn the_workload_names_only_parts_and_options_that_exist() {
+        CompareOptions::try_parse_from(WORKLOAD.split_whitespace()).expect("it is valid");
+    }
 }

@@ -59,7 +59,20 @@ pub struct LoadResult {
 }
 
 pub fn run(load: &Load<'_>, server: &Server, interrupt: &Interrupt) -> Result<LoadResult, Failure> {
-    let batch = Batch::new(load.command, load.pipeline as usize);
+    run_confirmed(load, None, server, interrupt)
+}
+
+/// The same with a further command, such as WAIT, behind each batch. It does not count as a request.
+pub fn run_confirmed(
+    load: &Load<'_>,
+    confirmation: Option<&[&str]>,
+    server: &Server,
+    interrupt: &Interrupt,
+) -> Result<LoadResult, Failure> {
+    let mut batch = Batch::new(load.command, load.pipeline as usize);
+    if let Some(command) = confirmation {
+        batch.append(command);
+    }
     measure(Run::prepare(load, server.port(), batch, None)?, server.pid(), interrupt)
 }
 
@@ -183,7 +196,7 @@ impl Run {
 
 impl Client {
     fn send(&mut self, batch: &mut Batch) -> Result<(), Failure> {
-        (self.unanswered, self.sent_at) = (batch.requests(), Instant::now());
+        (self.unanswered, self.sent_at) = (batch.replies(), Instant::now());
         Ok(self.stream.write_all(batch.draw())?)
     }
 

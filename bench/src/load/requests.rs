@@ -13,6 +13,7 @@ const PLACEHOLDERS: [(&str, u32); 2] = [("__rand_few__", 100), ("__rand_int__", 
 pub(super) struct Batch {
     bytes: Vec<u8>,
     requests: usize,
+    replies: usize,
     /// The positions behind each number, and how many different numbers it has.
     ends: Vec<(usize, u32)>,
     rng: ChaCha8Rng,
@@ -33,7 +34,17 @@ impl Batch {
             text = text.replace(word, &"0".repeat(word.len()));
         }
         let bytes = text.into_bytes();
-        Batch { bytes, requests, ends, rng: ChaCha8Rng::seed_from_u64(1) }
+        Batch { bytes, requests, replies: requests, ends, rng: ChaCha8Rng::seed_from_u64(1) }
+    }
+
+    /// Adds a command that is answered, but is not one of the measured requests.
+    pub fn append(&mut self, command: &[&str]) {
+        self.bytes.extend(Batch::new(command, 1).bytes);
+        self.replies += 1;
+    }
+
+    pub fn replies(&self) -> usize {
+        self.replies
     }
 
     pub fn requests(&self) -> usize {
@@ -71,5 +82,13 @@ mod tests {
         seen.dedup();
         assert_eq!(seen.len(), 4);
         assert_eq!(Batch::new(&["PING"], 3).draw(), b"*1\r\n$4\r\nPING\r\n".repeat(3));
+    }
+
+    #[test]
+    fn an_appended_command_is_awaited_but_not_counted() {
+        let mut batch = Batch::new(&["PING"], 2);
+        batch.append(&["ROLE"]);
+        assert_eq!((batch.requests(), batch.replies()), (2, 3));
+        assert!(batch.draw().ends_with(b"PING\r\n*1\r\n$4\r\nROLE\r\n"));
     }
 }

@@ -71,7 +71,7 @@ pub enum Part {
     IoThreadsTls,
     /// CPU time, accuracy and memory of vector sets. The peer needs them too, as Redis 8 has
     Vectors,
-    /// Writes to a group, beside writes to a primary with asynchronous replicas
+    /// CPU time, rate and memory of writes to a group, its reads, and a group at rest. A peer has two replicas, syncs and WAIT
     Groups,
     /// Latency against the rate of a client that does not wait, and a mass load of --requests keys, also in a group
     OpenLoop,
@@ -137,8 +137,7 @@ impl Part {
     /// The programs that take part.
     pub fn servers<'a>(self, comparison: &'a Comparison<'_>) -> &'a [ServerProgram] {
         match self {
-            Part::Groups
-            | Part::Sites
+            Part::Sites
             | Part::SitePauses
             | Part::Merges
             | Part::SiteExpiry
@@ -164,7 +163,6 @@ impl Part {
             Part::CommandTable | Part::Transfers => {
                 ["squall", "the fastest peer"].map(str::to_owned).to_vec()
             }
-            Part::Groups => groups::COLUMNS.map(str::to_owned).to_vec(),
             Part::Merges => sites::MERGE_COLUMNS.map(str::to_owned).to_vec(),
             Part::SiteExpiry => site_expiry::COLUMNS.map(str::to_owned).to_vec(),
             Part::SitePauses => site_pauses::COLUMNS.map(str::to_owned).to_vec(),

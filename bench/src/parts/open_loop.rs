@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-use super::{Comparison, groups};
+use super::Comparison;
+use super::groups::{self, SYNCED_LOG};
 use crate::Failure;
 use crate::client::Client;
 use crate::figures::{Goal, Row, Table};
@@ -21,20 +22,15 @@ const GOAL_RATE: u32 = 10_000;
 const GOAL_RATIO: f64 = 2.0;
 const GOAL_EXTRA_MS: f64 = 2.0;
 
-/// A rewrite would fall into the measurements of only some servers, so there is none.
-const SYNCED_LOG: &[&str] =
-    &["--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0"];
-
 struct Setup {
     name: &'static str,
     is_replicated: bool,
     settings: &'static [&'static str],
 }
 
-const SETUPS: [Setup; 4] = [
+const SETUPS: [Setup; 3] = [
     Setup { name: "one server", is_replicated: false, settings: &[] },
     Setup { name: "one server, `appendfsync always`", is_replicated: false, settings: SYNCED_LOG },
-    Setup { name: "three servers", is_replicated: true, settings: &[] },
     Setup { name: "three servers, `appendfsync always`", is_replicated: true, settings: SYNCED_LOG },
 ];
 
