@@ -8,6 +8,7 @@ use crate::redis_py::python_with_redis;
 
 const REDIS_PY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/group_redis_py.py");
 const IOREDIS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/group_ioredis.js");
+const NODE_REDIS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/interop/group_node_redis.js");
 
 fn group(options: &[&str]) -> Vec<Server> {
     let members = Server::start_group(3, options);
@@ -51,6 +52,20 @@ fn ioredis_loses_nothing_when_the_primary_of_a_group_crashes() {
     let ports = ports(&members);
     let command =
         [&[path.as_str(), "node", IOREDIS], &ports.iter().map(String::as_str).collect::<Vec<_>>()[..]];
+    let said = words("env", &command.concat(), b"");
+    assert!(said.ends_with("all is well\n"), "{said}");
+}
+
+/// The library does not hear `+switch-master`, and a subscriber sends no request that could fail.
+#[test]
+#[ignore = "needs Node.js"]
+fn a_subscriber_of_node_redis_follows_the_primary_of_a_group() {
+    let path = ioredis_path();
+    let mut members = group(&[]);
+    // The library listens to the first member. If that one crashed, the closed connection would make it ask again.
+    let first = primary(&members).expect("the group has begun");
+    members.swap(first, 2);
+    let command = [vec![path, "node".to_owned(), NODE_REDIS.to_owned()], ports(&members)];
     let said = words("env", &command.concat(), b"");
     assert!(said.ends_with("all is well\n"), "{said}");
 }
