@@ -20,11 +20,14 @@ impl ConfigChange {
             engine.configure(|config| config.set_memory_limit(limit));
         }
         engine.limit_tracked_keys();
+        // Another member may have changed the password, which leaves the parameter here as it was.
+        let is_repeated =
+            engine.node_status.is_member() && self.includes(|name| name.eq_ignore_ascii_case(b"requirepass"));
+        if before.requirepass != engine.config.requirepass || is_repeated {
+            engine.acl.change_requirepass(&engine.config.requirepass);
+        }
         if changed.is_empty() && before.maxmemory_bytes == engine.config.maxmemory_bytes {
             return Ok(());
-        }
-        if before.requirepass != engine.config.requirepass {
-            engine.acl.set_default_password(&engine.config.requirepass);
         }
         node.config_changed(engine, &before);
         Ok(())

@@ -236,6 +236,7 @@ impl Engine {
 
     /// Notes what this member of a group may do with data.
     pub fn set_group_service(&mut self, service: GroupService) {
+        let service = self.shared.limit_service(service, &self.acl, self.data.now.mono);
         self.data.write_holds.by_group = service == GroupService::Waits;
         self.node_status.group = Some(service);
     }

@@ -20,6 +20,7 @@ mod failover;
 mod group_disks;
 mod group_moves;
 mod group_reads;
+mod group_settings;
 mod group_waits;
 mod groups;
 mod half_close;

@@ -81,7 +81,10 @@ impl GroupService {
             {
                 return Err(CommandError::line(format!("REDIRECT {host}:{port}")).into());
             }
-            GroupService::Replica { .. } if writes => return refuse(READONLY),
+            // Libraries recognise this error by its beginning.
+            GroupService::Replica { primary: Some((host, port)) } if writes => {
+                return Err(CommandError::line(format!("{READONLY} The primary is {host}:{port}.")).into());
+            }
             GroupService::Replica { .. } if reads.is_stalled => {
                 return refuse(
                     "MASTERDOWN This member has writes that it or its group does not store, and must not show them. \

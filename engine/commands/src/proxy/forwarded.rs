@@ -69,7 +69,7 @@ pub const BEHIND: &str = "BEHIND";
 pub const ASK: &str = "ASK";
 /// `PRIMARY host port`: this replica follows that server.
 pub const PRIMARY: &str = "PRIMARY";
-/// The server is shutting down, and may close the link at any moment.
+/// The server is shutting down, and may close the link at any moment. It is the only refusal that may also come unasked.
 pub const ENDING: &str = "ENDING";
 /// This is the right server, but it has paused such requests.
 pub const PAUSED: &str = "PAUSED";
@@ -165,6 +165,36 @@ impl Engine {
         }
         session.frontend.link_mut().next = NextRequest::default();
         Dispatched::Done
+    }
+
+    /// Refuses the next request of each link in advance, because this server is about to exit. Otherwise:
+    ///
+    /// 1. A proxy sends a write over a link that has been idle since the shutdown began.
+    /// 2. This server exits before the write arrives.
+    /// 3. The proxy cannot know that the write has not run, and has to close its client's connection.
+    pub fn end_links(&mut self) {
+        let sessions = self.clients.iter().map(|client| &client.session);
+        let links: Vec<_> = sessions.filter(|session| self.may_end_link(session)).map(|it| it.id).collect();
+        for id in links {
+            let Some(client) = self.clients.get_mut(id) else { continue };
+            client.session.frontend.link_mut().refuse(&mut client.output, ENDING);
+            self.clients.mark_unflushed(id);
+        }
+    }
+
+    /// Whether a proxy has yet to close a link after [`Engine::end_links`], and so may lack replies.
+    pub fn has_ending_links(&self) -> bool {
+        self.clients.iter_unordered().any(|client| self.may_end_link(&client.session))
+    }
+
+    /// Whether the session is a link that can be refused unasked. The proxy must not take the refusal for the reply to a
+    /// request that is running, or whose reply was discarded. A shard's exit can still be cancelled by another shard.
+    fn may_end_link(&self, session: &Session) -> bool {
+        session.frontend.is_link()
+            && session.blocked.is_none()
+            && !session.close_after_reply
+            && self.scripts.suspended_client() != Some(session.id)
+            && self.config.shard.is_none()
     }
 
     /// Hides the keys of other shards' slots from a read that the proxy sends to all shards, and returns the slots that

@@ -10,9 +10,10 @@ use crate::config::{Parameter, SetError};
 use crate::config_change::config_set_error;
 use crate::context::ServerHandler;
 use crate::node_control::ConfigChange;
+use crate::state::acl::DEFAULT_USER;
 use crate::state::scripts::ScriptDigest;
-use crate::state::shared::BYTES_MAX;
 use crate::state::shared::settings::{Content, Kind, Name};
+use crate::state::shared::{BYTES_MAX, Origin};
 use crate::{CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, Role, Writer};
 
 /// Why a parameter is not shared.
@@ -21,6 +22,20 @@ fn refusal_of(parameter: &Parameter) -> Option<&'static str> {
         return Some("passwords are shared as hashes: use ACL SETUSER default >password");
     }
     parameter.is_of_one_server().then_some("it belongs to one server: set it at that server's ordinary port")
+}
+
+/// The setting that a change of this parameter changes for all servers, if any.
+fn setting_of(parameter: &Parameter) -> Option<Name> {
+    if parameter.name == "requirepass" {
+        return Some((Kind::User, DEFAULT_USER.to_vec()));
+    }
+    (!parameter.is_of_one_server()).then(|| (Kind::Parameter, parameter.name.into()))
+}
+
+/// Whether CONFIG SET may apply this parameter only after its handler has returned, or fail then.
+fn is_applied_later(parameter: &Parameter) -> bool {
+    let name = parameter.name.as_bytes();
+    Parameter::is_tls(name) || Parameter::is_listening(name) || name == b"appendonly"
 }
 
 /// Runs a command, and shares the changes that `changes_of` finds afterwards.
@@ -47,20 +62,27 @@ fn is_from_proxy(context: &Context<'_>) -> bool {
     !context.session.frontend.is_direct()
 }
 
-/// Whether a command may have to be shared. At the ordinary port, that is so for users and libraries that are shared
-/// already: a restart would bring the shared ones back.
-fn may_share(context: &Context<'_>) -> bool {
-    is_from_proxy(context) || context.engine.shared.is_in_use && !context.session.is_primary_link()
+/// Whether the client's changes of this kind are always shared. A group has to keep its users and parameters through
+/// a failover, at whichever port they were set.
+fn shares_all(context: &Context<'_>, kind: Kind) -> bool {
+    let is_at_member = context.engine.node_status.is_member() && !context.session.is_primary_link();
+    is_from_proxy(context) || is_at_member && matches!(kind, Kind::User | Kind::Parameter)
+}
+
+/// Whether a command may have to be shared. That is also so for users and libraries that are shared already: a restart
+/// would bring the shared ones back.
+fn may_share(context: &Context<'_>, kind: Kind) -> bool {
+    shares_all(context, kind) || context.engine.shared.is_in_use && !context.session.is_primary_link()
 }
 
 fn is_shared(context: &Context<'_>, name: &Name) -> bool {
     let entry = context.engine.shared.settings.entries.get(name);
-    is_from_proxy(context) || entry.is_some_and(|entry| entry.content != Content::Forgotten)
+    shares_all(context, name.0) || entry.is_some_and(|entry| entry.content != Content::Forgotten)
 }
 
-fn check_room(context: &Context<'_>) -> CommandResult {
+fn check_room(context: &Context<'_>, kind: Kind) -> CommandResult {
     let bytes: usize = context.args.iter().map(<[u8]>::len).sum();
-    if is_from_proxy(context) && context.engine.shared.settings.bytes() + bytes > BYTES_MAX {
+    if shares_all(context, kind) && context.engine.shared.settings.bytes() + bytes > BYTES_MAX {
         let mebibytes = BYTES_MAX >> 20;
         return Err(CommandError::line(format!(
             "ERR The shared settings would exceed {mebibytes} MB. SHARED LIST shows them"
@@ -84,43 +106,54 @@ pub(crate) fn change_parameters(
     let is_of_process = context.engine.config.shard.is_some()
         && (context.session.frontend.uses_proxy() || context.session.is_shard_link())
         && parameters.iter().all(|it| it.is_of_one_server());
-    if !is_from_proxy(context) || is_of_process {
-        return run(context);
+    let names: Vec<Name> = parameters.iter().copied().filter_map(setting_of).collect();
+    if !shares_all(context, Kind::Parameter) || is_of_process || names.is_empty() && !is_from_proxy(context) {
+        run(context)?;
+        context.engine.shared.own_changes.extend(names.into_iter().map(|name| (name, Origin::Configuration)));
+        return Ok(());
     }
-    if let Some((name, reason)) = parameters.iter().find_map(|its| Some((its.name, refusal_of(its)?))) {
+    let refusal = |parameter: &Parameter| match is_from_proxy(context) {
+        true => refusal_of(parameter),
+        false => is_applied_later(parameter)
+            .then_some("the other parameters are shared with the group, so set this one by itself"),
+    };
+    if let Some((name, reason)) = parameters.iter().find_map(|its| Some((its.name, refusal(its)?))) {
         return Err(config_set_error(SetError::Refused { name: name.into(), reason: reason.into() }));
     }
-    check_room(context)?;
+    check_room(context, Kind::Parameter)?;
     run_and_share(context, run, |context| {
-        let change = |parameter: &Parameter| {
-            let value = parameter.show(&context.engine.config);
-            ((Kind::Parameter, parameter.name.into()), Content::Set(value.into()))
-        };
-        parameters.into_iter().map(change).collect()
+        names.into_iter().map(|name| context.engine.present_state_of(name)).collect()
     })
 }
 
 /// ACL SETUSER.
 pub(crate) fn set_user(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
     let name = (Kind::User, context.arg(2).to_vec());
-    if !may_share(context) || !is_shared(context, &name) {
-        return run(context);
+    if !may_share(context, Kind::User) || !is_shared(context, &name) {
+        let is_new = context.engine.acl.user(&name.1).is_none();
+        run(context)?;
+        let origin = if is_new { Origin::Command } else { Origin::Configuration };
+        context.engine.shared.own_changes.entry(name).or_insert(origin);
+        return Ok(());
     }
-    check_room(context)?;
+    check_room(context, Kind::User)?;
     run_and_share(context, run, |context| {
-        let earlier = context.engine.shared.settings.entries.get(&name).and_then(|entry| entry.value());
-        let rules = context.engine.acl.shared_rules(&name.1, earlier, &context.engine.config);
-        rules.map(|rules| (name, Content::Set(rules))).into_iter().collect()
+        // A command that fails to create the user must not pass for a deletion.
+        let exists = context.engine.acl.user(&name.1).is_some();
+        Vec::from_iter(exists.then(|| context.engine.present_state_of(name)))
     })
 }
 
 /// ACL DELUSER. Other servers may have a user that this one lacks.
 pub(crate) fn delete_users(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
-    if !may_share(context) {
+    if !shares_all(context, Kind::User) {
+        note_own_deletions(context);
+    }
+    if !may_share(context, Kind::User) {
         return run(context);
     }
     if context.args.iter().any(|name| name.len() > NAME_BYTES_MAX) {
-        check_room(context)?;
+        check_room(context, Kind::User)?;
     }
     run_and_share(context, run, |context| {
         let gone = context.args.iter().skip(2).filter(|name| context.engine.acl.user(name).is_none());
@@ -129,12 +162,23 @@ pub(crate) fn delete_users(context: &mut Context<'_>, run: ServerHandler) -> Com
     })
 }
 
+/// Notes the users that ACL DELUSER is about to delete at this server alone. It stops at the default user.
+fn note_own_deletions(context: &mut Context<'_>) {
+    let Engine { acl, shared, .. } = &mut *context.engine;
+    let names = context.args.iter().skip(2).take_while(|name| *name != DEFAULT_USER);
+    for name in names.filter(|name| acl.user(name).is_some()).map(|name| (Kind::User, name.to_vec())) {
+        if shared.own_changes.remove(&name) != Some(Origin::Command) {
+            shared.own_changes.insert(name, Origin::Configuration);
+        }
+    }
+}
+
 /// Users with shorter names can be deleted even if the settings are full.
 const NAME_BYTES_MAX: usize = 1024;
 
 /// FUNCTION LOAD and RESTORE.
 pub(crate) fn load_libraries(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
-    check_room(context)?;
+    check_room(context, Kind::Library)?;
     change_libraries(context, run)
 }
 
@@ -145,7 +189,10 @@ pub(crate) fn change_libraries(context: &mut Context<'_>, run: ServerHandler) ->
         // The source of a slot migration sends its libraries, which may be outdated.
         context.engine.shared.unapply(Kind::Library);
     }
-    if !may_share(context) || !context.engine.config.cluster_enabled || context.engine.site.is_some() {
+    if !may_share(context, Kind::Library)
+        || !context.engine.config.cluster_enabled
+        || context.engine.site.is_some()
+    {
         return run(context);
     }
     let before = context.engine.scripts.libraries.codes_by_name();
@@ -192,6 +239,17 @@ pub(crate) fn flush_scripts(context: &mut Context<'_>, run: ServerHandler) -> Co
 }
 
 impl Engine {
+    /// The change that gives other servers this one's user or parameter of that name.
+    pub(super) fn present_state_of(&self, name: Name) -> (Name, Content) {
+        let value = if name.0 == Kind::User {
+            let earlier = self.shared.settings.entries.get(&name).and_then(|entry| entry.value());
+            self.acl.shared_rules(&name.1, earlier, &self.config)
+        } else {
+            Parameter::by_name(&name.1).map(|parameter| parameter.show(&self.config).into())
+        };
+        (name, value.map_or(Content::Deleted, Content::Set))
+    }
+
     /// Gives the changes of other servers their effect here, as far as that is possible now.
     pub fn apply_shared_settings(&mut self, node: &mut dyn NodeControl) {
         if self.shared.unapplied.is_empty() || self.scripts.is_suspended() {

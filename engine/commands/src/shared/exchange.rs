@@ -19,8 +19,8 @@ use crate::config::Parameter;
 use crate::context::ServerHandler;
 use crate::node_control::ConfigControl;
 use crate::state::routing::NodeAddress;
-use crate::state::shared::Direction;
 use crate::state::shared::settings::{Content, Kind, Name, Settings};
+use crate::state::shared::{Direction, Refusal};
 use crate::table::{Argument, Flag, Group};
 use crate::tasks::{self, Task};
 use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, Role};
@@ -34,9 +34,10 @@ const NOT_SAVED: &str = "MISCONF The change is in effect, but a restart may undo
     save shared-settings-file. The server keeps trying";
 /// While so many changes wait for a silent server, further ones are left to the comparisons.
 const SENDINGS_MAX: usize = 64;
-/// How often, and at which intervals, a replica tries to return the settings to its restarted primary.
+/// How often a replica tries to return the settings to its restarted primary.
 const OFFERS_MAX: usize = 50;
-const OFFER_PERIOD: Nanos = Nanos::from_millis(200);
+/// The pause before a server that could not answer is asked again.
+pub(super) const RETRY_PERIOD: Nanos = Nanos::from_millis(200);
 
 const fn command(name: &'static str, arity: i32, handler: ServerHandler, flags: &[Flag]) -> Command {
     Command::new(name, arity, handler).group(Group::Server).flags(flags).since("8.2.0")
@@ -251,8 +252,8 @@ impl Engine {
     /// Whether clients of `proxy-port` would meet outdated users: this server has yet to ask another one for its
     /// settings, or to apply them.
     pub fn lacks_shared_settings(&self, node: &dyn ConfigControl) -> bool {
-        let is_unapplied = self.shared.unapplied.keys().any(|name| name.0 == Kind::User);
-        is_unapplied || self.shared.is_catching_up(&self.config) && !self.peers_with_settings(node).is_empty()
+        self.shared.has_unapplied_user()
+            || self.shared.is_catching_up(&self.config) && !self.peers_with_settings(node).is_empty()
     }
 
     /// Whether this is a plain replica or the primary of a group, and has yet to ask for the settings. Its own may be
@@ -283,7 +284,7 @@ impl Engine {
                     if ask(task, &primary, b"MERGE", &settings).as_ref().is_some_and(is_final) {
                         break;
                     }
-                    task.wait(task.with_engine(|engine| engine.data.now.mono) + OFFER_PERIOD);
+                    task.wait(task.with_engine(|engine| engine.data.now.mono) + RETRY_PERIOD);
                 }
             });
         }
@@ -355,6 +356,20 @@ impl Engine {
         });
     }
 
+    /// Warns once of each server that has begun to refuse this one.
+    pub fn log_refused_sharing(&mut self, node: &mut dyn NodeControl) {
+        for ((host, port), refusal) in &mut self.shared.exchanges.refusing {
+            if !std::mem::replace(&mut refusal.is_logged, true) {
+                let advice = match refusal.lacks_permission() {
+                    true => "Give masteruser the permission +shared at each server",
+                    false => "Check masteruser and masterauth",
+                };
+                let line = format!("{host}:{port} refuses to share settings. {advice}: {}", refusal.error);
+                node.log(LogLevel::Warning, line);
+            }
+        }
+    }
+
     /// Compares with another server, if that is due.
     pub fn compare_shared_settings(&mut self, node: &mut dyn NodeControl) {
         let is_up = self.routing.as_ref().is_none_or(|routing| routing.cluster_is_up);
@@ -375,15 +390,6 @@ impl Engine {
         }
         let servers = node.other_servers(self);
         let exchanges = &mut self.shared.exchanges;
-        for ((host, port), error) in &mut exchanges.refusing {
-            if let Some(error) = error.take() {
-                let advice = "Check masteruser and masterauth";
-                node.log(
-                    LogLevel::Warning,
-                    format!("{host}:{port} refuses to share settings. {advice}: {error}"),
-                );
-            }
-        }
         let is_known = |address: &NodeAddress| servers.iter().any(|(known, _)| known == address);
         exchanges.settled.retain(|address, _| is_known(address));
         exchanges.refusing.retain(|address, _| is_known(address));
@@ -420,7 +426,7 @@ fn is_final(answer: &Value) -> bool {
 }
 
 /// Exchanges what this server and the other one lack. Returns whether the other one has given a final answer.
-fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction) -> bool {
+pub(super) fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction) -> bool {
     let with = server.clone();
     let known = task.with_engine(move |engine| match engine.shared.exchanges.settled.get(&with) {
         Some((way, mine, theirs)) if (*way, *mine) == (direction, engine.shared.digest) => *theirs,
@@ -434,9 +440,15 @@ fn compare(task: &Task<'_>, server: &NodeAddress, direction: Direction) -> bool 
             Value::Error(error)
                 if ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|code| error.starts_with(code)) =>
             {
-                if engine.shared.digest != 0 {
-                    refusing.entry(with).or_insert(Some(error));
+                // Any member of a group will need to share a setting some day.
+                let is_needed = engine.shared.digest != 0 || engine.node_status.is_member();
+                if is_needed && refusing.get(&with).is_none_or(|known| known.error != error) {
+                    refusing.insert(with, Refusal { error, is_logged: false });
                 }
+                return None;
+            }
+            Value::Null => {
+                refusing.remove(&with);
                 return None;
             }
             Value::Bulk(bytes) => Settings::decode(&bytes)?,

@@ -1,13 +1,16 @@
-//! Shared settings: users, parameters, functions and scripts that are set at `proxy-port` reach all servers.
+//! Shared settings: users, parameters, functions and scripts that are set at `proxy-port` reach all servers. At a member
+//! of a group, users and parameters do so from the ordinary port too.
 //!
 //! - `changes`: the commands that change them, and how other servers apply their changes;
-//! - `exchange`: sending a change at once, and comparing with one server after the other; the command SHARED.
+//! - `exchange`: sending a change at once, and comparing with one server after the other; the command SHARED;
+//! - `members`: the election of a group's primary, and the creation of a group.
 //!
 //! The node keeps them in `shared-settings-file`, and has them applied and compared periodically.
-//! Nothing happens at a server without `proxy-port` until another one sends it settings.
+//! Nothing is compared periodically at a server without `proxy-port` until it has a shared setting.
 
 pub(crate) mod changes;
 mod exchange;
+mod members;
 
 pub(crate) use exchange::COMMANDS;
 

@@ -57,6 +57,11 @@ pub struct Unlogged {
 }
 
 impl NodeStatus {
+    /// Whether this server belongs to a group, or is on its way into one.
+    pub fn is_member(&self) -> bool {
+        !matches!(self.group, None | Some(GroupService::Removed))
+    }
+
     /// False if the shard is a group that this node does not lead.
     pub(crate) fn leads_shard(&self) -> bool {
         !matches!(self.group, Some(GroupService::Replica { .. } | GroupService::Removed))

@@ -76,6 +76,7 @@ impl Subsystems {
         self.advance_shared_settings(engine);
         exchange_definition_versions(engine);
         self.close_idle_clients(engine);
+        self.close_clients_of_removed_member(engine);
         self.member_reserve.close_silent(engine, &mut self.effects);
         self.log_index_restoration(engine);
         self.metrics.close_overdue_readers(&mut self.effects, engine.data.now.mono);

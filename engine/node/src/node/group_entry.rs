@@ -113,6 +113,7 @@ impl Subsystems {
             if self.replication.is_following() {
                 return fail("this server has become a replica".to_owned());
             }
+            engine.share_own_changes(self);
             let others = Vec::from_iter(creation.members.iter().filter(|member| *member != own).cloned());
             let members = group::configured_members(&[], own, &others);
             self.configure_as_member(engine, members);

@@ -29,6 +29,7 @@
 //!
 //! - `memcached` and `loopback` feed the request loop from Memcached clients and from this node's own proxy.
 //! - `half_close` finishes the requests of a client that has closed its sending side.
+//! - `proxy_clients` sends the clients of `proxy-port` away when this server stops or cannot serve them.
 //! - `rounds` lets heavy requests of several clients run side by side.
 //! - `securing` makes keys that move to this shard durable before their source deletes them.
 //! - `previews` tells which of the less tested features are in use.
@@ -52,6 +53,7 @@ mod loopback;
 mod memcached;
 mod output_limits;
 pub(crate) mod previews;
+mod proxy_clients;
 mod readiness;
 mod requests;
 mod resharding;
@@ -194,8 +196,8 @@ impl Node {
         });
     }
 
-    /// Begins an orderly shutdown for SIGTERM, as `shutdown-on-sigterm` says. The replicas may catch up, the
-    /// dataset is saved if there are save points, and `Effect::Exit` follows.
+    /// Begins an orderly shutdown for SIGTERM, as `shutdown-on-sigterm` says. The requests at `proxy-port` finish,
+    /// the replicas may catch up, the dataset is saved if there are save points, and `Effect::Exit` follows.
     pub fn terminate(&mut self, now: Now) {
         self.input(now, |engine, subsystems| subsystems.terminate(engine, engine.config.shutdown_on_sigterm));
     }

@@ -50,7 +50,7 @@ impl Subsystems {
     pub(super) fn check_readiness(&self, engine: &Engine) -> Result<(), Trouble> {
         let unless = |is_wrong: bool, trouble: Trouble| if is_wrong { Err(trouble) } else { Ok(()) };
         let checks = [
-            unless(self.shutdown.is_some(), Trouble::outage("the server is shutting down")),
+            unless(self.is_stopping(), Trouble::outage("the server is shutting down")),
             unless(self.persistence.log.hangs(), Trouble::outage("the disk of the append-only file hangs")),
             self.cluster_state.check_readiness(engine),
             check_group_readiness(engine),
@@ -140,6 +140,10 @@ impl Subsystems {
             Some("this replica has no link to its primary")
         } else if engine.exceeds_sizing_rule() {
             Some("the process takes more memory than the sizing rule allows for maxmemory")
+        } else if engine.is_denied_sharing() {
+            Some(
+                "a failover may undo changes of users and parameters: give masteruser +shared at each member",
+            )
         } else {
             None
         }

@@ -41,8 +41,6 @@ const PROXY_READ_AHEAD_BYTES_MAX: usize = 16 << 20;
 /// closing the client frees it at once.
 const MOVED_BYTES_MAX: usize = 256 << 10;
 
-const DRAINED: &str = "CLUSTERDOWN This node is drained: connect to another one";
-
 /// What has become of a client's input and output, and what its connection does next.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct Exchange {
@@ -116,9 +114,7 @@ pub(crate) fn opened(
     if let Frontend::Memcached(_) = session.frontend {
         session.db = engine.config.memcached_database as usize;
     }
-    let is_drained =
-        || subsystems.cluster_state.protocol().is_some_and(|cluster| cluster.membership().is_drained());
-    let refusal = refusal.or((session.frontend.uses_proxy() && is_drained()).then_some(DRAINED));
+    let refusal = refusal.or_else(|| subsystems.refusal_at_proxy(engine, &session));
     let id = session.id;
     engine.clients.insert(session);
     if let Some(line) = refusal
@@ -308,6 +304,11 @@ pub(crate) fn closed(engine: &mut Engine, subsystems: &mut Subsystems, id: Clien
     }
     if let Some(site) = &mut subsystems.site {
         site.client_closed(id);
+    }
+    // A shutdown may have waited for the end of this link.
+    if subsystems.shutdown.is_some() && engine.clients.get(id).is_some_and(|it| it.session.frontend.is_link())
+    {
+        subsystems.due.mark(Phase::Shutdown);
     }
     engine.forget_client(id);
     subsystems.slow_script.keep_client(engine, id);
@@ -681,6 +682,11 @@ impl Surroundings for Subsystems {
 
     fn has_uncommitted_writes(&self, engine: &Engine) -> bool {
         self.awaited_commit(engine, true).is_some()
+    }
+
+    #[inline]
+    fn stopping_error(&self, session: &Session) -> Option<&'static str> {
+        self.send_off.as_ref()?.refusal(session)
     }
 }
 

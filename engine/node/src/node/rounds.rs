@@ -27,8 +27,9 @@ impl Node {
     /// Runs one round. `run_loans` has to give each loan to a borrower, on any threads and in any order.
     pub fn run_round(&mut self, run_loans: &mut dyn FnMut(Vec<Loan>) -> Vec<Repayment>, now: Now) {
         self.turn(now, Due::AFTER_REQUESTS, |engine, subsystems| {
-            // A write after the shutdown's snapshot has begun would be acknowledged and lost.
-            if subsystems.shutdown.is_some() {
+            // A write after the shutdown's snapshot has begun would be acknowledged and lost. And a round
+            // must not execute a request of a client that has been told that no further one is executed.
+            if subsystems.shutdown.is_some() || subsystems.send_off.is_some() {
                 return subsystems.rounds.decline_all();
             }
             let answered = subsystems.rounds.run(engine, run_loans);

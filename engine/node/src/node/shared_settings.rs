@@ -40,6 +40,7 @@ impl Subsystems {
     /// Applies, compares and saves the shared settings, once in each periodic round. The comparison is how a
     /// server gets the changes that it has missed while it was away.
     pub(super) fn advance_shared_settings(&mut self, engine: &mut Engine) {
+        engine.log_refused_sharing(self);
         if !engine.shared.is_active(&engine.config) {
             return;
         }
@@ -127,7 +128,9 @@ impl Subsystems {
             return reachable.map(|node| ((node.host.clone(), node.ports.client), Direction::Both)).collect();
         }
         if self.group_state.is_configured() {
-            let others = engine.group_view.members.iter().filter(|member| !member.is_me);
+            // What an operator does to a removed member must not reach the group.
+            let is_member = engine.node_status.is_member();
+            let others = engine.group_view.members.iter().filter(|member| is_member && !member.is_me);
             return others.map(|member| ((member.host.clone(), member.port), Direction::Both)).collect();
         }
         let replicas = self.replication.replica_addresses(engine.data.now.mono).into_iter();

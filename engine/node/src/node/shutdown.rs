@@ -1,11 +1,12 @@
-//! The orderly shutdown of a node.
+//! The orderly shutdown of a node. After a signal, it begins when the clients of `proxy-port` have left: see
+//! `proxy_clients`.
 //!
 //! 1. The node stops taking requests.
 //! 2. The primary of a group hands its role to another member.
 //! 3. The replicas get `shutdown-timeout` to catch up. Meanwhile reads are served, and only writes wait.
 //! 4. With FAILOVER, a replica takes over this primary's slots.
 //! 5. The append-only file gets a new base, and a snapshot is saved if one is wanted.
-//! 6. The append-only file is synced, and the process exits.
+//! 6. The append-only file is synced, the proxies of other servers close their links, and the process exits.
 //!
 //! Without FORCE, the shutdown is cancelled if the save fails, or if SAFE was given and slots would be left
 //! without a server.
@@ -26,6 +27,9 @@ use crate::shards::{self, ShardSignal};
 
 /// Exit status of a restart. A supervisor that does not know it restarts the process as after a fault.
 const RESTART_STATUS: i32 = 75;
+
+/// How long the exit waits for proxies to read their last replies and close their links.
+const LINKS_WAIT_MAX: Nanos = Nanos::from_secs(1);
 
 pub(crate) struct Shutdown {
     options: ShutdownOptions,
@@ -64,8 +68,10 @@ enum Stage {
         has_begun: bool,
     },
     Saving,
-    /// The node waits until the append-only file is durable.
-    SyncingLog,
+    /// The node waits until the append-only file is durable, and until the deadline also for the end of its links.
+    SyncingLog {
+        deadline: Mono,
+    },
     /// Until it begins this shutdown, exits, or cancels.
     WaitingForFirstShard,
     Exiting,
@@ -87,13 +93,14 @@ impl Shutdown {
             Stage::WaitingForReplicas { deadline } | Stage::LeavingPrimaryToOthers { deadline } => {
                 Some(deadline)
             }
-            // After the deadline, the cluster's own timeouts apply.
-            Stage::FailingOver { deadline } => Some(deadline).filter(|&deadline| deadline > now),
+            // After the deadline, the cluster's own timeouts apply, or only the disk is awaited.
+            Stage::FailingOver { deadline } | Stage::SyncingLog { deadline } => {
+                Some(deadline).filter(|&deadline| deadline > now)
+            }
             Stage::CheckingLog
             | Stage::WaitingForBase
             | Stage::RewritingLog { .. }
             | Stage::Saving
-            | Stage::SyncingLog
             | Stage::WaitingForFirstShard
             | Stage::Exiting => None,
         }
@@ -266,7 +273,8 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
             persistence.log.begin_rewrite(&engine.config, &mut subsystems.effects, now);
             set_stage(subsystems, Stage::RewritingLog { has_begun: true });
         }
-        Stage::SyncingLog if subsystems.persistence.log.is_durable() => {
+        Stage::SyncingLog { deadline } if now < deadline && !options.now && engine.has_ending_links() => {}
+        Stage::SyncingLog { .. } if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
             // Without NOSAVE, nobody has asked to lose what the files lack.
             if keeps_all || options.save == Some(false) {
@@ -286,7 +294,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
                 exit(subsystems, restart);
             }
         }
-        Stage::Saving | Stage::SyncingLog | Stage::WaitingForFirstShard | Stage::Exiting => {}
+        Stage::Saving | Stage::SyncingLog { .. } | Stage::WaitingForFirstShard | Stage::Exiting => {}
     }
 }
 
@@ -400,12 +408,16 @@ fn refuse(engine: &mut Engine, subsystems: &mut Subsystems, reason: &str) {
 
 /// Executes `SHUTDOWN ABORT`. Returns false if there is no shutdown to abort.
 pub(crate) fn abort(engine: &mut Engine, subsystems: &mut Subsystems) -> bool {
-    if subsystems.shutdown.as_ref().is_none_or(|shutdown| shutdown.stage == Stage::WaitingForFirstShard) {
-        return false;
+    // The clients that are being sent off still leave, since some of them have been told to.
+    let was_due = subsystems.send_off.as_mut().is_some_and(|send_off| send_off.wish.take().is_some());
+    let has_begun = subsystems.shutdown.as_ref().is_some_and(|it| it.stage != Stage::WaitingForFirstShard);
+    if was_due || has_begun {
+        subsystems.effects.notice("Shutdown manually aborted.");
     }
-    subsystems.effects.notice("Shutdown manually aborted.");
-    cancel(engine, subsystems);
-    true
+    if has_begun {
+        cancel(engine, subsystems);
+    }
+    was_due || has_begun
 }
 
 /// Returns to normal service, and tells the clients that have sent SHUTDOWN.
@@ -433,10 +445,9 @@ fn cancel(engine: &mut Engine, subsystems: &mut Subsystems) {
 impl Subsystems {
     /// Begins the shutdown that a signal asks for, unless one is under way.
     pub fn terminate(&mut self, engine: &mut Engine, wish: ShutdownWish) {
-        if self.shutdown.is_some() || self.slow_script.holds_end_back(engine, wish) {
+        if self.is_stopping() || self.slow_script.holds_end_back(engine, wish) {
             return;
         }
-        self.effects.warning("Received a signal to terminate, scheduling shutdown...");
         let save = (wish.save || wish.no_save).then_some(wish.save);
         let options = ShutdownOptions {
             save,
@@ -446,9 +457,10 @@ impl Subsystems {
             failover: wish.failover,
             abort: false,
         };
-        if self.must_stay(options) {
+        if self.must_stay(options) || !wish.now && self.begin_send_off(engine, wish) {
             return;
         }
+        self.effects.warning("Received a signal to terminate, scheduling shutdown...");
         begin(engine, self, options, None, None);
     }
 
@@ -464,7 +476,9 @@ impl Subsystems {
 }
 
 fn sync_log(engine: &mut Engine, subsystems: &mut Subsystems) {
-    set_stage(subsystems, Stage::SyncingLog);
+    set_stage(subsystems, Stage::SyncingLog { deadline: engine.data.now.mono + LINKS_WAIT_MAX });
+    engine.end_links();
+    subsystems.due.mark(Phase::Flush);
     subsystems.persistence.log.sync_all();
     advance(engine, subsystems);
 }

@@ -16,6 +16,7 @@ use super::cron::Cron;
 use super::group::Procedure;
 use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
+use super::proxy_clients::SendOff;
 use super::scheduler::{CursorUser, Scheduler};
 use super::scripts::SlowScript;
 use super::securing::Securing;
@@ -77,6 +78,7 @@ pub(crate) struct Subsystems {
     pub migrate_jobs: MigrateJobs,
     /// Readers of the page for Prometheus.
     pub metrics: Metrics,
+    pub send_off: Option<SendOff>,
     pub shutdown: Option<Shutdown>,
     pub shutdown_attempt: u64,
     pub restart: Option<Restart>,
@@ -138,6 +140,7 @@ impl Subsystems {
             provenance_note: ProvenanceNote::default(),
             migrate_jobs: MigrateJobs::default(),
             metrics: Metrics::default(),
+            send_off: None,
             shutdown: None,
             shutdown_attempt: 0,
             restart: None,

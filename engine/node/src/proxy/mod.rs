@@ -82,7 +82,7 @@ pub(crate) use invariants::Observed;
 pub(crate) use requests::dispatch;
 use squall_clock::Mono;
 use squall_commands::proxy::StreamPosition;
-use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, NodeControl};
+use squall_commands::{BlockedOn, Client, ClientId, Engine, Hold, NodeControl, Session};
 use squall_resp::Output;
 
 use self::links::ShardLinks;
@@ -119,6 +119,9 @@ pub(crate) trait Surroundings: NodeControl {
 
     /// Whether this server is a member of a group, and has writes that it does not know to be committed.
     fn has_uncommitted_writes(&self, engine: &Engine) -> bool;
+
+    /// The error for the session's next request, if this server is stopping and does not execute it any more.
+    fn stopping_error(&self, session: &Session) -> Option<&'static str>;
 }
 
 /// Why a request has not been taken. It has had no effect.

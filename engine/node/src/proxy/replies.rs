@@ -71,12 +71,23 @@ impl Proxy {
                     (len, None)
                 }
                 Ok(Some(len)) if !link.awaited.is_empty() => (len, link.awaited.pop_front()),
-                _ => {
+                // A server that has refused a request in advance refuses it again when it arrives.
+                Ok(Some(_)) if link.is_ending => {
+                    input.clear();
+                    break;
+                }
+                unasked => {
+                    let loss = match unasked {
+                        Ok(Some(len)) if frames::content(&input[..len]) == Some(ENDING.as_bytes()) => {
+                            Loss::Broken("it is shutting down".to_owned())
+                        }
+                        _ => speaks_another_protocol(),
+                    };
                     input.clear();
                     if let Some(client) = current.take() {
                         self.deliver(engine, effects, client);
                     }
-                    return self.lose(engine, effects, id, speaks_another_protocol());
+                    return self.lose(engine, effects, id, loss);
                 }
             };
             // A blob error is a refusal, since no command can produce one.

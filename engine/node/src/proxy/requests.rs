@@ -99,6 +99,10 @@ impl Route {
 impl<N: Surroundings> Request<'_, N> {
     #[inline]
     fn take(&mut self, args: Args<'_>) -> Taken {
+        if let Some(error) = self.node.stopping_error(self.session) {
+            self.write(|_, _, session, output| session.reply_error(output, error.as_bytes()));
+            return Ok(());
+        }
         if !self.client.replays.is_empty() {
             self.replay()?;
         }

@@ -332,6 +332,15 @@ impl Proxy {
         self.retries.insert((at, client.id));
     }
 
+    /// Answers the client's requests that wait for a primary as if `proxy-timeout` had passed.
+    pub fn give_up_unsent(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) {
+        let Some(mut client) = self.take(id) else { return };
+        if client.queue.in_flight == 0 {
+            time_out(engine, &mut client);
+        }
+        self.deliver(engine, effects, client);
+    }
+
     /// Serves the clients whose timers have run out.
     pub fn retry_due(&mut self, engine: &mut Engine, effects: &mut Effects) {
         self.follow_routes(engine, effects);

@@ -2,6 +2,7 @@
 
 mod closed_clients;
 mod cluster;
+mod departures;
 mod differential;
 mod one_shard;
 mod replica_reads;

@@ -25,6 +25,13 @@ impl Acl {
             protected.map(|(name, user)| (name.clone(), user.passwords.iter().cloned().collect())).collect();
     }
 
+    /// Follows `CONFIG SET requirepass`.
+    pub(crate) fn change_requirepass(&mut self, password: &str) {
+        let replaced = self.configured_passwords.get(DEFAULT_USER).into_iter().flatten();
+        self.replaced_passwords.get_or_insert_default().extend(replaced.cloned());
+        self.set_default_password(password);
+    }
+
     /// The rules of a user with their prefix. `earlier` are the rules with which the user was shared until now.
     ///
     /// Passwords that a command has set never count as a copy again. Otherwise:
@@ -39,8 +46,10 @@ impl Acl {
         earlier: Option<&[u8]>,
     ) -> Vec<u8> {
         let mut configured = self.configured_passwords.get(name).cloned().unwrap_or_default();
-        if let Some(earlier) = earlier.filter(|earlier| !has_copied_passwords(earlier)) {
-            configured.extend(split_prefix(earlier).0.unwrap_or_default());
+        let replaced = self.replaced_passwords.as_ref().filter(|_| name == DEFAULT_USER);
+        if replaced.is_some() || earlier.is_some_and(|earlier| !has_copied_passwords(earlier)) {
+            configured.extend(replaced.into_iter().flatten().cloned());
+            configured.extend(earlier.and_then(|earlier| split_prefix(earlier).0).unwrap_or_default());
             if configured == hashes_in(&rules) {
                 return rules;
             }

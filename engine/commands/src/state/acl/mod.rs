@@ -45,6 +45,8 @@ pub struct Acl {
     is_changed: bool,
     /// The passwords that the configuration or `aclfile` gives each user who has any there.
     configured_passwords: BTreeMap<Vec<u8>, Passwords>,
+    /// The passwords of `requirepass` that CONFIG SET has replaced. `None` until it has set that parameter.
+    replaced_passwords: Option<Passwords>,
 }
 
 impl Acl {
@@ -58,6 +60,7 @@ impl Acl {
             user_bytes: 0,
             is_changed: false,
             configured_passwords,
+            replaced_passwords: None,
         }
     }
 
@@ -143,7 +146,7 @@ impl Acl {
     }
 
     /// `requirepass`: sets or removes the password of the default user.
-    pub(crate) fn set_default_password(&mut self, password: &str) {
+    fn set_default_password(&mut self, password: &str) {
         let user = self.users.get_mut(DEFAULT_USER).expect("there is always a default user");
         user.passwords.clear();
         user.nopass = password.is_empty();

@@ -1,6 +1,7 @@
 //! The shared settings of this server, and how far they are applied, saved and exchanged.
 
 pub(crate) mod settings;
+pub(crate) mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +11,7 @@ use crate::state::acl::{Acl, DEFAULT_USER};
 use crate::state::routing::NodeAddress;
 use crate::{CommandError, CommandResult, Config};
 use settings::{Content, Kind, Name, Settings};
+use succession::Succession;
 
 /// A change that would make all settings larger is refused.
 pub(crate) const BYTES_MAX: usize = 16 << 20;
@@ -31,6 +33,17 @@ pub struct SharedSettings {
     /// The last attempt to save has found that the server may not write to its directory.
     pub is_read_only: bool,
     pub(crate) exchanges: Exchanges,
+    pub(crate) succession: Succession,
+    /// The users and parameters that commands have changed without sharing them.
+    pub(crate) own_changes: BTreeMap<Name, Origin>,
+}
+
+/// Where a user or a parameter came from that has been changed at this server alone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Configuration,
+    /// Its deletion leaves no trace, so that short-lived users take no memory.
+    Command,
 }
 
 /// Which way settings travel between this server and another one. A plain replica may belong to somebody else, so its
@@ -56,8 +69,20 @@ pub(crate) struct Exchanges {
     pub(crate) sendings: BTreeMap<NodeAddress, usize>,
     /// Servers that still differed after an exchange: its direction, this server's digest then, and theirs.
     pub(crate) settled: BTreeMap<NodeAddress, (Direction, u64, u64)>,
-    /// Servers that refuse this one, with their error until it is logged.
-    pub(crate) refusing: BTreeMap<NodeAddress, Option<String>>,
+    /// Servers that refuse this one.
+    pub(crate) refusing: BTreeMap<NodeAddress, Refusal>,
+}
+
+pub(crate) struct Refusal {
+    pub(crate) error: String,
+    pub(crate) is_logged: bool,
+}
+
+impl Refusal {
+    /// Whether the login has succeeded, and its user may not run SHARED.
+    pub(crate) fn lacks_permission(&self) -> bool {
+        self.error.starts_with("NOPERM")
+    }
 }
 
 impl SharedSettings {
@@ -69,6 +94,10 @@ impl SharedSettings {
     pub fn has_user(&self, name: &[u8]) -> bool {
         let entry = self.settings.entries.get(&(Kind::User, name.to_vec()));
         entry.is_some_and(|entry| matches!(entry.content, Content::Set(_)))
+    }
+
+    pub(crate) fn has_unapplied_user(&self) -> bool {
+        self.unapplied.keys().any(|name| name.0 == Kind::User)
     }
 
     /// Takes the content of the file. False if it is damaged.

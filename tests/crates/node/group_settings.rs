@@ -1,0 +1,158 @@
+//! The members of a group have the same users and parameters, also if those are set at the ordinary port.
+
+use squall_node::LinkId;
+use squall_resp::Value;
+
+use crate::group_moves::await_reply;
+use crate::groups::{group, logs, millis};
+use crate::mesh::{A, B, C, Mesh, seconds};
+
+const APP: [&str; 6] = ["--user", "app", "on", ">secret", "~*", "+@all"];
+
+fn ask(mesh: &mut Mesh, at: usize, request: &str) -> String {
+    await_reply(mesh, at, &request.split(' ').collect::<Vec<_>>())
+}
+
+/// Whether a new connection can log in with these words.
+fn logs_in(mesh: &mut Mesh, at: usize, credentials: &str) -> bool {
+    mesh.another_client(at);
+    let is_valid = ask(mesh, at, &format!("AUTH {credentials}")) == "OK";
+    mesh.another_client(at);
+    is_valid
+}
+
+fn parameter(mesh: &mut Mesh, at: usize, name: &str) -> String {
+    match mesh.call(at, &["CONFIG", "GET", name]) {
+        Value::Array(pair) if let [_, Value::Bulk(value)] = &pair[..] => {
+            String::from_utf8_lossy(value).into_owned()
+        }
+        other => panic!("{name} is {other:?}"),
+    }
+}
+
+#[test]
+fn a_change_at_any_member_reaches_all_and_outlasts_a_restart() {
+    let mesh = &mut group(&[]);
+    assert_eq!(ask(mesh, B, "ACL SETUSER app on >secret ~* +@all"), "OK");
+    assert_eq!(ask(mesh, A, "CONFIG SET maxmemory-samples 9"), "OK");
+    mesh.restart(C, &[]);
+    mesh.run(seconds(2));
+    for at in [A, B, C] {
+        assert!(logs_in(mesh, at, "app secret"), "at {at}");
+        assert_eq!(parameter(mesh, at, "maxmemory-samples"), "9", "at {at}");
+    }
+    assert_eq!(ask(mesh, C, "ACL DELUSER app"), "Integer(1)");
+    assert_eq!([A, B, C].map(|at| logs_in(mesh, at, "app secret")), [false; 3]);
+}
+
+#[test]
+fn a_transaction_shares_its_changes() {
+    let mesh = &mut group(&[]);
+    for request in ["MULTI", "ACL SETUSER app on >secret", "CONFIG SET maxmemory-samples 9", "EXEC"] {
+        ask(mesh, A, request);
+    }
+    mesh.run(millis(100));
+    assert!(logs_in(mesh, B, "app secret"));
+    assert_eq!(parameter(mesh, B, "maxmemory-samples"), "9");
+}
+
+#[test]
+fn the_parameters_of_one_server_stay_there() {
+    let mesh = &mut group(&[]);
+    assert_eq!(ask(mesh, B, "CONFIG SET replica-priority 7 maxmemory-samples 9"), "OK");
+    assert_eq!([A, B].map(|at| parameter(mesh, at, "replica-priority")), ["100", "7"]);
+    assert_eq!([A, B].map(|at| parameter(mesh, at, "maxmemory-samples")), ["9", "9"]);
+    let refusal = ask(mesh, B, "CONFIG SET maxmemory-samples 8 port 7009");
+    assert!(refusal.contains("'port'") && refusal.contains("by itself"), "{refusal}");
+    assert_eq!(parameter(mesh, B, "maxmemory-samples"), "9");
+}
+
+#[test]
+fn requirepass_changes_the_password_of_all_members() {
+    let members =
+        ["--user", "member", "on", ">own", "+@all", "--masteruser", "member", "--masterauth", "own"];
+    let mesh = &mut group(&members);
+    for at in [A, B, C] {
+        mesh.restart(at, &["--requirepass", "first"]);
+    }
+    mesh.run(seconds(3));
+    // The second command names the value that the parameter still has at that member.
+    for (at, old, new) in [(A, "first", "second"), (B, "second", "first"), (A, "first", "third")] {
+        assert_eq!(ask(mesh, at, &format!("AUTH {old}")), "OK");
+        assert_eq!(ask(mesh, at, &format!("CONFIG SET requirepass {new}")), "OK");
+        for at in [A, B, C] {
+            assert!(logs_in(mesh, at, new) && !logs_in(mesh, at, old), "{new} at {at}");
+        }
+    }
+    mesh.restart(C, &["--requirepass", "first"]);
+    assert!(logs_in(mesh, C, "third") && !logs_in(mesh, C, "first"), "{}", logs(mesh));
+}
+
+#[test]
+fn a_member_that_has_missed_a_deletion_does_not_serve_the_user_as_primary() {
+    let mesh = &mut group(&APP);
+    // C keeps the connections of the protocol and the stream, and gets no settings.
+    mesh.servers[C].deaf = true;
+    let for_settings =
+        mesh.wires.iter().filter(|(_, it)| it.primary == C && matches!(it.link, LinkId::Shard(_)));
+    for number in for_settings.map(|(number, _)| *number).collect::<Vec<_>>() {
+        mesh.cut(number);
+    }
+    assert_eq!(ask(mesh, A, "ACL DELUSER app"), "Integer(1)");
+    assert_eq!(ask(mesh, C, "AUTH app secret"), "OK");
+    mesh.servers[C].deaf = false;
+    mesh.send(A, &["FAILOVER", "TO", "h", "7002"]);
+    let app = mesh.client(C);
+    let has_ended = |mesh: &mut Mesh| {
+        mesh.step(usize::MAX);
+        mesh.servers[C].closed.contains(&app) || mesh.info_now(C, "role") == "master"
+    };
+    assert!((0..2_000).any(|_| has_ended(mesh)), "{}", logs(mesh));
+    mesh.send(C, &["SET", "forbidden", "1"]);
+    mesh.run(seconds(1));
+    assert!(mesh.servers[C].closed.contains(&app));
+    mesh.another_client(C);
+    assert_eq!(mesh.info(C, "role"), "master");
+    assert_eq!(ask(mesh, C, "EXISTS forbidden"), "Integer(0)");
+}
+
+#[test]
+fn a_group_whose_user_may_not_share_works_and_says_what_is_missing() {
+    let user = ["--user", "member", "on", ">own", "+psync", "+replconf", "+ping"];
+    let mesh = &mut group(&[&user[..], &["--masteruser", "member", "--masterauth", "own"]].concat());
+    assert!(mesh.has_logged(A, "+shared"), "{}", logs(mesh));
+    assert_eq!(mesh.info(A, "squall_health"), "ok");
+    assert_eq!(ask(mesh, A, "CONFIG SET maxmemory-samples 9"), "OK");
+    mesh.run(seconds(3));
+    assert_eq!(ask(mesh, A, "READY"), "OK");
+    assert_eq!(mesh.info(A, "squall_health"), "limited");
+    for at in [A, B, C] {
+        assert_eq!(ask(mesh, at, "ACL SETUSER member +shared"), "OK");
+    }
+    mesh.run(seconds(5));
+    assert_eq!([A, B, C].map(|at| mesh.info(at, "squall_health")), ["ok"; 3]);
+    assert_eq!(parameter(mesh, C, "maxmemory-samples"), "9");
+}
+
+#[test]
+fn a_new_group_gets_what_commands_have_changed_at_its_founder() {
+    let mesh = &mut Mesh::of(3, &[&APP[..], &["--appendonly", "yes"]].concat());
+    [B, C].into_iter().for_each(|at| mesh.replica_of(at, A));
+    mesh.run(seconds(2));
+    for request in [
+        "ACL DELUSER app",
+        "ACL SETUSER later on >secret",
+        "ACL SETUSER passing on >secret",
+        "ACL DELUSER passing",
+        "CONFIG SET maxmemory-samples 9 replica-priority 7",
+    ] {
+        ask(mesh, A, request);
+    }
+    assert!(logs_in(mesh, B, "app secret"), "a plain primary shares nothing");
+    assert_eq!(ask(mesh, A, "GROUP CREATE h:7000 h:7001 h:7002 FORCE"), "OK", "{}", logs(mesh));
+    for at in [B, C] {
+        assert!(logs_in(mesh, at, "later secret") && !logs_in(mesh, at, "app secret"));
+        assert_eq!(["maxmemory-samples", "replica-priority"].map(|it| parameter(mesh, at, it)), ["9", "100"]);
+    }
+    assert!(!ask(mesh, A, "SHARED LIST").contains("passing"));
+}
