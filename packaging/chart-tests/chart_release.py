@@ -197,8 +197,8 @@ class Release:
 
     @contextlib.contextmanager
     def writing(self, first: Client | None = None) -> Iterator[list[Client]]:
-        """A plain client writes new keys meanwhile. It may have to reconnect, but gets no error, and always finds a
-        ready pod. Yields the list of its connections."""
+        """A plain client writes new keys meanwhile. It may have to reconnect, but gets no other error than that of a
+        stopping server, and always finds a ready pod. Yields the list of its connections."""
         stop = threading.Event()
         clients = [first or self.connect()]
 
@@ -210,7 +210,9 @@ class Release:
                 try:
                     clients[-1].call("SET", key, "1")
                     self.keys.append(key)
-                except (ConnectionError, ssl.SSLError):
+                except (ConnectionError, ssl.SSLError, Refused) as error:
+                    if isinstance(error, Refused) and "This server is stopping" not in str(error):
+                        raise
                     assert self.endpoints(), "no pod is ready"
                     # A pod that has crashed stays in the Service for a moment.
                     with contextlib.suppress(ConnectionError, ssl.SSLError):

@@ -32,6 +32,10 @@
 {{- if or $hasClearRule (hasSuffix "-pass" (lower $name)) }}
 {{- fail (printf "config.%s has a password, which anyone who may see the pods could read. Give a user the password's hash, or password-file=/etc/squall-auth/KEY for a further key of auth.secret" $name) }}
 {{- end }}
+{{- $isOff := has (get $.Values.config $name | toString | lower) (list "no" "false") }}
+{{- if and (eq (lower $name) "appendonly") $isOff (or (eq $mode "group") $.Values.groups) }}
+{{- fail (printf "config.%s cannot be off in a group: a member without the append-only file does not start" $name) }}
+{{- end }}
 {{- if and (ne $mode "server") (has (lower $name) (list "replicaof" "slaveof")) }}
 {{- fail (printf "config.%s needs mode=server: the pods of a %s choose their primaries themselves" $name $mode) }}
 {{- end }}
