@@ -22,12 +22,11 @@ fn logs_in(mesh: &mut Mesh, at: usize, credentials: &str) -> bool {
 }
 
 fn parameter(mesh: &mut Mesh, at: usize, name: &str) -> String {
-    match mesh.call(at, &["CONFIG", "GET", name]) {
-        Value::Array(pair) if let [_, Value::Bulk(value)] = &pair[..] => {
-            String::from_utf8_lossy(value).into_owned()
-        }
-        other => panic!("{name} is {other:?}"),
-    }
+    let Value::Array(pair) = mesh.call(at, &["CONFIG", "GET", name]) else {
+        panic!("CONFIG GET gives an array")
+    };
+    let [_, Value::Bulk(value)] = &pair[..] else { panic!("{name} is {pair:?}") };
+    String::from_utf8_lossy(value).into_owned()
 }
 
 #[test]
