@@ -22,6 +22,7 @@ mod group_events;
 mod group_moves;
 mod group_operators;
 mod group_reads;
+mod group_settings;
 mod group_waits;
 mod groups;
 mod half_close;
