@@ -142,6 +142,15 @@ def is_complete(primary: int) -> bool:
     return "group_members_online:3" in ask(primary, "INFO replication")
 
 
+def replica_in_use(replicas: set[int]) -> int:
+    """A replica at which each library reads. They choose by chance, and an unused one would fail unnoticed."""
+    for port in sorted(replicas):
+        readers = "".join(line for line in str(ask(port, "CLIENT LIST")).splitlines() if "cmd=scard" in line)
+        if all(f"lib-name={name}" in readers for name in PROGRAMS):
+            return port
+    raise RuntimeError("no replica has readers of each library; try again")
+
+
 def publish(ports: list[int]) -> None:
     """Sends the subscribers a message. It does not go through a library, whose outage would hide theirs."""
     if primary := primary_among(ports):
@@ -171,7 +180,7 @@ def play(server: list[str], ports: list[int], commands: dict[str, str], failure:
 
         wait_for("the clients", are_at_work)
         primary = wait_for("a primary", lambda: primary_among(ports))
-        victim = primary if failure.hits_primary else next(port for port in ports if port != primary)
+        victim = primary if failure.hits_primary else replica_in_use(set(ports) - {primary})
         survivors = [port for port in ports if port != victim]
         members[victim].send_signal(failure.signal)
         began = time.monotonic()
