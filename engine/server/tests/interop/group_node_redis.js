@@ -20,7 +20,7 @@ async function main() {
   });
   const former = group.getMasterNode();
   await ask(former, 'DEBUG', 'SEGFAULT');
-  for (let round = 0; round < 100; round += 1) {
+  for (const deadline = Date.now() + 20_000; Date.now() < deadline; ) {
     for (const member of members.filter(({ port }) => port !== former.port)) {
       if ((await ask(member, 'ROLE'))?.[0] === 'master') await ask(member, 'PUBLISH', 'news', 'hello');
     }
