@@ -19,7 +19,8 @@ use squall_node::{Audience, DiskOwner, LinkId, Node, SignOfLife};
 
 use crate::driver::Driver;
 
-/// How often the reports are checked within the peers' timeout. Each check that finds none sends the message.
+/// How often the reports are checked within the peers' timeout. From the second check that finds none, each sends
+/// the message. The node can then report less often than it is checked, which matters because each report wakes an idle one.
 const CHECKS_PER_TIMEOUT: u64 = 8;
 /// The longest pause between two checks. The timeout can be lowered while the node runs, and a long command may follow
 /// at once.
@@ -125,7 +126,7 @@ impl Watchdogs {
             None => shared.sign.message = None,
         }
         shared.checks_since_report = 0;
-        Nanos(shared.check_interval().0 / 2)
+        Nanos(shared.check_interval().0 / 2 * 3)
     }
 
     fn of(&self, audience: Audience) -> &Watchdog {
@@ -141,13 +142,13 @@ impl Shared {
         Nanos(self.sign.timeout.0 / CHECKS_PER_TIMEOUT).clamp(Nanos::from_millis(1), CHECK_INTERVAL_MAX)
     }
 
-    /// Sends the message if the node has not reported since the last check. Returns the time until the next check.
+    /// Sends the message if the node has not reported since the last check but one. Returns the time until the next check.
     fn check(&mut self, has_spoken: &AtomicBool) -> Nanos {
         let interval = self.check_interval();
         let silence = Nanos(interval.0.saturating_mul(self.checks_since_report));
         self.checks_since_report += 1;
         // Beyond the limit the node may hang for good, and further messages would prevent its failover.
-        let is_busy = silence > Nanos::ZERO && silence <= self.sign.busy_time_max;
+        let is_busy = silence > interval && silence <= self.sign.busy_time_max;
         if is_busy && let Some(message) = &self.sign.message {
             has_spoken.store(true, Ordering::Relaxed);
             self.links.iter().filter_map(Weak::upgrade).for_each(|link| link.write_message(message));

@@ -130,7 +130,7 @@ impl Group {
         }
         if self.reads.open.is_some() {
             self.send_question();
-        } else if self.now.since(self.reads.asked_at) >= Nanos(self.options.timeout.0 / 4) {
+        } else if self.now.since(self.reads.asked_at) >= Nanos(self.options.timeout.0 / 2) {
             self.ask_for_commit(self.now);
         }
     }
