@@ -14,6 +14,9 @@ use crate::session::Peer;
 use crate::table::{Call, Flag, Flags, Row};
 use crate::{CommandError, Engine, Hold, Session};
 
+/// A new primary serves only when a majority has answered this.
+const SETTINGS_REQUEST: &str = "shared|fetch";
+
 impl Engine {
     /// Whether the session's next request may come from another member of the group. A member's new connection looks
     /// like a client's until its first message, which follows at most an AUTH.
@@ -26,14 +29,17 @@ impl Engine {
             && session.transaction.is_none()
     }
 
-    /// Whether the request is a message of the group, or a login that may precede one.
+    /// Whether the request is a message of the group, a login that may precede one, or a member's request for the settings.
     pub(super) fn is_from_member(&self, call: &Call<'_>, session: &Session) -> bool {
-        self.may_be_member(session)
-            && match call.row.command.name {
-                "auth" => true,
-                "replconf" => call.args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group")),
-                _ => false,
+        match call.row.full_name.as_str() {
+            "auth" => self.may_be_member(session),
+            "replconf" => {
+                self.may_be_member(session)
+                    && call.args.get(1).is_some_and(|word| word.eq_ignore_ascii_case(b"group"))
             }
+            SETTINGS_REQUEST => session.transaction.is_none(),
+            _ => false,
+        }
     }
 
     /// Whether clients wait for a script. After `busy-reply-threshold` they are served again, for `-BUSY` and for
@@ -108,7 +114,8 @@ impl GroupService {
 /// Whether the command shows that a connection beyond `maxclients` is a client's. A member opens its links with no others
 /// than these.
 pub(crate) fn fails_probation(row: &Row, session: &Session) -> bool {
-    session.is_on_probation() && !matches!(row.command.name, "ping" | "auth" | "replconf" | "psync")
+    session.is_on_probation()
+        && !matches!(row.full_name.as_str(), "ping" | "auth" | "replconf" | "psync" | SETTINGS_REQUEST)
 }
 
 /// Whether the command reads or writes the dataset, or may do so within a script.

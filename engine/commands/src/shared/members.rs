@@ -10,7 +10,7 @@ use crate::state::shared::Direction;
 use crate::state::shared::succession::Succession;
 use crate::{Engine, NodeControl};
 
-/// How long a new primary waits for the settings of a majority. Members that are paused, busy or full vote but do not
+/// How long a new primary waits for the settings of a majority. Members that are busy with a script vote but may not
 /// answer, and must not stop the group.
 const ASKING_TIME_MAX: Nanos = Nanos::from_secs(2);
 
