@@ -336,7 +336,10 @@ impl Proxy {
     pub fn give_up_unsent(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) {
         let Some(mut client) = self.take(id) else { return };
         if client.queue.in_flight == 0 {
+            // The count of timeouts tells an operator that a primary was missing for `proxy-timeout`.
+            let timeouts = engine.stats.proxy.timed_out;
             time_out(engine, &mut client);
+            engine.stats.proxy.timed_out = timeouts;
         }
         self.deliver(engine, effects, client);
     }
