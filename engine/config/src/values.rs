@@ -228,13 +228,11 @@ impl Kind<Vec<(String, u16)>> for GroupMembers {
 
     fn parse(&self, words: Words<'_>) -> Result<Vec<(String, u16)>, String> {
         let members = Addresses.parse(words)?;
-        match members.len() {
-            // Two addresses are a member's and this server's own: GROUP ADD takes it in.
-            0 | 2 | 3 | 5 | 7 => Ok(members),
-            _ => Err("a group has three, five or seven members: one more would not survive another failure. To join a \
-                      group, name one of its members and this server"
-                .into()),
+        // A group has an even number of members while it changes. Only its founding needs an odd one.
+        if members.len() == 1 {
+            return Err("a group has three, five or seven members. To join one, name one of its members and this server".into());
         }
+        Ok(members)
     }
 
     fn show(&self, members: &Vec<(String, u16)>) -> String {

@@ -32,6 +32,8 @@ use crate::{Address, GroupId, MemberId, MemberList, Membership, Message, Record,
 
 /// A group of two would stop with the failure of either member.
 pub const MEMBERS_MIN: usize = 3;
+/// With how many members a line founds a group.
+const FOUNDING_SIZES: [usize; 3] = [3, 5, 7];
 /// How long a hello counts for the founding. The sender of an older one may have stopped, or restarted with
 /// data.
 const HELLO_AGE_MAX: Nanos = Nanos::from_secs(1);
@@ -112,7 +114,7 @@ impl Group {
     }
 
     /// Handles a message of a member at a server that has no group.
-    pub(crate) fn handle_call(&mut self, group: GroupId, message: Message) {
+    pub(crate) fn handle_call(&mut self, message: Message) {
         let Role::Founding(founding) = &mut self.role else { return };
         match message {
             Message::Invite(invitation) => {
@@ -121,13 +123,7 @@ impl Group {
             }
             // A removed server asks this for as long as it runs, and must not keep a restored group from beginning.
             Message::PreVote { term: QUESTION, .. } => {}
-            _ => {
-                if founding.called_at.replace(self.now).is_none() {
-                    self.notice(format!(
-                        "A member of the group {group} calls this server, which therefore founds none"
-                    ));
-                }
-            }
+            _ => founding.called_at = Some(self.now),
         }
     }
 
@@ -289,13 +285,13 @@ impl Group {
         if !configured.iter().all(|address| is_fresh(&address)) {
             return;
         }
-        if configured.len() < MEMBERS_MIN {
-            // A short list is fine for joining an existing group. But none of these servers has one.
-            return self.warn_once(
-                "Two members are no group: the failure of either would stop writes. Name three or five, one of which \
-                 may run without clients on a small machine"
-                    .to_owned(),
-            );
+        if !FOUNDING_SIZES.contains(&configured.len()) {
+            // Such a list is fine for joining an existing group. But none of these servers has one.
+            return self.warn_once(format!(
+                "The group cannot begin: group-members has {} addresses. Name three, five or seven, \
+                 one of which may run without clients on a small machine",
+                configured.len()
+            ));
         }
         let with_data: Vec<Address> = others
             .iter()
@@ -313,6 +309,11 @@ impl Group {
         }
         // The members may call any server of the line, and not the founder.
         if !self.has_listened() || others.iter().any(|hello| !hello.has_listened) {
+            if founding.called_at.is_some() {
+                self.warn_once(
+                    "No new group begins, because members of an existing one call this server".to_owned(),
+                );
+            }
             return;
         }
         // Every server computes the same founder: the one with data, or else the first of the sorted list.

@@ -338,7 +338,7 @@ impl Group {
             (Message::Welcome { process, id, term, list, founders }, _) if process == self.process => {
                 self.handle_welcome(group, id, term, list, founders);
             }
-            (message, Some(group)) if self.group().is_none() => self.handle_call(group, message),
+            (message, Some(_)) if self.group().is_none() => self.handle_call(message),
             (message, _) if is_own_group => self.handle_member(from, is_short, message),
             // An address may be reused by a member of another group, whose terms and offsets mean nothing here.
             _ => address.iter().for_each(|address| self.notice_second_group(address)),

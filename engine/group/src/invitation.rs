@@ -21,6 +21,8 @@ pub struct Invitation {
     pub to: Address,
     /// The sender's records, with their offsets. The replica has not kept them when they passed in the stream.
     pub records: Vec<(Record, u64, u64)>,
+    /// The servers that the group awaits, for the receiver's `group-members`.
+    pub joining: Vec<Address>,
 }
 
 impl Invitation {
@@ -79,7 +81,11 @@ impl Group {
         let is_awaited = self.is_primary() && self.joining.contains(to) && self.end.term == self.term();
         // A founder whose own `group.conf` is not written could crash, and forget the group that the others have joined.
         if (is_listed || is_awaited) && self.is_settled() {
-            let invitation = Invitation { to: to.clone(), records: self.records().to_vec() };
+            let invitation = Invitation {
+                to: to.clone(),
+                records: self.records().to_vec(),
+                joining: self.joining.clone(),
+            };
             self.send_to(to.clone(), Message::Invite(invitation));
         }
     }

@@ -8,7 +8,8 @@
 use std::str::FromStr;
 
 use crate::{
-    Address, GroupId, Invitation, LogEnd, MemberId, MemberList, MemberState, Move, Past, Record, Term,
+    Address, GroupId, Invitation, JOINING_MAX, LogEnd, MemberId, MemberList, MemberState, Move, Past, Record,
+    Term,
 };
 
 /// A message with what is known of its sender.
@@ -214,11 +215,13 @@ impl Message {
             Message::Welcome { process, id, term, list, founders } => {
                 words("WELCOME", &[process, &id.0, &term.0, list, &joined(founders, |id| u64::from(id.0))])
             }
-            Message::Invite(Invitation { to, records }) => {
+            Message::Invite(Invitation { to, records, joining }) => {
                 let records = records.iter().flat_map(|(record, begin, end)| {
                     [begin.to_string(), end.to_string(), record.to_string()]
                 });
-                ["INVITE".to_owned(), to.to_string()].into_iter().chain(records).collect()
+                // The dash ends the records.
+                let joining = std::iter::once("-".to_owned()).chain(joining.iter().map(Address::to_string));
+                ["INVITE".to_owned(), to.to_string()].into_iter().chain(records).chain(joining).collect()
             }
             Message::PreVote { term, end } => words("ASK", &[&term.0, &end.term.0, &end.offset]),
             Message::PreVoteReply { term, yes, own, end, past } => {
@@ -298,7 +301,8 @@ impl Message {
                 let to = words.value()?;
                 let mut records = vec![words.record()?];
                 records.extend(std::iter::from_fn(|| words.record()));
-                Message::Invite(Invitation { to, records })
+                let joining = std::iter::from_fn(|| words.value()).take(JOINING_MAX).collect();
+                Message::Invite(Invitation { to, records, joining })
             }
             "ASK" => Message::PreVote { term: words.term()?, end: words.end()? },
             "ANSWER" => Message::PreVoteReply {

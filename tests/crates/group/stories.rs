@@ -299,6 +299,7 @@ fn after_failed_elections_a_member_gives_a_term_time_however_it_learns_of_it() {
         let term = Term(voter.term().0 + 1);
         let end = LogEnd { term: rival.term(), offset: 1 << 40 };
         voter.receive(from_rival(Message::RequestVote { term, end, reason, moves: Vec::new() }), now);
+        voter.stored(now);
     }
     // The voter has lost patience with the sixth election, and begins a pre-vote.
     let now = voter.poll_timeout().unwrap();
@@ -313,6 +314,8 @@ fn after_failed_elections_a_member_gives_a_term_time_however_it_learns_of_it() {
         let mut member = voter.clone();
         member.receive(from_rival(message.clone()), now);
         assert_eq!(member.term(), term, "{message:?}");
+        member.timeout(now);
+        member.stored(now);
         assert!(member.poll_timeout().unwrap() > now + Nanos::from_secs(2), "{message:?}");
     }
 }
@@ -323,7 +326,10 @@ fn a_member_that_has_lost_data_refuses_a_handover() {
     let primary = world.primary().expect("the group has begun");
     let (leader, heir) = (world.servers[primary].group.clone().unwrap(), (primary + 1) % 3);
     world.crash(heir, false, SECOND);
+    world.isolate(heir);
     world.start(heir);
+    // It has found its address.
+    world.run_until(world.time + MILLISECOND);
     let term = leader.term();
     let heartbeat = Message::Heartbeat { term, round: 1, committed: 0, timeout_ms: 400, reports: Vec::new() };
     for message in [heartbeat, Message::TakeOver(squall_group::Released { term, round: 1 })] {

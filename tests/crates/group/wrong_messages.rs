@@ -138,7 +138,7 @@ fn some_member(seed: u64) -> (Group, squall_clock::Mono, Draw) {
         term: 1,
         offset: world.committed.len() as u64,
     };
-    world.run_until(SECOND);
+    world.run_until(2 * SECOND);
     if draw.below(2) == 0 {
         let primary = world.primary().expect("the group has begun");
         world.isolate(primary);

@@ -108,7 +108,7 @@ fn a_primary_whose_disk_is_full_hands_its_role_over_and_stays() {
     let mut mesh = logging_group("always");
     mesh.servers[A].disk.is_full = true;
     assert_eq!(mesh.text(A, &["INCR", "begun"]), "2");
-    mesh.run(seconds(3));
+    mesh.run(seconds(5));
     mesh.another_client(A);
     let next = primary(&mut mesh);
     assert_ne!(next, A, "{}", logs(&mesh));

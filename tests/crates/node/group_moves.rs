@@ -248,7 +248,7 @@ fn a_late_invitation_does_not_bring_a_server_back_into_its_ended_group() {
     let group = Some(known.record.group);
     let to = "h:7000".parse().expect("an address");
     let records = vec![(known.record, known.begin, known.begin + 1)];
-    let reply = tell_a(&mut mesh, group, Message::Invite(Invitation { to, records }));
+    let reply = tell_a(&mut mesh, group, Message::Invite(Invitation { to, records, joining: Vec::new() }));
     assert!(reply.starts_with("ENDED"), "{reply}");
     assert_eq!(mesh.text(Z, &["SET", "outside", "1"]), "OK");
     mesh.run(seconds(3));

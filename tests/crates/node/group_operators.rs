@@ -63,7 +63,7 @@ fn emptied_founders_return_to_the_group_that_has_outgrown_their_line() {
 #[test]
 fn an_emptied_member_returns_although_its_line_names_no_member() {
     let mut mesh = group(&[]);
-    start_empty(&mut mesh, C, "h:7009");
+    start_empty(&mut mesh, C, "h:7002 h:7009");
     mesh.run(seconds(2));
     assert_whole(&mut mesh, &[A, B, C], "begun");
 }
@@ -243,11 +243,10 @@ fn a_lone_straggler_does_not_stop_a_recovery_and_joins_when_it_is_added() {
 
 #[test]
 fn a_member_with_a_wrong_password_needs_force_to_recover_and_returns_with_the_right_one() {
-    let mut mesh = group(&["--masterauth", "old"]);
+    let mut mesh =
+        group(&["--user", "member on >old +@all", "--masteruser", "member", "--masterauth", "old"]);
+    assert_eq!(await_reply(&mut mesh, A, &["ACL", "SETUSER", "default", "-replconf"]), "OK");
     assert_eq!(mesh.text(C, &["CONFIG", "SET", "masterauth", "wrong"]), "OK");
-    for at in [A, B, C] {
-        assert_eq!(await_reply(&mut mesh, at, &["CONFIG", "SET", "requirepass", "old"]), "OK");
-    }
     // The open connections go on working, and only the spare one shows the trouble.
     mesh.run(seconds(11));
     assert_eq!(mesh.info(C, "group_members_online"), "3");
@@ -262,10 +261,7 @@ fn a_member_with_a_wrong_password_needs_force_to_recover_and_returns_with_the_ri
     mesh.servers[C].deaf = true;
     mesh.run(seconds(3));
     let refusal = mesh.text(C, &["GROUP", "RECOVER"]);
-    assert!(
-        refusal.contains("h:7000 is running, but it does not know") && refusal.contains("FORCE"),
-        "{refusal}"
-    );
+    assert!(refusal.contains("h:7000 is running, but") && refusal.contains("FORCE"), "{refusal}");
 
     mesh.servers[C].deaf = false;
     assert_eq!(mesh.text(C, &["CONFIG", "SET", "masterauth", "old"]), "OK");

@@ -202,6 +202,14 @@ fn members_that_say_different_lists_do_not_begin() {
 
 /// Libraries that use a server as a Sentinel only if it says so get a port of their own.
 #[test]
+fn an_even_number_of_servers_founds_no_group() {
+    let mut mesh = Mesh::of(4, &["--group-members", "h:7000 h:7001 h:7002 h:7003"]);
+    mesh.run(seconds(3));
+    assert!(mesh.has_logged(A, "Name three, five or seven"), "{}", logs(&mesh));
+    assert_eq!(mesh.info(A, "group_state"), "no-primary");
+}
+
+#[test]
 fn a_member_says_that_it_is_a_sentinel_on_the_port_for_that() {
     let mut mesh = group(&["--group-sentinel-port", "2"]);
     assert!(mesh.text(A, &["ROLE"]).contains("sentinel"));
@@ -616,7 +624,9 @@ fn group_timeout_can_be_changed_by_a_rolling_restart() {
 /// The primary serves reads for as long as its own `group-timeout` says.
 #[test]
 fn a_member_keeps_a_promise_for_the_longer_timeout_of_its_primary_even_through_restarts() {
-    let mut mesh = group(&["--appendonly", "yes", "--appendfsync", "always", "--group-timeout", "3000"]);
+    let mut mesh = Mesh::of(3, &["--group-members", MEMBERS, "--group-timeout", "3000"]);
+    mesh.run(seconds(12));
+    assert_eq!(mesh.text(A, &["SET", "begun", "1"]), "OK", "{}", logs(&mesh));
     let restart_replicas = |mesh: &mut Mesh| {
         mesh.restart(B, &["--group-timeout", "100"]);
         mesh.restart(C, &["--group-timeout", "100"]);

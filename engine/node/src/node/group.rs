@@ -511,6 +511,9 @@ impl Subsystems {
                 Procedure::Remove(removal) => self.advance_removal(engine, removal),
                 Procedure::Exit(exit) => self.advance_exit(engine, exit),
             };
+            if result.is_some() {
+                self.group_state.publish(engine);
+            }
             match result {
                 None => self.procedure = Some((requester, procedure)),
                 Some(Ok(line)) => self.effects.answer(engine, requester, |reply| reply.simple(&line)),

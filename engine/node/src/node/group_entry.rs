@@ -210,7 +210,7 @@ impl Subsystems {
         invitation: Invitation,
         from: MemberId,
     ) -> CommandResult {
-        let members = group::configured_members(&invitation.records, &invitation.to, &[]);
+        let members = group::configured_members(&invitation.records, &invitation.to, &invitation.joining);
         if invitation.is_for_member() {
             self.return_to_group(engine, members);
             return Ok(());
