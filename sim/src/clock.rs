@@ -1,13 +1,14 @@
 //! A machine's wall clock: an offset and a drift relative to the world's time, and jumps. The monotonic clock of
-//! every machine is the world's time. The timer future of all sleeps is here, too.
+//! a machine is the world's time, less the time for which it was suspended. The timer future of all sleeps is here, too.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 
 use crate::event_queue::{Event, EventId};
+use crate::machine::MachineId;
 use crate::world::{World, WorldState};
 
 /// The initial time of all wall clocks: 2026-01-01 00:00:00 UTC, in microseconds.
@@ -64,11 +65,19 @@ pub struct Sleep {
     event: Option<EventId>,
     /// Whether this counts towards the limit that detects spinning timers.
     is_counted: bool,
+    /// The machine by whose clock the sleep ends, and the time of its suspensions that `deadline` includes.
+    clock: Option<(MachineId, Nanos)>,
 }
 
 impl Sleep {
     pub(crate) fn new(world: World, deadline: Mono) -> Sleep {
-        Sleep { world, deadline, event: None, is_counted: true }
+        Sleep { world, deadline, event: None, is_counted: true, clock: None }
+    }
+
+    /// Takes the deadline as a time of this machine's monotonic clock.
+    pub(crate) fn by_clock_of(mut self, machine: MachineId) -> Sleep {
+        self.clock = Some((machine, Nanos::ZERO));
+        self
     }
 
     pub(crate) fn uncounted(mut self) -> Sleep {
@@ -83,6 +92,16 @@ impl Future for Sleep {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
         let mut state = this.world.state();
+        if let Some((machine, included)) = &mut this.clock {
+            let suspended = state.machine(*machine).time_suspended;
+            if suspended > *included {
+                this.deadline = this.deadline + Nanos(suspended.0 - included.0);
+                *included = suspended;
+                if let Some(event) = this.event.take() {
+                    state.queue.cancel(event);
+                }
+            }
+        }
         if state.now >= this.deadline {
             if this.is_counted {
                 state.count_due_timer();
@@ -128,7 +147,6 @@ pub(crate) fn round_up(time: Mono) -> Mono {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use squall_clock::Nanos;
 
     #[test]
     fn a_wall_clock_jumps_and_drifts_while_the_monotonic_one_does_not() {

@@ -9,7 +9,7 @@ use std::task::Waker;
 use madsim::runtime::Handle;
 use rand_core::Rng;
 use send_wrapper::SendWrapper;
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 use squall_net::{Address, DetachedStream, Endpoint, Host};
 
 use crate::clock::ClockChanges;
@@ -50,6 +50,11 @@ impl SimHost {
     /// The name of the machine.
     pub fn name(&self) -> String {
         self.world.machine_name(self.machine)
+    }
+
+    /// How far the machine's monotonic clock is behind the world's time.
+    pub fn time_suspended(&self) -> Nanos {
+        self.world.state().machine(self.machine).time_suspended
     }
 
     /// The changes of the wall clock so far. The next one wakes `waker`, in place of any earlier waker.
@@ -100,11 +105,12 @@ impl Host for SimHost {
     fn now(&self) -> Now {
         let mut state = self.world.state();
         let now = state.now;
-        state.machine(self.machine).clock.read(now)
+        let machine = state.machine(self.machine);
+        Now { mono: Mono(now.0 - machine.time_suspended.0), ..machine.clock.read(now) }
     }
 
     fn sleep_until(&self, deadline: Mono) -> impl Future<Output = ()> + 'static {
-        self.world.sleep_until(deadline)
+        self.world.sleep_until(deadline).by_clock_of(self.machine)
     }
 
     fn listen(

@@ -18,7 +18,7 @@ use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use rand_chacha::ChaCha8Rng;
 use send_wrapper::SendWrapper;
-use squall_clock::Mono;
+use squall_clock::{Mono, Nanos};
 
 use crate::clock::WallClock;
 use crate::connection::{Connection, ConnectionId, EndState, Side};
@@ -62,6 +62,9 @@ pub(crate) struct Machine {
     disk_replacements: u32,
     has_unfaithful_disk: bool,
     pub(crate) clock: WallClock,
+    /// How far the monotonic clock is behind the world's time, because the machine has been suspended.
+    pub(crate) time_suspended: Nanos,
+    suspended_since: Option<Mono>,
     pub(crate) clock_jumps: u32,
     pub(crate) clock_watcher: Option<Waker>,
     pub(crate) datagrams: DatagramQueue,
@@ -123,6 +126,8 @@ impl World {
             disk_replacements: 0,
             has_unfaithful_disk: false,
             clock: WallClock::default(),
+            time_suspended: Nanos::ZERO,
+            suspended_since: None,
             clock_jumps: 0,
             clock_watcher: None,
             datagrams: DatagramQueue::default(),
@@ -191,6 +196,17 @@ impl World {
     /// Pauses the process; its kernel keeps running.
     pub fn pause(&self, id: MachineId) {
         self.change_status(id, MachineStatus::Running, MachineStatus::Paused, "pause");
+    }
+
+    /// Pauses the process, and stops the machine's monotonic clock for as long as that lasts.
+    pub fn suspend(&self, id: MachineId) {
+        self.change_status(id, MachineStatus::Running, MachineStatus::Paused, "suspend");
+        let mut state = self.state();
+        let now = state.now;
+        let machine = state.machine(id);
+        if machine.status == MachineStatus::Paused {
+            machine.suspended_since.get_or_insert(now);
+        }
     }
 
     /// Resumes a paused process.
@@ -346,6 +362,19 @@ impl World {
         state.machine(id).disk.borrow_mut().install_file(path, content);
     }
 
+    /// The number of a file's inode.
+    pub fn inode_of(&self, id: MachineId, path: &str) -> Option<u64> {
+        Some(self.state().machine(id).disk.borrow().identify(path).ok()?.inode)
+    }
+
+    /// Gives an installed file the inode of its original, as the snapshot of a volume does. Nothing on such a disk shows
+    /// that it may lack what the original has synced since, so it counts as unfaithful.
+    pub fn forge_inode(&self, id: MachineId, path: &str, number: u64) {
+        let mut state = self.state();
+        state.machine(id).has_unfaithful_disk = true;
+        state.machine(id).disk.borrow_mut().renumber_inode(path, number);
+    }
+
     /// Removes a file, or a directory with all that is in it, for good. A process that has it open can go on using it.
     pub fn remove_from_disk(&self, id: MachineId, path: &str) {
         self.note_removal(id, path);
@@ -441,8 +470,12 @@ impl WorldState {
     }
 
     fn set_status(&mut self, id: MachineId, status: MachineStatus) {
-        self.machine(id).status = status;
         let now = self.now;
+        let machine = self.machine(id);
+        machine.status = status;
+        if let Some(since) = machine.suspended_since.take() {
+            machine.time_suspended = machine.time_suspended + now.since(since);
+        }
         if let Some(timeline) = &mut self.timeline {
             timeline.add_status(now, id, status);
         }

@@ -157,6 +157,9 @@ pub trait Testbed: Clone + 'static {
     /// Pauses the machine's process.
     fn pause(&self, id: MachineId);
 
+    /// Pauses the process, and stops the machine's monotonic clock until it is resumed.
+    fn suspend(&self, id: MachineId);
+
     /// Resumes the machine's process.
     fn resume(&self, id: MachineId);
 
@@ -282,6 +285,7 @@ impl Testbed for World {
         fn crash(&self, id: MachineId);
         fn restart(&self, id: MachineId);
         fn pause(&self, id: MachineId);
+        fn suspend(&self, id: MachineId);
         fn resume(&self, id: MachineId);
         fn lose_power(&self, id: MachineId);
         fn replace_disk(&self, id: MachineId);

@@ -23,6 +23,7 @@ const NETWORK: Row =
 const PROCESS: Row = Row("crash power-loss change-address pause cpu-stall", EVERYONE);
 const CLOCK: Row = Row("clock-jump clock-drift", EVERYONE);
 const BUS: Row = Row("bus", &[Target::Simulated, Target::RealServer]);
+const SUSPEND: Row = Row("suspend", &[Target::Simulated]);
 const DISK: Row = Row("disk flip-bit", &[Target::Simulated]);
 
 /// Returns the row of a fault. The match is exhaustive, so every new fault needs a decision here.
@@ -44,6 +45,7 @@ fn row_of(fault: &Fault) -> Row {
         | Fault::Pause { .. }
         | Fault::CpuStall { .. } => PROCESS,
         Fault::ClockJump { .. } | Fault::ClockDrift { .. } => CLOCK,
+        Fault::Suspend { .. } => SUSPEND,
         Fault::Bus { .. } => BUS,
         Fault::Disk { .. } | Fault::FlipBit { .. } => DISK,
     }
@@ -53,7 +55,7 @@ fn row_of(fault: &Fault) -> Row {
 pub(crate) fn markdown() -> String {
     let mut text = "\n## Which fault applies to whom\n\nA run with any other pair is refused, and random faults draw none.\n\n\
         | fault | Squall's nodes and sentinels | real servers | programs |\n| --- | --- | --- | --- |\n".to_owned();
-    for Row(names, targets) in [NETWORK, PROCESS, CLOCK, BUS, DISK] {
+    for Row(names, targets) in [NETWORK, PROCESS, CLOCK, BUS, SUSPEND, DISK] {
         let cells = EVERYONE.iter().map(|target| if targets.contains(target) { " yes |" } else { " no |" });
         let _ = writeln!(text, "| `{}` |{}", names.replace(' ', "` `"), cells.collect::<String>());
     }

@@ -104,6 +104,10 @@ pub fn unsupported_fault(fault: &Fault) -> Option<(&'static str, &'static str)> 
             "this machine keeps its power, and its kernel what a killed process has written",
             "`fault = \"crash\"`, or `empty_disk = true`, which loses everything",
         )),
+        Fault::Suspend { .. } => Some((
+            "all processes share the clock of this machine",
+            "`fault = \"pause\"`, during which the clock goes on",
+        )),
         Fault::ChangeAddress { .. } => Some((
             "servers dial the addresses that they were told, and no name leads them to another one",
             "`fault = \"crash\"`, which comes back where it was",

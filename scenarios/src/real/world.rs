@@ -569,6 +569,10 @@ impl Testbed for RealWorld {
         self.change_status(id, (MachineStatus::Running, MachineStatus::Paused), Signal::STOP, "paused");
     }
 
+    fn suspend(&self, _: MachineId) {
+        unreachable!("suspensions have been refused")
+    }
+
     fn resume(&self, id: MachineId) {
         self.change_status(id, (MachineStatus::Paused, MachineStatus::Running), Signal::CONT, "goes on");
     }

@@ -55,7 +55,7 @@ pub use stale_reads::{StaleReads, stale_reads};
 pub use transactions::{
     AnomalyKind, TransactionAnomaly, TransactionOrder, TransactionReport, check_transactions,
 };
-pub use withdrawn_reads::withdrawn_reads;
+pub use withdrawn_reads::{withdrawn_events, withdrawn_reads};
 
 #[cfg(test)]
 mod test_histories;

@@ -1,12 +1,12 @@
 //! Reads that showed something which was taken back later. A counter only grows. So a read is withdrawn if an increment
 //! that began after it returned a value that the read had shown already. Stale reads are not withdrawn: replicas may be
-//! behind, but they must not be ahead of what survives.
+//! behind, but they must not be ahead of what survives. A subscriber reads too: it must not hear of a write that is lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_clock::Mono;
 
-use crate::history::{Action, Answer, OpId, Operation, Outcome};
+use crate::history::{Action, Answer, OpId, Operation, Outcome, ReceivedMessage};
 
 /// Finds withdrawn reads of counters, in the order of their starts.
 pub fn withdrawn_reads(history: &[Operation]) -> Vec<OpId> {
@@ -38,6 +38,12 @@ pub fn withdrawn_reads(history: &[Operation]) -> Vec<OpId> {
     history.iter().filter(is_withdrawn).map(|read| read.id).collect()
 }
 
+/// Finds the writes of `keyspace-events` that a subscriber has heard of, although they are not among the `surviving` ones.
+pub fn withdrawn_events(received: &[ReceivedMessage], surviving: &BTreeSet<OpId>) -> Vec<OpId> {
+    let heard = received.iter().filter(|one| one.event.as_deref() == Some("set")).map(|one| one.message);
+    BTreeSet::from_iter(heard).difference(surviving).copied().collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,6 +58,21 @@ mod tests {
             (60, 70, Action::Increment, count(2)),
         ]);
         assert_eq!(withdrawn_reads(&history), [OpId(3)]);
+    }
+
+    #[test]
+    fn an_event_is_withdrawn_if_its_write_has_not_survived() {
+        let heard = [1, 2, 2].map(|write| ReceivedMessage {
+            message: OpId(write),
+            channel: "key".to_owned(),
+            event: Some("set".to_owned()),
+            subscriber: "l".to_owned(),
+            node: "b".to_owned(),
+            connection: 1,
+            subscribed_at: Mono(0),
+            at: Mono(0),
+        });
+        assert_eq!(withdrawn_events(&heard, &BTreeSet::from([OpId(1), OpId(3)])), [OpId(2)]);
     }
 
     #[test]

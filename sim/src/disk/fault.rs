@@ -19,6 +19,9 @@ pub struct DiskFault {
     /// Added to the normal latency of each operation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Span>,
+    /// Added to the latency of each sync of a file or a directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync_latency: Option<Span>,
     /// Speed of reads and writes; unlimited if missing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Rate>,
@@ -101,7 +104,9 @@ impl DiskFault {
 
     pub(crate) fn completion_time(&self, op: DiskOp, bytes: usize, now: Mono) -> Mono {
         let transfer = self.bandwidth.map_or(0, |rate| bytes as u64 * 1_000_000_000 / rate.bytes_per_second);
-        now + default_latency(op) + self.latency.unwrap_or_default().0 + Nanos(transfer)
+        let of_sync = self.sync_latency.filter(|_| matches!(op, DiskOp::Sync | DiskOp::SyncDir));
+        let added = self.latency.unwrap_or_default().0 + of_sync.unwrap_or_default().0;
+        now + default_latency(op) + added + Nanos(transfer)
     }
 
     /// How many of `bytes` fit on a disk that holds `used` bytes.
@@ -139,6 +144,7 @@ impl fmt::Display for DiskFault {
         let failing = || self.fails.iter().map(DiskOp::to_string).collect::<Vec<_>>().join(", ");
         let parts = [
             self.latency.map(|latency| format!("{latency} slower")),
+            self.sync_latency.map(|latency| format!("syncs {latency} slower")),
             self.bandwidth.map(|rate| format!("bandwidth {rate}")),
             self.capacity.map(|capacity| format!("full at {capacity}")),
             (!self.fails.is_empty()).then(|| format!("{} fail", failing())),

@@ -44,7 +44,7 @@ pub(crate) struct DiskState {
     /// Changes of names since the last sync of their directory, in order.
     pending_changes: Vec<NameChange>,
     bytes_used: u64,
-    /// The number of the newest inode. No two files of a world get the same one.
+    /// The number of the newest inode. No two files of a world get the same one, unless one is forged.
     pub(crate) last_inode: u64,
     /// Counts operations; `hang_point` refers to these numbers.
     operations: u64,
@@ -328,6 +328,12 @@ impl DiskState {
         self.grow(content.len());
         self.name_table.insert(normalise(path), node.clone());
         self.durable_names.insert(normalise(path), node);
+    }
+
+    pub(crate) fn renumber_inode(&mut self, path: &str, number: u64) {
+        if let Some(Entry::File(inode)) = self.name_table.get(path) {
+            inode.borrow_mut().number = number;
+        }
     }
 
     pub(crate) fn remove_tree(&mut self, path: &str) {

@@ -145,6 +145,11 @@ pub enum Fault {
         /// The machine of the process.
         node: String,
     },
+    /// The machine is suspended: as `pause`, but its monotonic clock stands still, while its wall clock goes on.
+    Suspend {
+        /// The machine.
+        node: String,
+    },
     /// The process is paused again and again, as on an overloaded machine.
     CpuStall {
         /// The machine of the process.
@@ -292,6 +297,7 @@ impl Fault {
             | Fault::CpuStall { node, .. }
             | Fault::PowerLoss { node, .. }
             | Fault::Pause { node }
+            | Fault::Suspend { node }
             | Fault::Disk { node, .. }
             | Fault::FlipBit { node, .. }
             | Fault::ClockJump { node, .. }
@@ -410,6 +416,7 @@ impl fmt::Display for Fault {
             Fault::PowerLoss { node, empty_disk: false } => write!(f, "{node} loses power"),
             Fault::PowerLoss { node, empty_disk: true } => write!(f, "{node} loses power and its disk"),
             Fault::Pause { node } => write!(f, "{node} stands still"),
+            Fault::Suspend { node } => write!(f, "{node} is suspended"),
             Fault::Disk { node, state } => write!(f, "the disk of {node}: {state}"),
             Fault::FlipBit { node, path, offset } => {
                 write!(f, "a bit of {path} on {node} flips at {offset}")

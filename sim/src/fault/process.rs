@@ -49,6 +49,10 @@ impl Fault {
                 world.pause(id);
                 Ok(Some(Box::new(move |world| world.resume(id))))
             }
+            Fault::Suspend { .. } => {
+                world.suspend(id);
+                Ok(Some(Box::new(move |world| world.resume(id))))
+            }
             Fault::Disk { state, .. } => {
                 world.set_disk_fault(id, state.clone());
                 Ok(Some(Box::new(move |world| world.set_disk_fault(id, DiskFault::default()))))

@@ -39,6 +39,7 @@ impl Fault {
             | Fault::PowerLoss { node, .. }
             | Fault::ChangeAddress { node }
             | Fault::Pause { node }
+            | Fault::Suspend { node }
             | Fault::CpuStall { node, .. }
             | Fault::Disk { node, .. }
             | Fault::FlipBit { node, .. }

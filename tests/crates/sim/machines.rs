@@ -166,6 +166,41 @@ fn entropy_follows_from_the_seed_and_the_machine() {
 }
 
 #[test]
+fn a_suspension_stops_the_monotonic_clock_and_its_timers_but_not_the_wall_clock() {
+    in_world(1, LinkSettings::default(), async |probe: EchoWorld| {
+        let (world, client) = (probe.world.clone(), probe.client);
+        world.schedule(world.now() + Nanos::from_millis(50), move |world| world.suspend(client));
+        world.schedule(world.now() + Nanos::from_millis(350), move |world| world.resume(client));
+        probe
+            .on_client(async |host| {
+                let start = host.now();
+                host.sleep_until(start.mono + Nanos::from_millis(100)).await;
+                assert_eq!(elapsed_us(&host, start) / 1_000, 100);
+                assert_eq!((host.now().unix_us - start.unix_us) / 1_000, 400);
+            })
+            .await;
+    });
+}
+
+#[test]
+fn a_disk_with_slow_syncs_appends_at_once() {
+    in_world(1, LinkSettings::default(), async |probe: EchoWorld| {
+        let slow = DiskFault { sync_latency: Some(Span::from_millis(300)), ..DiskFault::default() };
+        probe.world.set_disk_fault(probe.client, slow);
+        probe
+            .on_client(async |host| {
+                let start = host.now();
+                let file = host.disk().open("log", OpenMode::Append).await.unwrap();
+                file.append(Bytes::from_static(b"write")).await.unwrap();
+                assert_eq!(elapsed_us(&host, start) / 1_000, 0);
+                file.sync().await.unwrap();
+                assert_eq!(elapsed_us(&host, start) / 1_000, 300);
+            })
+            .await;
+    });
+}
+
+#[test]
 fn one_seed_gives_one_trace_and_another_seed_another() {
     let trace = |seed| {
         let latency = Latency::Uniform(Uniform { min: Span::from_micros(100), max: Span::from_millis(5) });
