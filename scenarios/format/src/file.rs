@@ -372,6 +372,10 @@ pub struct RecoveryPhase {
     /// Nodes that need not agree.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
+    /// Judges what the operator's `GROUP` commands have left. The nodes must still be a group, unless `GROUP END` was
+    /// accepted. Servers that were removed, given up or overruled need not agree, and an overruled one must serve nobody.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub as_group: bool,
     /// What CONFIG GET must return at each of the other nodes in the end: `{ maxmemory = "1000000" }`. With a list of
     /// values, all these nodes must have the same one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -390,6 +394,7 @@ impl Default for RecoveryPhase {
         RecoveryPhase {
             within: sixty_seconds(),
             without: Vec::new(),
+            as_group: false,
             parameters: BTreeMap::new(),
             like: None,
             unconditional: false,

@@ -235,6 +235,7 @@ impl Order {
             | Order::HandOver { node, .. }
             | Order::Send { node, .. }
             | Order::SendOnce { node, .. }
+            | Order::SendInVain { node, .. }
             | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }
             | Order::Upgrade { node, .. }

@@ -39,8 +39,15 @@ pub enum Order {
         /// The command. `{id a2}` stands for the node ID of `a2`, `{ip a2}` for its address.
         words: Vec<String>,
     },
-    /// Sends any command once, whatever the reply.
+    /// Sends any command once, whatever the reply. The next order does not wait for the reply to `GROUP`.
     SendOnce {
+        /// The node.
+        node: String,
+        /// The command, as for `send`.
+        words: Vec<String>,
+    },
+    /// Sends a command once, and goes on at once. The run fails if it gets another reply than an error.
+    SendInVain {
         /// The node.
         node: String,
         /// The command, as for `send`.
@@ -224,6 +231,9 @@ pub enum Order {
         files: ServerFiles,
         /// The node from which they were taken. Default: the same one.
         of: Option<String>,
+        /// The files keep their inodes, as on a volume that was moved or cloned. A server then takes them for originals.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        same_inodes: bool,
     },
     /// Changes `replicaof` in the configuration file of a node, for its next start. It needs `config_file`.
     EditReplicaof {
@@ -318,6 +328,8 @@ pub enum Condition {
     ClusterOk,
     /// The node reports `cluster_state:fail`.
     ClusterDown,
+    /// The node reports `group_state:overruled`.
+    Overruled,
 }
 
 impl Order {
@@ -336,6 +348,7 @@ impl Order {
             Order::Promote { node }
             | Order::Send { node, .. }
             | Order::SendOnce { node, .. }
+            | Order::SendInVain { node, .. }
             | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }
             | Order::Upgrade { node, .. }

@@ -22,6 +22,7 @@ impl fmt::Display for Order {
                 write!(f, "{} to the proxy port of {node}", words.join(" "))
             }
             Order::SendOnce { node, words } => write!(f, "{} to {node}, once", words.join(" ")),
+            Order::SendInVain { node, words } => write!(f, "{} to {node}, in vain", words.join(" ")),
             Order::Restart { node, .. } => write!(f, "restart {node}"),
             Order::Upgrade { node, binary } => write!(f, "upgrade {node} to {binary}"),
             Order::RollingRestart { nodes, .. } => write!(f, "restart {} in turn", nodes.join(", ")),
@@ -55,7 +56,7 @@ impl fmt::Display for Order {
             Order::ShortenLog { node, how: LogShortening::Remove } => write!(f, "remove the log of {node}"),
             Order::RemoveFiles { node, files } => write!(f, "remove the {files} of {node}"),
             Order::TakeFiles { node } => write!(f, "copy the directory of {node}"),
-            Order::PutFiles { node, files, of } => {
+            Order::PutFiles { node, files, of, .. } => {
                 write!(f, "give {node} the copied {files} of {}", of.as_ref().unwrap_or(node))
             }
             Order::EditReplicaof { node, of: Some(of) } => write!(f, "configure {node} as a replica of {of}"),
@@ -89,6 +90,7 @@ impl fmt::Display for Condition {
             Condition::Syncing => "receiving a snapshot",
             Condition::ClusterOk => "in a cluster that serves",
             Condition::ClusterDown => "in a cluster that is down",
+            Condition::Overruled => "overruled",
         })
     }
 }

@@ -55,6 +55,8 @@ excuses! {
     UnjudgedMove: "unjudged-move", "slots moved while a cluster was founded, or while no shard came or went";
     UncomparedKey: "uncompared-key", "keys of replicas that could be compared with the primary's only in part";
     AbandonedWrite: "abandoned-write", "writes that the operator gave up with a restore or a demotion";
+    OverruledWrite: "overruled-write", "writes of a recovered group that a live majority overruled, which are still in its log";
+    UnrecoveredWrite: "unrecovered-write", "writes that only the members had which GROUP RECOVER gave up while they had no primary";
     DiscardedWrite: "discarded-write", "writes that a server discarded in a sync while it had no room for a copy, or no duty to keep one";
     RemovedFile: "removed-file", "writes that went with a disk, or with files that the operator removed or replaced";
     DamagedFile: "damaged-file", "writes that left the files of a disk which had failed, lied or changed data";

@@ -122,7 +122,12 @@ fn put_older_snapshot(story: &mut Story) {
     story.send(&["SAVE"]);
     story.orders.push(Order::TakeFiles { node: SERVER.to_owned() });
     story.let_clients_write();
-    story.orders.push(Order::PutFiles { node: SERVER.to_owned(), files: ServerFiles::Snapshot, of: None });
+    story.orders.push(Order::PutFiles {
+        node: SERVER.to_owned(),
+        files: ServerFiles::Snapshot,
+        of: None,
+        same_inodes: false,
+    });
     story.restart_server();
 }
 
@@ -142,7 +147,12 @@ fn put_older_directory(story: &mut Story) {
     story.wait(ELECTS_WITHIN_MS);
     story.stop(copied);
     story.stop(intact);
-    story.orders.push(Order::PutFiles { node: copied.to_owned(), files: ServerFiles::Directory, of: None });
+    story.orders.push(Order::PutFiles {
+        node: copied.to_owned(),
+        files: ServerFiles::Directory,
+        of: None,
+        same_inodes: false,
+    });
     story.start(copied, &[]);
     story.start(behind, &[]);
     story.wait(ELECTS_WITHIN_MS);

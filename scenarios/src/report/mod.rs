@@ -192,6 +192,7 @@ impl Report {
             ))
         }));
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
+        failures.extend(record.forbidden_replies.iter().cloned().map(Failure::without_proof));
         let reviewed = record.undone_decisions.iter().chain(&record.destroyed_writes);
         failures.extend(reviewed.cloned().map(|(text, proof)| Failure::new(text, proof)));
         // Real servers report no probes. With any of them, `covers` is named as not judged instead.

@@ -15,7 +15,7 @@ use squall_sim::checkers::{
     SessionViolations, StaleReads, TransactionReport, backdate_reads, check_atomicity, check_deliveries,
     check_fencing, check_memory, check_pubsub, check_rate_limits, check_sessions, check_transactions,
     find_divergences, impossible_offsets, linearizable_keys, lock_overlaps, lost_writes, reordered_requests,
-    stale_reads, withdrawn_reads,
+    stale_reads, withdrawn_events, withdrawn_reads,
 };
 use squall_sim::{Action, FinalData, OpId, Operation, Outcome, is_denial};
 
@@ -64,7 +64,11 @@ macro_rules! results {
 }
 
 results! {
-    withdrawn_reads(run): Vec<OpId> = withdrawn_reads(&run.record.history);
+    withdrawn_reads(run): Vec<OpId> = {
+        let events = run.record.final_events.iter();
+        let unfounded = events.flat_map(|surviving| withdrawn_events(&run.record.received_messages, surviving));
+        withdrawn_reads(&run.record.history).into_iter().chain(unfounded).collect()
+    };
     losses(run): LostWrites = lost_writes(&run.record.history, &run.final_data);
     lost(run): Losses = Losses::of(run.record, &run.final_data, run.losses(), &run.transactions().lost);
     transactions(run): TransactionReport =

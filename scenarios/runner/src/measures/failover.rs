@@ -238,6 +238,7 @@ fn stops_service(fault: &Fault) -> bool {
         | Fault::PowerLoss { .. }
         | Fault::ChangeAddress { .. }
         | Fault::Pause { .. }
+        | Fault::Suspend { .. }
         | Fault::CpuStall { .. } => true,
         // A disk that is only slow, or damages data silently, leaves its node in service.
         Fault::Disk { state, .. } => state.stalled || state.read_only || !state.fails.is_empty(),

@@ -167,7 +167,7 @@ pub const MEASURES: &[Measure] = &[
     .asking(Question::Reads),
     measure(
         "withdrawn-reads",
-        "reads of counters that showed increments which were taken back later",
+        "reads of counters, and keyspace events, that showed writes which were taken back later",
         |run| count(run.withdrawn_reads().len() as u64),
     )
     .with_proof(|run| run.withdrawn_reads().clone())

@@ -92,6 +92,7 @@ fn state_of(node: &Node, clustered: bool, views: &mut ViewReader) -> Option<Node
     let view = node.cluster().map(|cluster| views.read(cluster));
     // A node of a cluster has no state to report until it has its view.
     (view.is_some() == clustered).then(|| NodeState {
+        is_overruled: false,
         is_primary: status.is_primary,
         primary: status.follows.unwrap_or_default(),
         link_up: status.link_is_up,

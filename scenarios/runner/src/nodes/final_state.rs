@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_analysis::datasets::PING_BYTES;
-use squall_clock::Nanos;
+use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 use squall_scenario_format::file::{Scenario, Setting};
 use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView};
 use squall_sim::{
-    Action, AnyClient, CONSUMER_GROUP, FinalData, History, Operation, Testbed, TestbedHost, claimed_list_key,
-    database_of, pair_key, parse_appended,
+    Action, AnyClient, CONSUMER_GROUP, FinalData, History, OpId, Operation, Testbed, TestbedHost,
+    WorkloadKind, claimed_list_key, database_of, pair_key, parse_appended,
 };
 
 use crate::excuses::{Excuse, Excuses};
@@ -31,6 +31,8 @@ pub(crate) struct FinalState {
     pub(crate) data: FinalData,
     /// The lists of the workload `list-append`.
     pub(crate) lists: BTreeMap<String, Vec<u64>>,
+    /// The writes of `keyspace-events` that are there, if none of them can have expired.
+    pub(crate) events: Option<BTreeSet<OpId>>,
     pub(crate) differences: Vec<ReplicaDifference>,
     pub(crate) views: Vec<ObservedView>,
     pub(crate) stray_keys: u64,
@@ -127,6 +129,7 @@ impl FinalState {
         };
         let data = read_final_data(&mut clients, history).await?;
         let lists = read_final_lists(&mut clients, history).await?;
+        let events = read_final_events(&mut clients, scenario, history).await?;
         let mut stray_keys = 0;
         for node in &mut nodes {
             let state = states.iter().find(|(name, state)| *name == node.node && state.is_primary);
@@ -140,7 +143,16 @@ impl FinalState {
         let views = states.into_iter().filter(|_| scenario.sites.is_empty()).filter_map(|(node, state)| {
             Some(ObservedView { at, node, view: ClusterView::clone(state.view.as_deref()?) })
         });
-        Ok(FinalState { datasets, data, lists, differences, views: views.collect(), stray_keys, excuses })
+        Ok(FinalState {
+            datasets,
+            data,
+            lists,
+            events,
+            differences,
+            views: views.collect(),
+            stray_keys,
+            excuses,
+        })
     }
 }
 
@@ -440,6 +452,29 @@ async fn read_final_lists<H: TestbedHost>(
         lists.insert(list, elements);
     }
     Ok(lists)
+}
+
+/// Reads which writes of `keyspace-events` are there. Their keys end in the number of the operation. A missing one proves
+/// a loss only if one primary has all keys, and none has expired or was evicted.
+async fn read_final_events<H: TestbedHost>(
+    clients: &mut DatabaseClients<H>,
+    scenario: &Scenario,
+    history: &History,
+) -> Result<Option<BTreeSet<OpId>>, String> {
+    let works = scenario.clients.iter().map(|group| &group.get_ref().work);
+    let lease = works.filter(|work| work.kind == WorkloadKind::KeyspaceEvents).map(|work| work.lease.0).min();
+    let have_all_stayed = lease.is_some_and(|lease| Mono(0) + lease > clients.host.world().now());
+    if !have_all_stayed || clients.primaries.len() > 1 || scenario.server.contains_key("maxmemory") {
+        return Ok(None);
+    }
+    let mut surviving = BTreeSet::new();
+    for key in &distinct(history, |operation| (operation.action == Action::Publish).then_some(&operation.key))
+    {
+        let names = array(query(clients.of(key), key.as_bytes(), &[b"KEYS", b"*event:*"]).await?);
+        let write_of = |name: String| name.rsplit(':').next()?.parse().ok().map(OpId);
+        surviving.extend(names.into_iter().filter_map(reply_text).filter_map(write_of));
+    }
+    Ok(Some(surviving))
 }
 
 /// The clients that claimed elements from a queue, as each has a list of its own for them.

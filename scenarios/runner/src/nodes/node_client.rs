@@ -264,7 +264,10 @@ pub(crate) async fn send_to_until_accepted<W: AsRef<str>>(
 }
 
 /// The words of a command, with machine names and ports replaced by their addresses in this testbed.
-fn translate_addresses<'a>(world: &impl Testbed, words: impl Iterator<Item = &'a str>) -> Vec<String> {
+pub(crate) fn translate_addresses<'a>(
+    world: &impl Testbed,
+    words: impl Iterator<Item = &'a str>,
+) -> Vec<String> {
     let mut addressed: Vec<String> = Vec::new();
     for word in words {
         match addressed.last_mut() {
@@ -280,7 +283,7 @@ fn translate_addresses<'a>(world: &impl Testbed, words: impl Iterator<Item = &'a
 }
 
 /// The first error in a reply, including those inside an EXEC reply.
-fn first_error(reply: &Value) -> Option<String> {
+pub(crate) fn first_error(reply: &Value) -> Option<String> {
     match reply {
         Value::Error(message) => Some(message.clone()),
         Value::Array(replies) => replies.iter().find_map(first_error),

@@ -18,6 +18,8 @@ pub struct NodeState {
     pub link_up: bool,
     /// The node is receiving a snapshot.
     pub syncing: bool,
+    /// A live majority has overruled the node's `GROUP RECOVER`. Only INFO tells this.
+    pub is_overruled: bool,
     pub replid: String,
     pub offset: u64,
     pub full_syncs: u64,
@@ -80,6 +82,7 @@ impl NodeState {
                 "master_host" => value.clone_into(&mut self.primary),
                 "master_link_status" => self.link_up = value == "up",
                 "master_sync_in_progress" => self.syncing = value == "1",
+                "group_state" => self.is_overruled = value == "overruled",
                 "master_replid" => value.clone_into(&mut self.replid),
                 // Such a primary is behind its replicas in the history that it names.
                 "catching_up" => self.replid.clear(),

@@ -120,9 +120,9 @@ pub async fn sample_periodically<H: TestbedHost>(
     let (node, start) = (host.name(), host.world().start_count(host.machine()));
     let mut health_period = None;
     loop {
-        let now = host.now().mono;
-        host.sleep_until(Mono((now.0 / samples.interval.0 + 1) * samples.interval.0)).await;
-        let at = host.now().mono;
+        let now = host.world().now();
+        host.world().sleep_until(Mono((now.0 / samples.interval.0 + 1) * samples.interval.0)).await;
+        let at = host.world().now();
         let has_missed_a_sample = at.0 / samples.interval.0 > now.0 / samples.interval.0 + 1;
         let latest = health_period.filter(|_| !has_missed_a_sample);
         health_period = inspector.health().map(|health| samples.health.add(latest, &node, at, health.err()));
@@ -131,7 +131,7 @@ pub async fn sample_periodically<H: TestbedHost>(
         let for_digest = is_digest_due.then(|| known.clone().unwrap_or_default());
         if let Some(mut state) = known {
             state.primary = host.world().machine_name_at(&state.primary).unwrap_or(state.primary);
-            samples.add(StateSample { at, answered: host.now().mono, node: node.clone(), start, state });
+            samples.add(StateSample { at, answered: host.world().now(), node: node.clone(), start, state });
         }
         if let Some(state) = for_digest {
             let held = inspector.memory().await;

@@ -6,6 +6,7 @@ use squall_sim::{Testbed, TestbedHost};
 
 use crate::nodes::node_client::RETRY_AFTER;
 use crate::nodes::node_state::NodeState;
+use crate::run::command_log::Purpose;
 use crate::run::operator::Operator;
 
 impl<H: TestbedHost> Operator<H> {
@@ -52,7 +53,7 @@ impl<H: TestbedHost> Operator<H> {
                     return true;
                 }
                 if field(&info, "group_best_survivor") == Some(&self.member_address(node)) {
-                    self.send_once(node, &["GROUP", "RECOVER"]).await;
+                    self.dispatch(node, &["GROUP", "RECOVER"], Purpose::Attempt).await;
                 }
             }
             self.host.world().sleep(RETRY_AFTER).await;
@@ -67,6 +68,6 @@ impl<H: TestbedHost> Operator<H> {
     }
 }
 
-fn field<'a>(info: &'a str, wanted: &str) -> Option<&'a str> {
+pub(super) fn field<'a>(info: &'a str, wanted: &str) -> Option<&'a str> {
     info_fields(info).find(|(name, _)| *name == wanted).map(|(_, value)| value)
 }

@@ -29,6 +29,9 @@ const CUT_BYTES: usize = 200;
 /// The content of each file below a directory, by its path there. A folder has none.
 type DirectoryCopy = BTreeMap<String, Option<Vec<u8>>>;
 
+/// A copy of a node's directory, and the inode of each original.
+type TakenFiles = (DirectoryCopy, BTreeMap<String, u64>);
+
 pub(crate) struct MachineRoom {
     /// The operator's own machine.
     pub(crate) host: SimHost,
@@ -38,7 +41,7 @@ pub(crate) struct MachineRoom {
     /// The name of the last backup in each target.
     pub(crate) last_backups: RefCell<BTreeMap<String, String>>,
     /// What `take-files` has last copied from each node.
-    pub(crate) copied_directories: RefCell<BTreeMap<String, DirectoryCopy>>,
+    pub(crate) copied_directories: RefCell<BTreeMap<String, TakenFiles>>,
     /// No command is repeated after this time.
     pub(crate) deadline: Mono,
 }
@@ -67,17 +70,30 @@ impl MachineRoom {
     }
 
     pub(crate) fn take_files(&self, node: &str) {
-        let copy = self.copy_of(self.machine_of(node), "");
-        self.copied_directories.borrow_mut().insert(node.to_owned(), copy);
+        let machine = self.machine_of(node);
+        let copy = self.copy_of(machine, "");
+        let with_inode = |path: &String| Some((path.clone(), self.world().inode_of(machine, path)?));
+        let inodes = copy.keys().filter_map(with_inode).collect();
+        self.copied_directories.borrow_mut().insert(node.to_owned(), (copy, inodes));
     }
 
-    pub(crate) async fn put_files(&self, node: &str, files: ServerFiles, source: &str) -> Result<(), String> {
+    pub(crate) async fn put_files(
+        &self,
+        node: &str,
+        files: ServerFiles,
+        source: &str,
+        same_inodes: bool,
+    ) -> Result<(), String> {
         let copy = self.copied_directories.borrow().get(source).cloned();
-        let mut copy = copy.ok_or("no `take-files` has come before it")?;
+        let (mut copy, inodes) = copy.ok_or("no `take-files` has come before it")?;
         let names = self.names_among(copy.keys().cloned().collect(), source, files);
         copy.retain(|path, _| names.iter().any(|name| path.split('/').next() == Some(name.as_str())));
         self.remove_files(node, files)?;
-        self.install(node, &copy).await.map_err(|error| error.to_string())
+        self.install(node, &copy).await.map_err(|error| error.to_string())?;
+        for (path, inode) in inodes.iter().filter(|(path, _)| same_inodes && copy.contains_key(*path)) {
+            self.world().forge_inode(self.machine_of(node), path, *inode);
+        }
+        Ok(())
     }
 
     /// Those of the names in a server's directory that `files` stands for.

@@ -21,6 +21,7 @@ use crate::nodes::node_client::{
 };
 use crate::nodes::node_state::{NodeState, reply_text};
 use crate::nodes::roles::RoleDirectory;
+use crate::run::command_log::{CommandLog, Purpose};
 use crate::run::decision_review::flush_to_undo;
 use crate::run::machine_room::MachineRoom;
 use crate::run::processes::NodeStarter;
@@ -33,8 +34,6 @@ const HAND_OVER_TIMEOUT_MS: &str = "5000";
 /// The reply to a shared setting waits a second for a silent server. With the usual timeout of a second, the operator
 /// would give up just before each reply, for as long as any server is silent.
 const PROXY_ORDER_TIMEOUT: Nanos = Nanos::from_secs(3);
-/// The time that GROUP REMOVE gets to reach its node before the next order begins.
-const REMOVAL_HEAD_START: Nanos = Nanos::from_millis(10);
 /// If a step is not over after this time, the operator looks whether a server asks for help.
 const OVERDUE_AFTER: Nanos = Nanos::from_secs(6);
 
@@ -47,6 +46,7 @@ pub(crate) struct Operator<H: TestbedHost> {
     pub(crate) roles: RoleDirectory,
     /// Counts the excuses of the run.
     pub(crate) invariants: Rc<InvariantLog>,
+    pub(crate) commands: CommandLog,
     /// Only the simulator has one.
     pub(crate) machine_room: Option<MachineRoom>,
     /// No order is tried after this time.
@@ -88,7 +88,7 @@ pub(crate) async fn run_orders<H: TestbedHost>(
         let named = step.order.node_names().into_iter();
         let machines = named.filter_map(|name| operator.roles.resolve(name)).collect();
         if !operator.execute(&step.order, &completed).await {
-            return;
+            break;
         }
         completed.borrow_mut().push(CompletedOrder {
             began,
@@ -96,6 +96,10 @@ pub(crate) async fn run_orders<H: TestbedHost>(
             order: step.order,
             machines,
         });
+    }
+    // The end of the operator's process would close the connections of these commands.
+    while operator.commands.awaits_replies(operator.host.world().now()) {
+        operator.host.world().sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -136,8 +140,12 @@ impl<H: TestbedHost> Operator<H> {
             }
             Order::HandOver { node, of } => self.hand_over(of, node).await,
             Order::Send { node, words } => self.command(node, words, *deadline).await,
-            Order::SendOnce { node, words } if words.starts_with(&["GROUP", "REMOVE"].map(str::to_owned)) => {
-                self.begin_removal(node, words).await;
+            Order::SendOnce { node, words } if words.first().is_some_and(|word| word == "GROUP") => {
+                self.dispatch(node, words, Purpose::Attempt).await;
+                true
+            }
+            Order::SendInVain { node, words } => {
+                self.dispatch(node, words, Purpose::InVain).await;
                 true
             }
             Order::SendOnce { node, words } => {
@@ -215,10 +223,12 @@ impl<H: TestbedHost> Operator<H> {
                 };
                 self.at_machine(order, node, take).await
             }
-            Order::PutFiles { node, files, of } => {
+            Order::PutFiles { node, files, of, same_inodes } => {
                 let Some(source) = self.roles.resolve(of.as_ref().unwrap_or(node)) else { return false };
-                self.at_machine(order, node, async |room, node| room.put_files(node, *files, &source).await)
-                    .await
+                let put = async |room: &MachineRoom, node: &str| {
+                    room.put_files(node, *files, &source, *same_inodes).await
+                };
+                self.at_machine(order, node, put).await
             }
             Order::EditReplicaof { node, of } => {
                 let primary = of.as_ref().and_then(|of| self.roles.resolve(of));
@@ -410,16 +420,11 @@ impl<H: TestbedHost> Operator<H> {
         }
     }
 
-    /// Sends GROUP REMOVE, and goes on without its reply. That reply waits for the commit, so otherwise no later order
-    /// could ever meet a removal that is still uncommitted.
-    async fn begin_removal(&self, node: &str, words: &[String]) {
-        let host = self.host.clone();
-        let node = self.roles.resolve(node).unwrap_or_else(|| node.to_owned());
-        let words: Vec<String> = words.iter().map(|word| self.expand_placeholder(word)).collect();
-        self.host.spawn(async move {
-            send_until_accepted(&host, &node, &[&words], host.now().mono + Nanos(1)).await;
-        });
-        self.host.sleep_until(self.host.now().mono + REMOVAL_HEAD_START).await;
+    /// Sends a command to the machine that has the role now, and goes on without its reply.
+    pub(super) async fn dispatch(&self, node: &str, words: &[impl AsRef<str>], purpose: Purpose) {
+        let Some(node) = self.roles.resolve(node) else { return };
+        let words = words.iter().map(|word| self.expand_placeholder(word.as_ref())).collect();
+        self.commands.dispatch(&self.host, node, words, purpose).await;
     }
 
     /// The primary refuses FAILOVER until the replica is in sync, and gives up if the replica falls behind. So the
@@ -528,6 +533,7 @@ impl<H: TestbedHost> Operator<H> {
             if let Some(node) = self.roles.resolve(node) {
                 let mut client = NodeClient::new(&self.host, &node, self.roles.is_clustered(), TIMEOUT);
                 let is_met = client.role().await.is_some_and(|state| match until {
+                    Condition::Overruled => state.is_overruled,
                     Condition::Primary => state.is_primary,
                     Condition::Linked => !state.is_primary && state.link_up,
                     Condition::Syncing => state.syncing,

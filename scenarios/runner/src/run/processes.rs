@@ -10,7 +10,7 @@ use std::task::Poll;
 use send_wrapper::SendWrapper;
 use squall_analysis::node_config::parsed_config;
 use squall_backup::ownership::{Place, claim_files};
-use squall_clock::Nanos;
+use squall_clock::{Nanos, Now};
 use squall_driver::{
     Config, Launcher, LogLevel, LogLine, Node, Probes, ProcessInfo, RunningServer, ServerOptions,
     start_shards, work,
@@ -308,7 +308,10 @@ impl ServerProcess {
         // If work takes time, an offset is reached only at the end of its turn. Otherwise the lag of a replica
         // would leave out the time that it needs to apply a write.
         let offsets_at_turn_end = offsets.take_if(|_| core.is_some());
-        let observe = move |server: &Node, facts, now| {
+        let machine = host.clone();
+        let observe = move |server: &Node, facts, now: Now| {
+            // The records of a run have the world's time.
+            let now = Now { mono: now.mono + machine.time_suspended(), ..now };
             check(server, facts);
             if let Some(charge) = &charge {
                 charge(server);
@@ -338,7 +341,8 @@ impl ServerProcess {
             let host = host.clone();
             core.observe_turn_ends(move || {
                 if let Some(node) = alive.upgrade() {
-                    node.running.inspect(|server| observe(server, host.now()));
+                    node.running
+                        .inspect(|server| observe(server, Now { mono: host.world().now(), ..host.now() }));
                 }
             });
         }

@@ -25,6 +25,7 @@ use crate::nodes::health_log::HealthPeriod;
 use crate::nodes::offset_log::Track;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::shard_log::Part;
+use crate::run::command_log::LoggedCommand;
 use crate::run::program::ProgramRun;
 
 /// The kind of digest that each release of the server returns.
@@ -78,6 +79,12 @@ pub struct RunRecord {
     pub completed_orders: Vec<CompletedOrder>,
     /// Orders that no node accepted, or that were never given because of that.
     pub unfinished_orders: Vec<String>,
+    /// The commands whose replies the operator has noted.
+    pub(crate) commands: Vec<LoggedCommand>,
+    /// Each `send-in-vain` that was answered, in words.
+    pub forbidden_replies: Vec<String>,
+    /// With `as_group`: the members that a majority has overruled, and when the run saw that.
+    pub(crate) overruled: BTreeMap<String, Mono>,
     /// For each restore or demotion that did not last: the failure in words, and the writes that prove it.
     pub undone_decisions: Vec<(String, Vec<OpId>)>,
     /// For each file with which a server has destroyed the last copy of writes: the failure in words, and those writes.
@@ -100,6 +107,8 @@ pub struct RunRecord {
     pub final_data: Option<FinalData>,
     /// The lists of `list-append` at the end.
     pub final_lists: BTreeMap<String, Vec<u64>>,
+    /// The writes of `keyspace-events` that are there at the end, if none of them can have expired.
+    pub(crate) final_events: Option<BTreeSet<OpId>>,
     /// With real servers: the replicas whose data differs from their primary's at the end.
     pub replica_differences: Vec<ReplicaDifference>,
     /// In a cluster: the final view of each node.

@@ -41,7 +41,9 @@ use crate::nodes::sites::{apply_site_links, have_all_sites_written};
 use crate::programs::sentinel::Sentinel;
 use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::cancellation::Cancellation;
+use crate::run::command_log::CommandLog;
 use crate::run::command_trigger::await_command;
+use crate::run::group_outcome::await_group;
 use crate::run::machine_room::MachineRoom;
 use crate::run::operator::{Operator, resent_settings, run_on_machine, run_orders};
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
@@ -86,6 +88,7 @@ pub struct Runner<W: Testbed> {
     permanent_faults: FaultInjector<W>,
     reached: ReachedProbes,
     pub orders: Rc<RefCell<Vec<CompletedOrder>>>,
+    commands: CommandLog,
     /// Whether to find out when the nodes agree again, for the measure.
     pub(crate) times_recovery: bool,
     /// Ends the run early on request. A world has only one watcher, so that of the recovery also polls this.
@@ -186,6 +189,7 @@ impl<W: Testbed> Runner<W> {
             history: History::default(),
             clients: ClientPool::default(),
             orders: Rc::default(),
+            commands: CommandLog::default(),
             times_recovery: true,
             cancellation: Cancellation::default(),
             lasts_at_least: None,
@@ -222,6 +226,8 @@ impl<W: Testbed> Runner<W> {
             proxy_clients: proxied.flat_map(|group| group.get_ref().machine_names()).collect(),
             unfinished_orders: later.map(|step| step.get_ref().to_string()).collect(),
             completed_orders,
+            commands: self.commands.all(),
+            forbidden_replies: self.commands.forbidden_replies(),
             history: match self.clients.is_idle() {
                 true => self.history.take_operations(),
                 false => self.history.operations(),
@@ -325,7 +331,8 @@ impl<W: Testbed> Runner<W> {
         if let Some(length) = self.lasts_at_least {
             self.world.sleep_until(record.begin + length).await;
         }
-        record.recovered = self.await_recovery(record.phase_end).await;
+        let at_end = self.scenario_at_end(record).await?;
+        record.recovered = self.await_recovery(&at_end, record.phase_end).await;
         if record.recovered.is_none() && self.scenario.has_conditional_recovery() {
             self.end_refusals(record).await;
         }
@@ -339,6 +346,9 @@ impl<W: Testbed> Runner<W> {
         if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
         }
+        while self.commands.awaits_replies(self.world.now()) {
+            self.world.sleep(POLL_INTERVAL).await;
+        }
         record.told_to_stop = self.world.now();
         record.stopped = self.stop_clients().await?;
         if let Some(time) = drain_time {
@@ -346,8 +356,9 @@ impl<W: Testbed> Runner<W> {
         }
         // While a service keeps writing, some write is always on its way, and healthy nodes would never seem to converge.
         self.stop_guests();
-        let FinalState { datasets, data, lists, differences, views, stray_keys, excuses } =
-            self.await_final_state().await?;
+        let FinalState { datasets, data, lists, events, differences, views, stray_keys, excuses } =
+            self.await_final_state(at_end).await?;
+        record.final_events = events;
         record.final_lists = lists;
         record.replica_differences = differences;
         record.excuses.join(&excuses);
@@ -378,6 +389,21 @@ impl<W: Testbed> Runner<W> {
             }
         }
         scenario
+    }
+
+    /// With `as_group`, the servers that the operator's commands have left outside need not agree at the end.
+    async fn scenario_at_end(&self, record: &mut RunRecord) -> Result<Rc<Scenario>, String> {
+        let mut scenario = Rc::clone(&self.scenario);
+        if scenario.recovery.as_group {
+            let (judged, commands) = (Rc::clone(&scenario), self.commands.clone());
+            let look = move |host| await_group(host, Rc::clone(&judged), commands.clone());
+            let outcome = run_on_machine(&self.world, self.observer, look).await;
+            record.stopped = self.world.now();
+            let outcome = outcome?;
+            record.overruled = outcome.overruled;
+            Rc::make_mut(&mut scenario).recovery.without.extend(outcome.outside);
+        }
+        Ok(scenario)
     }
 
     /// Forms the cluster by commands, if the scenario asks for it.
@@ -522,6 +548,7 @@ impl<W: Testbed> Runner<W> {
         let samples = self.samples.clone();
         let scenario = Rc::clone(&self.scenario);
         let completed = Rc::clone(&self.orders);
+        let commands = self.commands.clone();
         let guests = self.traced.clone();
         let program = move |host: W::Host| {
             let simulated = (&host as &dyn Any).downcast_ref::<SimHost>();
@@ -541,6 +568,7 @@ impl<W: Testbed> Runner<W> {
                 starter: starter.clone(),
                 roles: samples.roles.clone(),
                 invariants: Rc::clone(&samples.invariants),
+                commands: commands.clone(),
                 machine_room,
                 deadline,
             };
@@ -550,7 +578,7 @@ impl<W: Testbed> Runner<W> {
     }
 
     /// Waits until all nodes agree and a write that began after `healed` has been acknowledged.
-    async fn await_recovery(&self, healed: Mono) -> Option<Mono> {
+    async fn await_recovery(&self, scenario: &Rc<Scenario>, healed: Mono) -> Option<Mono> {
         // Clients with `until` may all have left, and then no write can show the recovery.
         let duration = self.scenario.fault_phase.duration;
         let mut works = self.scenario.clients.iter().map(|group| &group.get_ref().work);
@@ -561,7 +589,7 @@ impl<W: Testbed> Runner<W> {
         'agreement: loop {
             let (within, served) =
                 (deadline.since(self.world.now()), history.clone().map(|history| (history, healed)));
-            let agreed = self.await_agreement(Rc::clone(&self.scenario), within, served).await?;
+            let agreed = self.await_agreement(Rc::clone(scenario), within, served).await?;
             while self.scenario.is_managed() && self.world.now() < agreed + SETTLED_FOR {
                 self.world.sleep(self.scenario.observe.every.0).await;
                 if disagreement(&self.scenario, &self.samples.roles.states()).is_some() {
@@ -590,7 +618,7 @@ impl<W: Testbed> Runner<W> {
             let remedied = conflict.clone();
             let remedy = move |host| apply_remedy(host, remedied.clone(), history.clone());
             record.remedies.push(run_on_machine(&self.world, self.observer, remedy).await);
-            record.recovered = self.await_recovery(self.world.now()).await;
+            record.recovered = self.await_recovery(&self.scenario, self.world.now()).await;
             if record.recovered.is_some() {
                 return;
             }
@@ -741,8 +769,8 @@ impl<W: Testbed> Runner<W> {
     }
 
     /// Waits until the replicas have caught up, and reads the final state.
-    async fn await_final_state(&self) -> Result<FinalState, String> {
-        let (scenario, history) = (Rc::clone(&self.scenario), self.history.clone());
+    async fn await_final_state(&self, scenario: Rc<Scenario>) -> Result<FinalState, String> {
+        let history = self.history.clone();
         let deadline = self.world.now() + CATCH_UP_TIMEOUT;
         // Squall's own digest covers all data. That of another server does not, and an upgrade may bring one in.
         let compares_keys = self.real_servers.iter().any(|server| !server.is_squall)

@@ -134,6 +134,7 @@ pub fn simulate(
         };
         super::site_review::review(&world, guests.as_ref(), &script, &mut record);
         super::decision_review::review(&mut record);
+        super::split_review::review(&world, &script, &mut record);
         super::remedies::count_given_up_writes(&mut record);
         super::file_review::review(&world, &script, &samples.invariants.losses.borrow(), &mut record);
         record

@@ -398,16 +398,36 @@ fn of_orders() -> Vec<Pair> {
         let pair = lasting(3).with_replica().line("server.appendonly = true");
         pair.order(500, "replicate", "node = 'a', of = 'b'").order(1_000, "switch-over", "node = 'b'")
     };
+    // `c` is cut off, and recovers the group by itself. Each side has a client.
+    let recovered = || {
+        let group = lasting(7).line("group = true\nrecovery.as_group = true").alone();
+        let group = group.entry("node", "name = 'b'").entry("node", "name = 'c'").writer();
+        let split = group.fault(2_500, 4_000, "partition", "left = ['c'], right = ['a', 'b']");
+        let split = split.client("v", "rate = 10, timeout = '300ms', write_to = ['c']");
+        split.order(4_500, "recover-group", "nodes = ['c']").forbidding("lost-writes")
+    };
+    let recovered_rightly =
+        || recovered().fault(3_500, 3_000, "crash", "node = 'a'").fault(3_500, 3_000, "crash", "node = 'b'");
+    let remove_first_write =
+        "redis.call('SET', 'ledger:0', (redis.call('GET', 'ledger:0'):gsub('^%d+%D+', '')))";
     vec![
+        Pair {
+            excuse: Excuse::OverruledWrite,
+            granted: recovered(),
+            violation: recovered().script(6_000, "a", remove_first_write),
+            failure: "lost-writes is 1;",
+        },
+        Pair {
+            excuse: Excuse::UnrecoveredWrite,
+            granted: recovered_rightly(),
+            violation: recovered_rightly().script(6_000, "c", remove_first_write),
+            failure: "lost-writes is 1;",
+        },
         Pair {
             excuse: Excuse::AbandonedWrite,
             granted: demoted(),
             // The first write was made long before the promotion.
-            violation: demoted().script(
-                2_500,
-                "b",
-                "redis.call('SET', 'ledger:0', (redis.call('GET', 'ledger:0'):gsub('^%d+%D+', '')))",
-            ),
+            violation: demoted().script(2_500, "b", remove_first_write),
             failure: "lost-writes is 1;",
         },
         Pair {

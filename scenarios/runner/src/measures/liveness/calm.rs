@@ -101,6 +101,7 @@ fn end_of_effects(fault: &InjectedFault, record: &RunRecord) -> Mono {
         // The machine's kernel goes on answering during these faults, so no connection is left waiting to retransmit.
         Fault::Crash { .. }
         | Fault::Pause { .. }
+        | Fault::Suspend { .. }
         | Fault::CpuStall { .. }
         | Fault::Disk { .. }
         | Fault::ClockDrift { .. } => until,

@@ -213,7 +213,9 @@ fn slow_times(scenario: &Scenario, record: &RunRecord) -> Periods {
         return Periods::union([Mono(0)..Mono(u64::MAX)]);
     }
     let slows_down = |fault: &Fault| match fault {
-        Fault::Disk { state, .. } => state.latency.is_some() || state.bandwidth.is_some(),
+        Fault::Disk { state, .. } => {
+            state.latency.or(state.sync_latency).is_some() || state.bandwidth.is_some()
+        }
         _ => matches!(fault, Fault::Link { .. } | Fault::CpuStall { .. }),
     };
     let faults = effects_of_faults(record, slows_down);
