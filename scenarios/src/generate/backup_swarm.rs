@@ -338,6 +338,8 @@ impl Course {
     fn change_of_persistence(&mut self) {
         let node = self.node();
         let parameter = *pick(&mut self.rng, &["appendonly", "appendonly", "aof-timestamp-enabled"]);
+        // A member of a group refuses to do without its log.
+        let parameter = if self.setup == Setup::Group { "aof-timestamp-enabled" } else { parameter };
         let mut at = self.time() / 2;
         let values = if self.has_log { ["no", "yes"] } else { ["yes", "no"] };
         for value in &values[..1 + below(&mut self.rng, 2) as usize] {

@@ -69,7 +69,7 @@ fn small_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut
 
 /// Some disks are full, or hang in all operations, or only in syncs.
 fn stuck_disks(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
-    let fsync = *pick(family, &["always", "everysec"]);
+    let fsync = if scenario.has_any_group() { "always" } else { *pick(family, &["always", "everysec"]) };
     set(scenario, "appendfsync", Setting::Text(fsync.to_owned()));
     let busy_timeout_ms = *pick(family, &[3_000, 10_000]);
     let mut lasting_ms = 9_000;

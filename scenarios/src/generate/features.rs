@@ -134,14 +134,12 @@ fn move_whole_database(seed: u64, scenario: &mut Scenario) {
 }
 
 /// In some clusters of groups, a rolling restart after the faults makes a further database whole, which a client then
-/// uses. Other clusters may lose writes in a restart, which their scenarios do not allow for. So may groups without a
-/// log, because the restarts all come at once if an earlier order is late.
+/// uses. Other clusters may lose writes in a restart, which their scenarios do not allow for.
 fn add_whole_database(seed: u64, scenario: &mut Scenario, mut work: Workload) {
     const RESTART_PERIOD_MS: u64 = 300;
     const USE_MS: u64 = 2_000;
     let rng = &mut seeded_rng(seed, "further whole database", 0);
     let survives_restarts = scenario.cluster.is_some_and(|spec| spec.groups)
-        && scenario.server.get("appendonly").is_some_and(|it| it.config_lines("") == [" yes"])
         && !scenario.is_managed()
         && !scenario.fault_phase.permanent
         && lost_disks(scenario).is_empty();

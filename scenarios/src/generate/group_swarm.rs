@@ -1,6 +1,6 @@
 //! Generates a random scenario with a group from each seed: three or five members that elect their primary, their
 //! configuration, links and clients, faults, and hand-overs by an operator. Seeds have the same structure as in
-//! [`super::swarm`]. A group must lose nothing, and every seed expects that unless all members lose their data at once.
+//! [`super::swarm`]. A group must lose nothing, and every seed expects that unless most members lose their disks.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{DiskFault, Fault, FaultKind, FaultStep, Size, Span, Workload, WorkloadKind};
 
 use super::faults::scatter::{Tolerance, scatter};
-use super::faults::steps::{crash, disk, ends_process, lost_disk, send_once, stalled_disk, step};
+use super::faults::steps::{crash, disk, ends_process, lost_disk, send_once, slow_sync, stalled_disk, step};
 use super::swarm::{
     draw_each, expect_zero, family_of, links, maintenance, mixed_command_clients, node, pick,
     scenario_of_course, spread_over_databases, unspanned,
@@ -26,7 +26,7 @@ pub fn draw(seed: u64) -> Scenario {
     let names: Vec<String> =
         ["a", "b", "c", "d", "e"][..count].iter().map(|name| (*name).to_owned()).collect();
     let mut nodes: Vec<NodeSpec> = names.iter().map(|name| node(name)).collect();
-    let keeps_all = chance(&mut family, 0.7);
+    let keeps_all = chance(&mut family, 0.85);
     let mut server = configuration(&mut family, &names, keeps_all);
     let links = links(&mut family);
     let mut clients = client_groups(&mut family, &names);
@@ -44,7 +44,7 @@ pub fn draw(seed: u64) -> Scenario {
         failovers_max: 2,
     };
     let (mut faults, mut operator) = scatter(seed, setup, lasting, &tolerance);
-    keep_committed_writes(&mut variant, &mut faults, &names, lasting, &server);
+    keep_committed_writes(&mut variant, &mut faults, &names, lasting, keeps_all);
     operator.extend(maintenance(&mut seeded_rng(seed, "group swarm maintenance", 0), &names, lasting));
     operator.sort_by_key(|step| step.at);
     let draft = templates::of_group(seed, &names, &mut lasting);
@@ -63,9 +63,9 @@ pub fn draw(seed: u64) -> Scenario {
         for known in clients.iter_mut().map(|group| &mut group.work.write_to) {
             known.extend(names.iter().filter(|name| !known.contains(name)).cloned().collect::<Vec<_>>());
         }
-        server.retain(|name, _| !name.starts_with("append"));
     }
-    if !is_template && server.contains_key("appendonly") {
+    if !is_template && !may_lose {
+        faults.extend(slow_syncs(&mut seeded_rng(seed, "group swarm syncs", 0), &names, lasting));
         faults.extend(stalls(&mut seeded_rng(seed, "group swarm stalls", 0), &names, &mut lasting));
     }
     faults.sort_by_key(|step| step.at);
@@ -114,11 +114,8 @@ fn configuration(rng: &mut ChaCha8Rng, names: &[String], keeps_all: bool) -> BTr
         drawn.insert("slow-read-min-elements".to_owned(), Setting::Number(1));
     }
     drawn.insert("group-members".to_owned(), text(&members.join(" ")));
-    let logs = chance(rng, 0.6);
-    if keeps_all || logs {
-        drawn.insert("appendonly".to_owned(), Setting::Flag(true));
-        drawn.insert("appendfsync".to_owned(), text(if keeps_all { "always" } else { "everysec" }));
-    }
+    drawn.insert("appendonly".to_owned(), Setting::Flag(true));
+    drawn.insert("appendfsync".to_owned(), text(if keeps_all { "always" } else { "everysec" }));
     drawn
 }
 
@@ -159,22 +156,20 @@ fn client_groups(rng: &mut ChaCha8Rng, names: &[String]) -> Vec<ClientGroup> {
 /// Keeps only faults after which a majority of the members still has each committed write.
 ///
 /// With `appendfsync always`, any number of members may crash or lose power. A log that is synced less often survives
-/// any number of crashes, but only one member may lose power or have a faulty disk. Without a log, only one process may
-/// end. One member may also lose its whole disk, if no other fault ends a process or affects a disk.
+/// any number of crashes, but only one member may lose power or have a faulty disk. One member may also
+/// lose its whole disk, if no other fault ends a process or affects a disk.
 fn keep_committed_writes(
     rng: &mut ChaCha8Rng,
     faults: &mut Vec<FaultStep>,
     names: &[String],
     lasting: Span,
-    server: &BTreeMap<String, Setting>,
+    keeps_all: bool,
 ) {
-    let has_log = server.contains_key("appendonly");
-    let keeps_all = server.get("appendfsync") == Some(&Setting::Text("always".to_owned()));
     let is_of_disk = |fault: &Fault| matches!(fault, Fault::Disk { .. });
     // Without synced logs, only the first fault that may take data from a member is kept.
     let mut may_end = true;
     faults.retain(|step| match &step.fault {
-        Fault::Crash { .. } if has_log => true,
+        Fault::Crash { .. } => true,
         fault if ends_process(fault) || is_of_disk(fault) => keeps_all || std::mem::take(&mut may_end),
         _ => true,
     });
@@ -183,6 +178,16 @@ fn keep_committed_writes(
         let at = below(rng, lasting.0.as_millis() / 2);
         faults.push(step(at, 1 + below(rng, 2_000), lost_disk(pick::<String>(rng, names))));
     }
+}
+
+/// In some variants each member has a disk of its own speed, whose syncs take up to 300 ms while the faults last.
+fn slow_syncs(rng: &mut ChaCha8Rng, names: &[String], lasting: Span) -> Vec<FaultStep> {
+    if !chance(rng, 0.4) {
+        return Vec::new();
+    }
+    let of_member =
+        |node: &String| step(0, lasting.0.as_millis(), slow_sync(node, *pick(rng, &[2, 10, 40, 100, 300])));
+    names.iter().map(of_member).collect()
 }
 
 /// In some variants the run goes on with disks that hang or are full at any of the members, for longer than the default
@@ -205,17 +210,17 @@ fn stalls(rng: &mut ChaCha8Rng, names: &[String], lasting: &mut Span) -> Vec<Fau
     faults
 }
 
-/// In some variants members without an append-only file end one after the other, and then all at once. Writes may be
+/// In some variants members end one after the other, and then all at once, most of them with their disks. Writes may be
 /// lost, but the group goes on when every member answers.
 fn losses(
     rng: &mut ChaCha8Rng,
     names: &[String],
     lasting: Span,
 ) -> Option<(Vec<FaultStep>, Vec<OperatorStep>)> {
-    let is_wanted = chance(rng, 0.15);
+    let is_wanted = chance(rng, 0.1);
     let millis = lasting.0.as_millis();
     let ends = |rng: &mut ChaCha8Rng, node: &String, at: u64| {
-        let fault = if chance(rng, 0.3) { lost_disk(node) } else { crash(node) };
+        let fault = if chance(rng, 0.6) { lost_disk(node) } else { crash(node) };
         step(at, 100 + below(rng, 2_000), fault)
     };
     let mut faults = Vec::new();

@@ -155,11 +155,11 @@ fn slow_sites(variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     scenario.expectations.extend(["lost-writes", "diverging-nodes"].map(expect_zero).map(unspanned));
 }
 
-/// Nodes are restarted in any order, each as soon as the one before is ready. Where another node takes over by
-/// itself, none keeps its dataset on disk, so a node that is ready too early costs the shard all its keys.
+/// Nodes are restarted in any order, each as soon as the one before is ready. In a cluster without groups,
+/// none keeps its dataset on disk, so a node that is ready too early costs the shard all its keys.
 fn rolling_restart(family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, scenario: &mut Scenario) {
     start_afresh(scenario, 1_000);
-    let keeps_no_dataset = scenario.cluster.is_some() || scenario.has_group();
+    let keeps_no_dataset = scenario.cluster.is_some_and(|spec| !spec.groups);
     set(scenario, "appendonly", Setting::Flag(!keeps_no_dataset));
     set(scenario, "repl-diskless-sync-delay", Setting::Number(*pick(family, &[0, 2, 5])));
     let shards = scenario.cluster.map_or(1, |spec| usize::from(spec.primaries));

@@ -98,8 +98,9 @@ pub fn draw(seed: u64) -> Scenario {
         // A lost segment could delay the operator's order until after the cut, and the limit counts on it.
         links.loss = 0.0;
     }
-    // A cluster that founds itself is ready later, and the times count from the start of its processes.
-    let delay = if spec.formed == ClusterFormation::ByItself { 4_000 } else { 0 };
+    // A cluster that founds itself is ready later, and the times count from the start of its processes. Its groups
+    // listen before they are founded.
+    let delay = if spec.formed == ClusterFormation::ByItself { 4_000 + 1_500 * u64::from(groups) } else { 0 };
 
     // The limit also counts on saves that a busy server obeys late.
     let moved_at =
@@ -192,6 +193,9 @@ fn shape(family: &mut ChaCha8Rng) -> Shape {
     let how = *pick(family, &moves);
     let has_new_nodes = how == Move::ReplaceShard;
     let groups = chance(family, 0.25) && !has_new_nodes;
+    // A group needs a log.
+    let persistence =
+        if groups && !matches!(persistence, Log("everysec")) { Log("always") } else { persistence };
     let replicas = if groups { 2 } else { *pick(family, &[0, 1, 1]) };
     // Without replicas, a new node gets slots instead of a copy.
     let replicas = if has_new_nodes { 1 } else { replicas };

@@ -151,9 +151,8 @@ pub fn draw(seed: u64) -> Scenario {
     ];
     draw_each(family, &choices, 0.3, &mut scenario.server);
     draw_each(family, &[("site-backlog-size", vec![text("0"), text("4kb")])], 0.4, &mut scenario.server);
-    scenario
-        .server
-        .insert("appendfsync".to_owned(), text(if shape.syncs_always { "always" } else { "everysec" }));
+    let syncs_always = shape.syncs_always || scenario.has_any_group();
+    scenario.server.insert("appendfsync".to_owned(), text(if syncs_always { "always" } else { "everysec" }));
     scenario.server.extend((!shape.refuses).then(|| ("site-refuse-writes-at-risk".to_owned(), text("no"))));
     scenario
         .server

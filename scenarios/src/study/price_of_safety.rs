@@ -55,7 +55,7 @@ fn sweeps() -> Vec<Sweep> {
 
 fn scenario(way: &str, fault: PrimaryFault) -> Scenario {
     let (server, follows) = match way {
-        "group" => ("group-members = \"p:6379 q:6379 r:6379\"\nappendonly = false", ""),
+        "group" => ("group-members = \"p:6379 q:6379 r:6379\"", ""),
         "min-replicas" => ("min-replicas-to-write = 1\nmin-replicas-max-lag = 1", "replica_of = \"p\""),
         _ => ("", "replica_of = \"p\""),
     };

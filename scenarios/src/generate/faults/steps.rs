@@ -39,6 +39,10 @@ pub(crate) fn slow_disk(node: &str, latency_ms: u64) -> Fault {
     disk(node, DiskFault { latency: Some(Span::from_millis(latency_ms)), ..DiskFault::default() })
 }
 
+pub(crate) fn slow_sync(node: &str, latency_ms: u64) -> Fault {
+    disk(node, DiskFault { sync_latency: Some(Span::from_millis(latency_ms)), ..DiskFault::default() })
+}
+
 pub(crate) fn stalled_disk(node: &str) -> Fault {
     disk(node, DiskFault { stalled: true, ..DiskFault::default() })
 }

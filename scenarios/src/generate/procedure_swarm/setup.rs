@@ -50,6 +50,8 @@ impl Setup {
         let topology =
             *pick(rng, &[Plain, Plain, Plain, Plain, Sentinel, Sentinel, Sentinel, Group, Group, Cluster]);
         let survives = *pick(rng, &[Ending::Shutdown, Ending::Kill, Ending::PowerLoss]);
+        // A group has its default, a log that is synced for each write.
+        let survives = if topology == Group { Ending::PowerLoss } else { survives };
         let nodes: &[&str] = match topology {
             Cluster => &["a1", "b1"],
             Plain | Sentinel if chance(rng, 0.6) => &["a", "b"],

@@ -49,11 +49,11 @@ fn slow(at_ms: u64, lasting_ms: u64, from: &[String], to: &[String], latency_ms:
     step(at_ms, lasting_ms, Fault::Link { from: from.to_vec(), to: to.to_vec(), change })
 }
 
-fn persistence(appendfsync: Option<&str>) -> Vec<(&'static str, Option<Setting>)> {
+fn persistence(appendfsync: &str) -> Vec<(&'static str, Option<Setting>)> {
     vec![
         ("group-timeout", Some(Setting::Number(TIMEOUT_MS as i64))),
-        ("appendonly", appendfsync.map(|_| Setting::Flag(true))),
-        ("appendfsync", appendfsync.and_then(text)),
+        ("appendonly", Some(Setting::Flag(true))),
+        ("appendfsync", text(appendfsync)),
     ]
 }
 
@@ -78,12 +78,9 @@ fn lost_data(_family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, names: &[String
     let cut_at = 1_000 + below(variant, 1_000);
     let second_cut_ms = 1_000 + below(variant, 2_000);
     let loss_at = cut_at + 500 + below(variant, 2_000);
-    let appendfsync = *pick(variant, &[None, Some("everysec"), Some("always")]);
+    let appendfsync = *pick(variant, &["everysec", "always"]);
     let empty_disk = coin_flip(variant);
-    let loss = match appendfsync {
-        None => crash(&loser),
-        Some(_) => Fault::PowerLoss { node: loser.clone(), empty_disk },
-    };
+    let loss = Fault::PowerLoss { node: loser.clone(), empty_disk };
     // The first partition lets the loser complete the majority that commits writes. The second begins at the moment of
     // its loss, and joins it with those that were away. They are a majority too, but none of them has the writes.
     let with = |others: &[String]| [others, std::slice::from_ref(&loser)].concat();
@@ -92,7 +89,7 @@ fn lost_data(_family: &mut ChaCha8Rng, variant: &mut ChaCha8Rng, names: &[String
         apart(loss_at, second_cut_ms, &staying, &with(&away)),
         step(loss_at, 1 + below(variant, 300), loss),
     ];
-    if appendfsync.is_some() && !empty_disk {
+    if !empty_disk {
         // A slow disk leaves writes unsynced when the power fails.
         faults.push(step(cut_at, loss_at - cut_at, slow_disk(&loser, 20 + below(variant, 60))));
     }
@@ -151,7 +148,7 @@ fn reads_of_the_past(
             faults.push(apart(at, 3_000, primary, all));
         }
     }
-    Draft { server: persistence(Some("always")), clients, faults, operator, ..Draft::default() }
+    Draft { server: persistence("always"), clients, faults, operator, ..Draft::default() }
 }
 
 /// A primary that was cut off has more data than the others, and none of it was committed. When it is back, another
@@ -180,7 +177,7 @@ fn longest_log(
         apart(cut_at, cut_ms, &near, &far),
         step(crash_at, 500 + below(variant, 1_500), crash(&failing)),
     ];
-    Draft { server: persistence(Some("everysec")), clients, faults, ..Draft::default() }
+    Draft { server: persistence("always"), clients, faults, ..Draft::default() }
 }
 
 /// A voter fails just after its vote. It meets the old primary again, which does not know of the election.
@@ -212,7 +209,7 @@ fn forgotten_votes(
         }
     }
     let clients = vec![client_group("w", 8, appends(&order, 50.0, VALUE_BYTES, 500))];
-    Draft { server: persistence(Some("always")), clients, faults, ..Draft::default() }
+    Draft { server: persistence("always"), clients, faults, ..Draft::default() }
 }
 
 /// The first primary is cut off with some clients, and an operator there removes the members that it has lost.
@@ -246,7 +243,7 @@ fn removals_without_a_majority(
         let at = lasting.0.as_millis() + 1_000 * (1 + number as u64);
         operator.push(send_once(at, "primary of the group", &["GROUP", "ADD", &address(name)]));
     }
-    Draft { server: persistence(Some("everysec")), clients, faults, operator, ..Draft::default() }
+    Draft { server: persistence("always"), clients, faults, operator, ..Draft::default() }
 }
 
 /// A primary and its replicas are cut off together and are fewer than the others. Clients read at the replicas.
@@ -273,5 +270,5 @@ fn replicas_on_the_losing_side(
     let far = [&names[few..], &machines(&clients[1])].concat();
     let at = 2_000 + below(variant, 1_000);
     let faults = vec![apart(at, 1_000 + below(variant, 3_000), &near, &far)];
-    Draft { server: persistence(Some("everysec")), clients, faults, ..Draft::default() }
+    Draft { server: persistence("always"), clients, faults, ..Draft::default() }
 }
