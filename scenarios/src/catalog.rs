@@ -13,9 +13,9 @@ use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
-    add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_swarm, loss_age,
-    managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm, sentinel_swarm,
-    shard_swarm, site_swarm, swarm, with_random_faults,
+    add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_stories,
+    group_swarm, loss_age, managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm,
+    sentinel_swarm, shard_swarm, site_swarm, swarm, with_random_faults,
 };
 use crate::report::recording::Recording;
 
@@ -112,6 +112,18 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "group-hand-overs-on-slow-disks",
     "group-slow-votes",
     "group-recovers-on-slow-disks",
+    "group-founders-start-empty",
+    "group-line-names-a-removed-member",
+    "group-moves-to-other-addresses",
+    "group-failover-to-a-newcomer",
+    "group-removal-of-a-needed-member",
+    "group-recovery-meets-a-live-majority",
+    "group-member-with-a-wrong-password",
+    "group-with-full-disks",
+    "group-hand-over-with-slow-syncs",
+    "group-cold-reads-beside-a-writer",
+    "group-subscriber-on-the-losing-side",
+    "group-primary-is-suspended",
     "cluster-group-member-without-its-disk",
     "failover-loses-everything",
     "isolated-leader-removes-a-node",
@@ -370,9 +382,13 @@ pub const GENERATED_SCENARIOS: &[GeneratedScenario] = &[
     },
     GeneratedScenario {
         name: GROUP_SWARM,
-        title: "Each seed generates a group that elects its primary, its configuration, clients, faults and hand-overs",
+        title: "Each seed generates a group that elects its primary, its configuration, clients, faults and an operator's commands",
         is_clustered: false,
-        draw: |seed| file_handling::of_group(seed).unwrap_or_else(|| group_swarm::draw(seed)),
+        draw: |seed| {
+            group_stories::draw(seed)
+                .or_else(|| file_handling::of_group(seed))
+                .unwrap_or_else(|| group_swarm::draw(seed))
+        },
     },
     GeneratedScenario {
         name: "cluster-group-swarm",

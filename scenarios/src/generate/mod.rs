@@ -8,8 +8,8 @@
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
 //! and impatient clients, and `features` the features that need clients or orders of their own. `disks` makes disks
 //! hang or fill up and shortens logs, and [`rolling_changes`] changes parameters in rolling restarts. `past` gives
-//! servers a history before their faults. `file_handling` has an operator copy and remove files, and `persistence`
-//! leaves the choice of files to the servers in some seeds.
+//! servers a history before their faults. `file_handling` has an operator copy and remove files, `group_stories` has
+//! one who runs a group, and `persistence` leaves the choice of files to the servers in some seeds.
 
 pub mod backup_swarm;
 mod busy;
@@ -20,6 +20,7 @@ mod disks;
 mod faults;
 mod features;
 pub(crate) mod file_handling;
+pub(crate) mod group_stories;
 pub mod group_swarm;
 mod lasting;
 pub(crate) mod loss_age;

@@ -23,6 +23,7 @@ mod excuses;
 mod figures;
 mod first_steps;
 mod format;
+mod groups;
 mod guest_servers;
 mod guests;
 mod hunting;

@@ -106,6 +106,35 @@ fn swarms_draw_the_handling_of_files_and_the_default_persistence() {
 }
 
 #[test]
+fn the_group_swarm_draws_what_operators_and_machines_do_to_a_group() {
+    let features = [
+        "\"END\"",
+        "\"RECOVER\"",
+        "\"CREATE\"",
+        "recover-group",
+        "send-in-vain",
+        "same_inodes",
+        "sync_latency",
+        "\"suspend\"",
+        "requirepass",
+        "keyspace-events",
+    ];
+    assert_draws(&find_source("group-swarm").expect("it is built in"), &features);
+}
+
+#[test]
+fn no_swarm_founds_a_group_without_a_log() {
+    for swarm in GENERATED_SCENARIOS {
+        for seed in 1..=60 {
+            let scenario = Source::Generated(swarm).scenario_for(seed).scenario;
+            let log = scenario.server.get("appendonly").map(|setting| setting.config_lines(""));
+            let lacks_log = scenario.has_any_group() && log.is_some_and(|lines| lines == [" no"]);
+            assert!(!lacks_log, "seed {seed} of {}", swarm.name);
+        }
+    }
+}
+
+#[test]
 fn the_proxy_swarm_draws_the_features_of_the_proxy() {
     let features = [
         "cluster-whole-databases",
