@@ -8,9 +8,12 @@ use squall_scenario_format::file::{ConfigFile, Order, Scenario};
 use squall_sim::random::chance;
 use squall_sim::{FaultKind, Span, WorkloadKind};
 
-use super::story::{FIRST_STEP_MS, GOES_ON_WITHIN_MS, Node, PRIMARY, Story, address, apart, without, work};
+use super::story::{
+    FIRST_STEP_MS, GOES_ON_WITHIN_MS, Node, PRIMARY, Story, address, apart, text, without, work,
+};
 use crate::generate::faults::scatter::{Tolerance, scatter};
 use crate::generate::faults::steps::{crash, open_step, power_loss, slow_sync, words};
+use crate::generate::lasting::set;
 use crate::generate::swarm::{pick, unspanned};
 
 /// The replica outside the group.
@@ -118,6 +121,8 @@ fn set_up(story: &mut Story) -> &'static [Node] {
     story.scenario.recovery.as_group = true;
     // `GROUP CREATE` needs a file that it can write.
     story.scenario.config_file = chance(&mut story.rng, 0.6).then_some(ConfigFile::Writable);
+    // A primary knows its replica outside by this name.
+    set(&mut story.scenario, "replica-announce-ip", text("{node}"));
     story.set_up_any_size(&[SPARE])
 }
 
@@ -139,12 +144,24 @@ fn send_commands(story: &mut Story, members: &[Node], further: &[Command], kept:
     let end_ms = story.next_step_ms + COMMANDS_LAST_MS;
     let mut may_have_ended = false;
     let mut named = SPARE;
+    let mut removed = SPARE;
+    let mut last = Command::Failover;
     while story.next_step_ms < end_ms {
-        // Commands that follow each other often concern the same server.
-        if chance(&mut story.rng, 0.6) {
-            named = *pick(&mut story.rng, &[&servers[..], &[SPARE, DEAD]].concat());
+        // A change that has just begun is the most likely one to be disturbed by another command for the same server.
+        let follows_up = last == Command::Add && chance(&mut story.rng, 0.5);
+        let follow_ups = [Command::FailoverTo, Command::FailoverTo, Command::Remove];
+        let command = *pick(&mut story.rng, if follows_up { &follow_ups[..] } else { &choices });
+        if !follows_up {
+            // Each command mostly names a server for which it can succeed.
+            let likely =
+                if command == Command::Add { [SPARE, removed] } else { [*pick(&mut story.rng, members); 2] };
+            let any = *pick(&mut story.rng, &[&servers[..], &[DEAD]].concat());
+            named = *pick(&mut story.rng, &[likely[0], likely[1], any]);
         }
-        let command = *pick(&mut story.rng, &choices);
+        if command == Command::Remove {
+            removed = named;
+        }
+        last = command;
         let (node, words) = draw_command(story, command, members, named);
         let is_spared = command == Command::Remove && kept.contains(&named);
         if !is_spared && (!may_have_ended || words[0] == "GROUP") {

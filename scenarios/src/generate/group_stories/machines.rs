@@ -52,6 +52,8 @@ pub(super) fn suspended_primary(story: &mut Story) {
     }
     story.add_clients("s", 1, Workload { timeout: Span::from_millis(100), ..registers(&members[1..]) });
     let (at_ms, lasting_ms) = (story.between(FIRST_STEP_MS, 1_500), story.between(1_500, 3_000));
+    // A write that waits at the primary could hold the reads back for another reason than the lease.
+    story.fault(at_ms - 200, lasting_ms + 500, apart(&["a"], &["w1", "w2"]));
     story.fault(at_ms, lasting_ms, Fault::Suspend { node: "a".to_owned() });
     story.fault(at_ms, lasting_ms + 300, apart(&["a"], &members[1..]));
     let cut_ms = at_ms + lasting_ms + 2 * GOES_ON_WITHIN_MS;

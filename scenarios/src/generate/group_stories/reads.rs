@@ -4,7 +4,7 @@
 use squall_scenario_format::file::{Condition, Setting};
 use squall_sim::{Span, Workload, WorkloadKind};
 
-use super::story::{FIRST_STEP_MS, FIVE, Story, apart, names, work};
+use super::story::{FIRST_STEP_MS, FIVE, Story, apart, names, text, work};
 use crate::generate::faults::steps::{open_step, slow_sync};
 use crate::generate::lasting::set;
 use crate::generate::swarm::{pick, unspanned};
@@ -91,6 +91,8 @@ pub(super) fn inherited_write(story: &mut Story) {
 pub(super) fn subscribers_on_the_losing_side(story: &mut Story) {
     story.set_up(&FIVE, &[]);
     story.add_readers(&FIVE);
+    // A rewind has events of its own, which are of other classes.
+    set(&mut story.scenario, "notify-keyspace-events", text("K$"));
     // Keys that outlast the run show in the end which writes have survived.
     let events =
         Workload { rate: 20.0, lease: Span::from_secs(3_600), ..work(WorkloadKind::KeyspaceEvents, &FIVE) };
