@@ -166,7 +166,7 @@ pub enum Order {
         node: String,
     },
     /// Makes a group out of a running primary and its replicas: `GROUP CREATE`, or `GROUP ADD` if the primary has a group.
-    /// It is repeated until all of them vote. `switch-over` to a replica outside ends the group.
+    /// It is repeated until all of them vote. `switch-over` to a replica outside sends `GROUP END`.
     CreateGroup {
         /// The members, by their names.
         nodes: Vec<String>,

@@ -1,6 +1,7 @@
 //! The orders with which an operator makes a group out of running servers, and recovers one that has lost its majority.
 //! A crash can interrupt either, so the operator looks at the servers again and again, and sends what is still needed.
 
+use squall_scenario_format::file::ConfigFile;
 use squall_sim::checkers::info_fields;
 use squall_sim::{Testbed, TestbedHost};
 
@@ -28,7 +29,9 @@ impl<H: TestbedHost> Operator<H> {
                     return true;
                 } else if field(&info, "group_term").is_none() {
                     let words = ["GROUP", "CREATE"].into_iter().chain(addresses.iter().map(String::as_str));
-                    self.send_once(node, &Vec::from_iter(words)).await;
+                    // Without a file that it can write, the command cannot make the servers remember their line.
+                    let force = (self.scenario.config_file != Some(ConfigFile::Writable)).then_some("FORCE");
+                    self.send_once(node, &Vec::from_iter(words.chain(force))).await;
                 } else {
                     for address in missing {
                         self.send_once(node, &["GROUP", "ADD", address]).await;
@@ -59,6 +62,13 @@ impl<H: TestbedHost> Operator<H> {
             self.host.world().sleep(RETRY_AFTER).await;
         }
         false
+    }
+
+    /// Whether `primary` leads a group that does not list `node`.
+    pub(super) async fn is_outside_group(&self, node: &str, primary: &str) -> bool {
+        let info = self.replication_info(primary).await.unwrap_or_default();
+        field(&info, "group_term").is_some()
+            && !info.contains(&format!("address={},", self.member_address(node)))
     }
 
     /// A node's address as the list of members has it.

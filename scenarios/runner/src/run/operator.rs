@@ -368,6 +368,9 @@ impl<H: TestbedHost> Operator<H> {
             // A replica outside a group may follow any member, and only the primary can hand over to it.
             let (host, port) = self.announced_address(&next);
             self.send_once(replica, &["REPLICAOF", &host, &port]).await;
+        } else if self.scenario.creates_group() && self.is_outside_group(replica, primary).await {
+            let (host, port) = self.announced_address(replica);
+            self.send_once(primary, &["GROUP", "END", &host, &port, "TIMEOUT", HAND_OVER_TIMEOUT_MS]).await;
         } else {
             self.send_failover(primary, replica).await;
         }

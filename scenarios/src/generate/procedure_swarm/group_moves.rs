@@ -90,7 +90,7 @@ impl Runbook<'_> {
     }
 
     fn leave_group(&mut self, outsider: &'static str) {
-        self.titles.push("FAILOVER TO a replica outside");
+        self.titles.push("GROUP END");
         let victim = *pick(&mut self.rng, self.setup.nodes);
         self.maybe_interrupt(Order::SwitchOver { node: outsider.to_owned() }, victim, self.setup.survives);
         self.primary = outsider;
