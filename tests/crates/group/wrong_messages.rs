@@ -125,7 +125,8 @@ impl Draw {
     fn envelope(&mut self) -> Envelope {
         let address = (self.below(8) > 0).then(|| self.address());
         let (from, is_short, message) = (self.id(), self.below(3) == 0, self.message());
-        Envelope { group: Some(self.group), from, address, seat: None, is_short, message }
+        let seat = (self.below(8) == 0).then(|| self.address());
+        Envelope { group: Some(self.group), from, address, seat, is_short, message }
     }
 }
 
@@ -192,10 +193,11 @@ fn a_member_survives_every_message_and_talks_to_members_alone() {
                     let reply = Membership { record, begin: draw.offset(), joining: vec![draw.address()] };
                     let reply = reply.to_string();
                     // The replies of members are believed, and unknown servers have no connection on which they could reply.
-                    if let Ok(membership) = reply.parse()
-                        && !reply.contains("stranger")
+                    let by = draw.address();
+                    if let Ok(standing) = reply.parse()
+                        && !format!("{by} {reply}").contains("stranger")
                     {
-                        group.told(&draw.address(), membership, now);
+                        group.told(&by, standing, now);
                     }
                 }
                 _ => {
