@@ -32,6 +32,8 @@ pub(crate) struct Search {
     pub is_done: bool,
     /// An address other than the stored one at which a hello has come back, and when that first happened.
     found: Option<(Address, Mono)>,
+    /// Whether another process of the group has answered at the stored address.
+    is_displaced: bool,
     next_hello: Mono,
 }
 
@@ -45,7 +47,9 @@ impl Group {
     /// number of its original. If no hello comes back at all, as behind some NATs, it relies on the stored address.
     pub(crate) fn is_searching(&self) -> bool {
         !self.search.is_done
-            && (self.search.found.is_some() || self.now < self.started + self.options.timeout)
+            && (self.search.found.is_some()
+                || self.search.is_displaced
+                || self.now < self.started + self.options.timeout)
     }
 
     /// When [`Self::search_own_address`] has work. A moved member goes on with its hellos, which bring the others its claim.
@@ -93,6 +97,19 @@ impl Group {
         } else if !self.search.is_done && self.possible_addresses().contains(&address) {
             self.search.found.get_or_insert((address, self.now));
             self.search.next_hello = self.search.next_hello.min(self.now + self.options.timeout);
+        }
+    }
+
+    /// Handles the reply of a member at `by`. This member's own hello would have come back before that reply.
+    pub(crate) fn notice_displacement(&mut self, by: &Address) {
+        if !self.search.is_done
+            && self.own_address() == Some(by)
+            && !std::mem::replace(&mut self.search.is_displaced, true)
+        {
+            self.warning(format!(
+                "Another process answers at this member's address {by}. This one takes no part in the group unless \
+                 group-members has an address that leads to it"
+            ));
         }
     }
 

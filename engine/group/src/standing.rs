@@ -56,6 +56,7 @@ impl Group {
         if self.group() != Some(record.group) {
             return self.notice_second_group(by);
         }
+        self.notice_displacement(by);
         // A list with an impossible term would count as the newest for ever.
         let latest = record.term.max(standing.forced.map_or(Term(0), |forced| forced.term));
         if self.term().can_lead_to(latest) && self.overruled_by().is_none() && self.meet(by, &standing) {
