@@ -28,9 +28,19 @@ impl Group {
         self.stored.as_ref()?.forced.filter(|forced| forced.term.era() == self.term().era())
     }
 
-    /// Handles a message of a later era. A primary that awaits this member is asked for its standing.
+    /// Makes the primary of a recovered group call the servers of its line that it has given up. Their majority may have
+    /// removed it in turn, and would otherwise never learn that both sides serve.
+    pub(crate) fn call_given_up_members(&mut self) {
+        let Some(list) = self.list().filter(|_| self.forced().is_some()) else { return };
+        let given_up = self.options.configured.iter().filter(|address| list.at(address).is_none());
+        for address in Vec::from_iter(given_up.cloned()) {
+            self.send_to(address, Message::PreVote { term: QUESTION, end: self.compared_end() });
+        }
+    }
+
+    /// Handles a message of a later era. A primary that calls this member is asked for its standing.
     pub(crate) fn hear_later_era(&mut self, from: Address, message: &Message) {
-        if let Message::Heartbeat { .. } = message {
+        if let Message::Heartbeat { .. } | Message::PreVote { term: QUESTION, .. } = message {
             self.send_to(from, Message::PreVote { term: QUESTION, end: self.compared_end() });
         }
     }

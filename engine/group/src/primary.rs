@@ -19,6 +19,9 @@ use crate::{Address, Member, MemberId, MemberList, MemberReport, Message, Stored
 /// How many of the latest heartbeats are remembered. An answer to an older one makes no lease.
 const HEARTBEATS_REMEMBERED: usize = 32;
 
+/// How often a recovered group calls the members that it has given up.
+const HEARTBEATS_BETWEEN_CALLS: u64 = 32;
+
 /// By how many heartbeats a server may be behind when it gets its number.
 const LAG_OF_NEW_MEMBER_MAX: usize = 4;
 
@@ -201,6 +204,9 @@ impl Group {
         }
         for address in self.joining.clone() {
             self.send_to(address, message.clone());
+        }
+        if round.is_multiple_of(HEARTBEATS_BETWEEN_CALLS) {
+            self.call_given_up_members();
         }
     }
 

@@ -193,6 +193,19 @@ fn a_clone_that_is_added_does_not_replace_its_running_original() {
     assert_whole(&mut mesh, &[A, B, C, 3], "begun");
 }
 
+#[test]
+fn a_copy_whose_line_lacks_its_address_does_not_speak_for_its_original() {
+    let mut mesh = group_with_spares();
+    mesh.servers[3].disk = mesh.servers[C].disk.clone();
+    mesh.servers[3].disk.inodes.clear();
+    mesh.restart(3, &[]);
+    for _ in 0..200 {
+        mesh.run(millis(10));
+        assert_eq!(mesh.info_now(A, "group_members_online"), "3", "{}", logs(&mesh));
+    }
+    assert!(mesh.has_logged(3, "Another process answers at this member's address"), "{}", logs(&mesh));
+}
+
 /// C is cut off, has been told to recover, and has taken a write.
 fn recovered_beside_the_majority() -> Mesh {
     let mut mesh = group(&[]);
@@ -227,6 +240,17 @@ fn a_live_majority_overrules_a_recovery_also_if_a_replica_has_restarted() {
     start_empty(&mut mesh, C, FIRST_LINE);
     mesh.run(seconds(2));
     assert_whole(&mut mesh, &[A, B, C], "begun");
+}
+
+#[test]
+fn a_recovery_is_overruled_by_a_majority_that_has_removed_the_member() {
+    let mut mesh = recovered_beside_the_majority();
+    assert_eq!(await_reply(&mut mesh, A, &["GROUP", "REMOVE", "h:7002"]), "OK");
+    mesh.run(seconds(1));
+    mesh.divide(None);
+    mesh.run(seconds(3));
+    mesh.another_client(C);
+    assert_eq!(mesh.info(C, "group_state"), "overruled", "{}", logs(&mesh));
 }
 
 #[test]
