@@ -1,7 +1,7 @@
 //! The primary: its lease, the committed offset, and the handover (a planned
 //! failover, Raft's leadership transfer). The replica's side of acknowledgements and handovers is here too.
 //!
-//! In a handover the primary stops serving and waits until its successor has the whole stream. Then it gives
+//! In a handover the primary stops serving and waits until the whole stream is committed and at its successor. Then it gives
 //! its lease up, which releases the others from their promises, and tells the successor to stand at once. If
 //! the deadline passes without a new term, the primary goes on.
 
@@ -298,6 +298,7 @@ impl Group {
                 self.update_stored(Stored::become_whole);
             }
             self.answer_questions();
+            self.transfer_leadership();
         }
     }
 
@@ -363,9 +364,16 @@ impl Group {
     }
 
     /// Tells the successor to stand, once it has the whole stream. Before that, members that are further
-    /// ahead would refuse their votes.
+    /// ahead would refuse their votes. The stream has to be committed too. Otherwise:
+    ///
+    /// 1. The successor B has synced the last write, while the primary A and the replica C are still syncing it.
+    /// 2. B stands, so A steps down and closes the connection on which the reply waits for the commit.
+    /// 3. B commits the write, and the client, which has had no reply, sends it again.
     fn transfer_leadership(&mut self) {
         let end = self.end.offset;
+        if self.committed < end {
+            return;
+        }
         let Role::Primary(primary) = &mut self.role else { return };
         let has_all = |id: &MemberId| primary.match_offsets.get(id).is_some_and(|offset| *offset >= end);
         let Some(successor) = &mut primary.successor else { return };

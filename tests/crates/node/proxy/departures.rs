@@ -147,6 +147,25 @@ fn a_write_that_never_reaches_a_stopping_primary_goes_to_the_next() {
 }
 
 #[test]
+fn a_stopping_primary_answers_its_last_writes_before_it_hands_over() {
+    let mesh = &mut group(&[&PORT[..], &["--appendonly", "yes", "--appendfsync", "always"]].concat());
+    let client = &mut Plain::at(mesh, B);
+    assert_eq!(client.ask(mesh, "INCR n"), "1");
+    // Only the successor has synced the next write when the signal comes.
+    mesh.servers[A].hold_syncs = true;
+    mesh.servers[C].hold_syncs = true;
+    client.send(mesh, "INCR n");
+    assert_eq!(client.receive(mesh, millis(20)), "");
+    terminate(mesh, A);
+    mesh.run(millis(50));
+    mesh.servers[A].hold_syncs = false;
+    mesh.servers[C].hold_syncs = false;
+    assert_eq!(client.receive(mesh, seconds(2)), "2", "{}", logs(mesh));
+    assert!(has_exited(mesh, A) && mesh.has_logged(B, "hands its place over"), "{}", logs(mesh));
+    assert_eq!(client.ask(mesh, "INCR n"), "3");
+}
+
+#[test]
 fn a_removed_member_disconnects_and_refuses_the_clients_of_its_proxy() {
     let mesh = &mut group(&PORT);
     let client = &mut Plain::at(mesh, C);
