@@ -671,6 +671,11 @@ impl Group {
         self.storage.is_settled()
     }
 
+    /// Whether the last write of `group.conf` has failed, and has yet to be repeated.
+    pub fn has_failed_to_store(&self) -> bool {
+        self.storage.awaits_retry(self.now)
+    }
+
     /// Whether `group.conf` is being written only for that note.
     pub fn is_writing_note(&self) -> bool {
         self.storage.is_writing_note

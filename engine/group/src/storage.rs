@@ -45,6 +45,10 @@ impl Storage {
         !self.is_dirty && (!self.is_writing || self.is_writing_note)
     }
 
+    pub fn awaits_retry(&self, now: Mono) -> bool {
+        self.is_dirty && now < self.retry_at
+    }
+
     /// When the write began that is under way, if a change waits for it.
     pub fn awaited_since(&self) -> Option<Mono> {
         (self.is_writing && !self.is_settled()).then_some(self.began)

@@ -120,6 +120,28 @@ fn a_primary_whose_disk_is_full_hands_its_role_over_and_stays() {
 }
 
 #[test]
+fn a_member_whose_disk_is_full_exits_at_a_signal_and_claims_no_orderly_end() {
+    // Without a write, the log is sound and only `group.conf` fails.
+    for has_write in [false, true] {
+        let mut mesh = logging_group("always");
+        mesh.servers[C].disk.is_full = true;
+        if has_write {
+            assert_eq!(mesh.text(A, &["INCR", "begun"]), "2");
+        }
+        mesh.servers[C].node.terminate(mesh.now);
+        mesh.settle();
+        mesh.run(seconds(2));
+        assert!(mesh.has_logged(C, "exit 0"), "{}", logs(&mesh));
+        let file = String::from_utf8_lossy(&mesh.servers[C].disk.files["group.conf"]).into_owned();
+        assert!(!file.contains("stopped"), "{file}");
+        mesh.servers[C].disk.is_full = false;
+        mesh.restart(C, &[]);
+        mesh.run(seconds(5));
+        assert_in_step(&mut mesh, &[A, B, C]);
+    }
+}
+
+#[test]
 fn members_outlast_full_disks_also_at_their_start() {
     let mut mesh = logging_group("always");
     mesh.servers.iter_mut().for_each(|server| server.disk.is_full = true);

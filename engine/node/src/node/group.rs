@@ -427,7 +427,7 @@ impl Subsystems {
     /// Records an orderly shutdown in `group.conf`, and returns true when the process may exit.
     ///
     /// The next process can tell from this note that it has lost nothing. The note is therefore written only
-    /// if all data is on disk, which `keeps_all` says.
+    /// if all data is on disk, which `keeps_all` says. If the disk refuses it, the next process starts as after a crash.
     pub fn note_end_for_group(&mut self, engine: &Engine, keeps_all: bool) -> bool {
         let Some(position) = self.replication.position().filter(|_| keeps_all) else { return true };
         let Some(state) = self.group_state.running_mut() else { return true };
@@ -436,7 +436,7 @@ impl Subsystems {
             let end = group::log_end(group.group(), position);
             group.ended(end, engine.data.now.mono);
         }
-        group.is_settled()
+        group.is_settled() || group.has_failed_to_store()
     }
 
     /// Executes `REPLCONF GROUP`, which carries a message of a member.

@@ -8,8 +8,8 @@
 //! 5. The append-only file gets a new base, and a snapshot is saved if one is wanted.
 //! 6. The append-only file is synced, the proxies of other servers close their links, and the process exits.
 //!
-//! Without FORCE, the shutdown is cancelled if the save fails, or if SAFE was given and slots would be left
-//! without a server.
+//! Without FORCE, the shutdown is cancelled if a save that it needs fails, or if SAFE was given and slots would be
+//! left without a server.
 //!
 //! Of several shards, each takes these steps, and the first exits when all have. If one cancels, all go on.
 
@@ -276,6 +276,13 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
         Stage::SyncingLog { deadline } if now < deadline && !options.now && engine.has_ending_links() => {}
         Stage::SyncingLog { .. } if subsystems.persistence.log.is_durable() => {
             let keeps_all = shutdown.is_saved || engine.config.appendonly;
+            // The next start loads the log if there is one, and a log that fails lacks the end of the stream.
+            let log = &subsystems.persistence.log;
+            let loads_all = if engine.config.appendonly {
+                log.is_published() && !log.is_failing()
+            } else {
+                shutdown.is_saved
+            };
             // Without NOSAVE, nobody has asked to lose what the files lack.
             if keeps_all || options.save == Some(false) {
                 subsystems.replication.record_stop(engine, &subsystems.persistence, &mut subsystems.effects);
@@ -289,7 +296,7 @@ pub(crate) fn advance(engine: &mut Engine, subsystems: &mut Subsystems) {
                     .signal_first_shard(ShardSignal::Stopped { attempt: subsystems.shutdown_attempt });
                 set_stage(subsystems, Stage::WaitingForFirstShard);
             } else if shutdown.stopped_shards == shards::other_count(&engine.config)
-                && subsystems.note_end_for_group(engine, keeps_all)
+                && subsystems.note_end_for_group(engine, loads_all)
             {
                 exit(subsystems, restart);
             }
@@ -345,7 +352,10 @@ fn stand_still(engine: &mut Engine, subsystems: &mut Subsystems) {
 /// Whether the shutdown must not go on without a snapshot.
 fn needs_snapshot(engine: &Engine, subsystems: &Subsystems, options: ShutdownOptions) -> bool {
     let log = &subsystems.persistence.log;
-    let log_suffices = engine.config.saves_to_log() && log.is_published() && !log.is_failing();
+    // A member has acknowledged only what its log has taken, so it loses nothing even if the log fails now.
+    let keeps_promises =
+        log.is_published() && !log.is_failing() || subsystems.group_state.running().is_some();
+    let log_suffices = engine.config.saves_to_log() && keeps_promises;
     options.save.unwrap_or(!engine.config.save.is_empty() && !log_suffices)
 }
 
