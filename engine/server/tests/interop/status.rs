@@ -51,6 +51,24 @@ fn a_server_with_tls_only_is_reached_by_its_configuration() {
 }
 
 #[test]
+fn the_checks_find_relative_certificates_in_dir() {
+    let authority = Authority::create();
+    authority.certify("server");
+    let (certificate, key, ca) =
+        (authority.file("server.crt"), authority.file("server.key"), authority.file("ca.crt"));
+    let port = free_port();
+    let tls = format!(
+        "--tls-port {port} --tls-cert-file {certificate} --tls-key-file {key} --tls-ca-cert-file {ca}"
+    );
+    let _server = Server::start(Program::Squall, &tls.split(' ').collect::<Vec<_>>());
+    let dir = ca.strip_suffix("ca.crt").expect("the name of the file");
+    for check in ["--ready-check", "status"] {
+        let output = squall(&format!("{check} --port 0 --dir {dir} {}", tls.replace(dir, "")));
+        assert!(output.status.success(), "{check}: {}", said(&output));
+    }
+}
+
+#[test]
 fn a_wrong_line_in_the_file_of_a_running_server_fails_no_check() {
     let server = Server::squall(&[]);
     let directory = tempfile::tempdir().expect("a directory");

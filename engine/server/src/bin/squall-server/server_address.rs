@@ -2,7 +2,7 @@
 //! or those of process 1, which is the server in a container. Ports, certificates and logins come from there.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use squall_net::real::platform;
 use squall_net::{Address, TlsSettings};
@@ -93,8 +93,7 @@ pub fn of_running(arguments: &[String], is_sentinel: bool) -> Result<Config, Str
 
 /// How to reach the server that has this configuration, or the one at `named`.
 pub fn of_config(config: &Config, named: Option<Address>) -> ServerAddress {
-    let settings = || TlsSettings { asks_own_server: true, ..squall_driver::tls_settings(config) };
-    let tls = |address| Route::Tls(address, Box::new(settings()));
+    let tls = |address| Route::Tls(address, Box::new(tls_settings(config)));
     let here = |port| Address { host: own_host(&config.bind), port };
     let route = match named {
         Some(address) if address.port == config.tls_port => tls(address),
@@ -104,6 +103,19 @@ pub fn of_config(config: &Config, named: Option<Address>) -> ServerAddress {
         None => Route::Unix(PathBuf::from(&config.unixsocket)),
     };
     ServerAddress { route, logins: login::of_config(config) }
+}
+
+/// The server's own TLS settings. Its relative paths start at `dir`, wherever the command runs.
+fn tls_settings(config: &Config) -> TlsSettings {
+    let mut settings = TlsSettings { asks_own_server: true, ..squall_driver::tls_settings(config) };
+    let identities = std::iter::once(&mut settings.identity).chain(&mut settings.client_identity);
+    let files = identities.flat_map(|identity| [&mut identity.certificate_file, &mut identity.key_file]);
+    let paths = files.chain([&mut settings.authorities_file, &mut settings.authorities_directory]);
+    for path in paths.filter(|path| !path.is_empty()) {
+        let in_dir = Path::new(&config.dir).join(&path);
+        *path = std::path::absolute(&in_dir).unwrap_or(in_dir).to_string_lossy().into_owned();
+    }
+    settings
 }
 
 /// None if it is no `HOST:PORT`.
