@@ -10,7 +10,7 @@ const FIRST_LINE: &str = "h:7000 h:7001 h:7002";
 const NEW_LINE: &str = "h:7003 h:7004 h:7005";
 
 /// A group of A, B and C with the key `begun`, and three servers that are out of reach.
-fn group_with_spares() -> Mesh {
+pub fn group_with_spares() -> Mesh {
     let mut mesh = Mesh::of(6, &["--group-members", FIRST_LINE]);
     (3..6).for_each(|at| mesh.isolate(at));
     mesh.run(seconds(2));
@@ -19,12 +19,12 @@ fn group_with_spares() -> Mesh {
 }
 
 /// Starts the server `at` with a snapshot of the volume of `original`.
-fn start_copy(mesh: &mut Mesh, original: usize, at: usize, line: &str) {
+pub fn start_copy(mesh: &mut Mesh, original: usize, at: usize, line: &str) {
     mesh.servers[at].disk = mesh.servers[original].disk.clone();
     mesh.restart(at, &["--group-members", line]);
 }
 
-fn start_empty(mesh: &mut Mesh, at: usize, line: &str) {
+pub fn start_empty(mesh: &mut Mesh, at: usize, line: &str) {
     mesh.servers[at].disk = Default::default();
     mesh.restart(at, &["--group-members", line]);
 }

@@ -4,10 +4,12 @@ use squall_node::LinkId;
 use squall_resp::Value;
 
 use crate::group_moves::await_reply;
+use crate::group_operators::{group_with_spares, start_copy, start_empty};
 use crate::groups::{group, logs, millis};
 use crate::mesh::{A, B, C, Mesh, seconds};
 
 const APP: [&str; 6] = ["--user", "app", "on", ">secret", "~*", "+@all"];
+const MEMBER: [&str; 6] = ["--user", "member on >own +@all", "--masteruser", "member", "--masterauth", "own"];
 
 fn ask(mesh: &mut Mesh, at: usize, request: &str) -> String {
     await_reply(mesh, at, &request.split(' ').collect::<Vec<_>>())
@@ -154,4 +156,103 @@ fn a_new_group_gets_what_commands_have_changed_at_its_founder() {
         assert_eq!(["maxmemory-samples", "replica-priority"].map(|it| parameter(mesh, at, it)), ["9", "100"]);
     }
     assert!(!ask(mesh, A, "SHARED LIST").contains("passing"));
+}
+
+#[test]
+fn a_clone_changes_nothing_in_the_group() {
+    let mesh = &mut group_with_spares();
+    assert_eq!(ask(mesh, A, "ACL SETUSER app on >secret"), "OK");
+    start_copy(mesh, C, 3, "h:7000 h:7001 h:7003");
+    mesh.run(seconds(2));
+    assert!(ask(mesh, 3, "ACL SETUSER app nopass").starts_with("MASTERDOWN"));
+    assert_eq!(ask(mesh, 3, "ACL SETUSER default -get"), "OK");
+    assert_eq!(ask(mesh, 3, "CONFIG SET maxmemory-samples 9"), "OK");
+    mesh.run(seconds(4));
+    assert!(!logs_in(mesh, A, "app anything"));
+    assert_eq!(ask(mesh, A, "GET begun"), "1");
+    assert_eq!([A, 3].map(|at| parameter(mesh, at, "maxmemory-samples")), ["5", "9"]);
+}
+
+#[test]
+fn a_member_that_returns_does_not_bring_back_a_revoked_password() {
+    let mesh = &mut group(&APP);
+    mesh.isolate(C);
+    assert_eq!(ask(mesh, A, "ACL SETUSER app >new <secret"), "OK");
+    mesh.restart(C, &[]);
+    // The change is refused until C has the new password.
+    let is_accepted = |mesh: &mut Mesh| ask(mesh, C, "ACL SETUSER app -flushall") == "OK";
+    assert!((0..500).any(|_| is_accepted(mesh)), "{}", logs(mesh));
+    mesh.run(seconds(3));
+    for at in [A, B, C] {
+        assert!(logs_in(mesh, at, "app new") && !logs_in(mesh, at, "app secret"), "at {at}");
+    }
+}
+
+#[test]
+fn a_server_that_is_added_takes_the_settings_of_the_group() {
+    let mesh = &mut group_with_spares();
+    assert_eq!(ask(mesh, A, "ACL SETUSER app on >secret"), "OK");
+    assert_eq!(ask(mesh, A, "CONFIG SET maxmemory-samples 9"), "OK");
+    start_empty(mesh, 3, "h:7000 h:7003");
+    mesh.run(seconds(1));
+    assert!(ask(mesh, 3, "ACL SETUSER app -flushall").starts_with("MASTERDOWN"));
+    assert_eq!(ask(mesh, 3, "CONFIG SET maxmemory-samples 7"), "OK");
+    assert_eq!(ask(mesh, A, "GROUP ADD h:7003"), "OK");
+    mesh.run(seconds(3));
+    for at in [A, 3] {
+        assert!(logs_in(mesh, at, "app secret"), "at {at}");
+        assert_eq!(parameter(mesh, at, "maxmemory-samples"), "9", "at {at}");
+    }
+}
+
+#[test]
+fn a_member_without_a_primary_answers_and_later_takes_the_shared_values_again() {
+    let mesh = &mut group(&MEMBER);
+    assert_eq!(ask(mesh, A, "CONFIG SET maxmemory-samples 9"), "OK");
+    assert_eq!(ask(mesh, A, "ACL SETUSER member >second"), "OK");
+    mesh.restart(C, &[]);
+    mesh.isolate(C);
+    mesh.run(seconds(3));
+    assert!(ask(mesh, C, "ACL SETUSER app on >secret").starts_with("MASTERDOWN"));
+    assert_eq!(ask(mesh, C, "CONFIG SET maxmemory-samples 7"), "OK");
+    assert_eq!(ask(mesh, C, "ACL SETUSER member >interim"), "OK");
+    assert!(logs_in(mesh, C, "member interim") && mesh.has_logged(C, "only at this server"));
+    mesh.servers[C].isolated = false;
+    mesh.run(seconds(4));
+    for at in [A, C] {
+        assert!(!logs_in(mesh, at, "member interim"), "at {at}");
+        assert_eq!(parameter(mesh, at, "maxmemory-samples"), "9", "at {at}");
+    }
+}
+
+#[test]
+fn a_change_that_would_lock_the_members_out_is_refused() {
+    let mesh = &mut group(&MEMBER);
+    let changes =
+        ["off", "<own", "-psync", "-replconf", "reset"].map(|rule| format!("ACL SETUSER member {rule}"));
+    for request in changes.iter().map(String::as_str).chain(["ACL DELUSER member"]) {
+        assert!(ask(mesh, B, request).contains("locked out"), "{request}");
+    }
+    assert_eq!(ask(mesh, B, "ACL SETUSER member >new"), "OK");
+    for at in [A, B, C] {
+        assert_eq!(ask(mesh, at, "CONFIG SET masterauth new"), "OK");
+    }
+    assert_eq!(ask(mesh, B, "ACL SETUSER member <own"), "OK");
+    assert_eq!(ask(mesh, A, "SET k v"), "OK");
+}
+
+#[test]
+fn a_group_gets_its_first_password_after_the_members_have_a_user() {
+    let mesh = &mut group(&[]);
+    assert!(ask(mesh, A, "CONFIG SET requirepass first").contains("locked out"));
+    assert_eq!(ask(mesh, A, "ACL SETUSER member on >own +psync +replconf +ping +proxy +shared"), "OK");
+    for at in [A, B, C] {
+        assert_eq!(ask(mesh, at, "CONFIG SET masteruser member masterauth own"), "OK");
+    }
+    assert_eq!(ask(mesh, A, "CONFIG SET requirepass first"), "OK");
+    mesh.wires_of(C).into_iter().for_each(|wire| mesh.cut(wire));
+    mesh.run(seconds(3));
+    assert!(!logs_in(mesh, C, "wrong"));
+    assert_eq!(ask(mesh, C, "AUTH first"), "OK");
+    assert_eq!(mesh.info(C, "group_members_online"), "3", "{}", logs(mesh));
 }

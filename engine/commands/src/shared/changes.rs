@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use squall_resp::{Output, Reply};
 
+use super::members_login::{self, Login};
 use crate::config::{Parameter, SetError};
 use crate::config_change::config_set_error;
 use crate::context::ServerHandler;
@@ -80,6 +81,25 @@ fn is_shared(context: &Context<'_>, name: &Name) -> bool {
     shares_all(context, name.0) || entry.is_some_and(|entry| entry.content != Content::Forgotten)
 }
 
+/// Whether a change of these settings has to stay with this server, because it is not in step with its group. Fails if the
+/// change may not be made at all then: nobody must take a user for revoked who is not. Parameters may change, since
+/// start-up scripts set them, and so may the members' user, since the group may lack a primary because of it.
+fn stays_here(context: &Context<'_>, names: &[Name]) -> Result<bool, CommandError> {
+    if context.session.is_primary_link() {
+        return Ok(false);
+    }
+    let Err(refusal) = context.engine.check_standing() else { return Ok(false) };
+    let members_user = Login::of(&context.engine.config).user();
+    let may_stay = |(kind, name): &Name| *kind == Kind::Parameter || name == members_user;
+    if is_from_proxy(context) || !names.iter().all(may_stay) { Err(refusal) } else { Ok(true) }
+}
+
+fn run_here(context: &mut Context<'_>, run: ServerHandler, names: Vec<Name>) -> CommandResult {
+    run(context)?;
+    context.engine.note_interim_changes(names, context.node);
+    Ok(())
+}
+
 fn check_room(context: &Context<'_>, kind: Kind) -> CommandResult {
     let bytes: usize = context.args.iter().map(<[u8]>::len).sum();
     if shares_all(context, kind) && context.engine.shared.settings.bytes() + bytes > BYTES_MAX {
@@ -107,6 +127,9 @@ pub(crate) fn change_parameters(
         && (context.session.frontend.uses_proxy() || context.session.is_shard_link())
         && parameters.iter().all(|it| it.is_of_one_server());
     let names: Vec<Name> = parameters.iter().copied().filter_map(setting_of).collect();
+    if !names.is_empty() && stays_here(context, &names)? {
+        return run_here(context, run, names);
+    }
     if !shares_all(context, Kind::Parameter) || is_of_process || names.is_empty() && !is_from_proxy(context) {
         run(context)?;
         context.engine.shared.own_changes.extend(names.into_iter().map(|name| (name, Origin::Configuration)));
@@ -121,6 +144,7 @@ pub(crate) fn change_parameters(
         return Err(config_set_error(SetError::Refused { name: name.into(), reason: reason.into() }));
     }
     check_room(context, Kind::Parameter)?;
+    members_login::check_requirepass(context)?;
     run_and_share(context, run, |context| {
         names.into_iter().map(|name| context.engine.present_state_of(name)).collect()
     })
@@ -129,6 +153,9 @@ pub(crate) fn change_parameters(
 /// ACL SETUSER.
 pub(crate) fn set_user(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
     let name = (Kind::User, context.arg(2).to_vec());
+    if stays_here(context, std::slice::from_ref(&name))? {
+        return run_here(context, run, vec![name]);
+    }
     if !may_share(context, Kind::User) || !is_shared(context, &name) {
         let is_new = context.engine.acl.user(&name.1).is_none();
         run(context)?;
@@ -137,6 +164,7 @@ pub(crate) fn set_user(context: &mut Context<'_>, run: ServerHandler) -> Command
         return Ok(());
     }
     check_room(context, Kind::User)?;
+    members_login::check_rules(context)?;
     run_and_share(context, run, |context| {
         // A command that fails to create the user must not pass for a deletion.
         let exists = context.engine.acl.user(&name.1).is_some();
@@ -146,6 +174,12 @@ pub(crate) fn set_user(context: &mut Context<'_>, run: ServerHandler) -> Command
 
 /// ACL DELUSER. Other servers may have a user that this one lacks.
 pub(crate) fn delete_users(context: &mut Context<'_>, run: ServerHandler) -> CommandResult {
+    if !context.session.is_primary_link() {
+        context.engine.check_standing()?;
+        // The command has an error of its own for the default user.
+        let mut names = context.args.iter().skip(2).take_while(|name| *name != DEFAULT_USER);
+        names.try_for_each(|name| members_login::check_user(context.engine, name, None))?;
+    }
     if !shares_all(context, Kind::User) {
         note_own_deletions(context);
     }
@@ -252,6 +286,7 @@ impl Engine {
 
     /// Gives the changes of other servers their effect here, as far as that is possible now.
     pub fn apply_shared_settings(&mut self, node: &mut dyn NodeControl) {
+        self.end_interim_changes();
         if self.shared.unapplied.is_empty() || self.scripts.is_suspended() {
             return;
         }

@@ -20,12 +20,13 @@ use crate::context::ServerHandler;
 use crate::node_control::ConfigControl;
 use crate::state::routing::NodeAddress;
 use crate::state::shared::settings::{Content, Kind, Name, Settings};
+use crate::state::shared::succession::Succession;
 use crate::state::shared::{Direction, Refusal};
 use crate::table::{Argument, Flag, Group};
 use crate::tasks::{self, Task};
 use crate::{Command, CommandError, CommandResult, Context, Engine, LogLevel, NodeControl, Role};
 
-const COMPARISON_PERIOD: Nanos = Nanos::from_secs(1);
+pub(super) const COMPARISON_PERIOD: Nanos = Nanos::from_secs(1);
 /// How long the reply to a change waits for silent servers.
 const WAIT_MAX: Nanos = Nanos::from_secs(1);
 /// A change that is not in this server's file after this time is answered with [`NOT_SAVED`].
@@ -101,7 +102,9 @@ fn digest(context: &mut Context<'_>) -> CommandResult {
 
 fn fetch(context: &mut Context<'_>) -> CommandResult {
     check_sender(context)?;
-    if context.engine.awaits_settings_before_answering(context.node) {
+    let is_new_primary =
+        matches!(context.engine.shared.succession, Succession::Due | Succession::Asking { .. });
+    if is_new_primary || context.engine.awaits_settings_before_answering(context.node) {
         return Err(CommandError::line("LOADING This server has not fetched the current settings yet"));
     }
     if context.engine.may_have_lost_settings(context.node) {
@@ -152,6 +155,7 @@ fn forget(context: &mut Context<'_>) -> CommandResult {
     if !context.engine.shared.settings.entries.contains_key(&name) {
         return Err(CommandError::line("ERR No such setting is shared. SHARED LIST shows those that are"));
     }
+    context.engine.check_standing()?;
     share_and_reply(context, vec![(name, Content::Forgotten)], ok())
 }
 
@@ -187,7 +191,9 @@ fn reply_when_done(
     }
     let generation = context.engine.shared.generation;
     let began = context.engine.data.now.mono;
-    tasks::start(context, move |task, reply| {
+    // In a cluster, libraries are in the replication stream.
+    let shows_data = context.engine.config.cluster_enabled;
+    tasks::start_showing(context, shows_data, move |task, reply| {
         // The first wait is over at once. The node begins to save in the turn of a timer.
         let mut is_first_wait = true;
         loop {
@@ -459,7 +465,7 @@ pub(super) fn compare(task: &Task<'_>, server: &NodeAddress, direction: Directio
         if direction != Direction::ToIt {
             engine.shared.merge_within_limit(theirs.clone()).ok()?;
         }
-        if direction != Direction::FromIt {
+        if direction != Direction::FromIt && engine.may_send_settings() {
             theirs.merge(engine.shared.settings.clone());
         }
         let shared = &mut engine.shared;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use squall_clock::Nanos;
 
-use super::exchange::{RETRY_PERIOD, compare};
+use super::exchange::{COMPARISON_PERIOD, RETRY_PERIOD, compare};
 use crate::state::shared::Direction;
 use crate::state::shared::succession::Succession;
 use crate::{Engine, NodeControl};
@@ -15,8 +15,28 @@ use crate::{Engine, NodeControl};
 const ASKING_TIME_MAX: Nanos = Nanos::from_secs(2);
 
 impl Engine {
-    /// Compares this new primary's settings with those of all other members.
+    /// Compares this member's settings with those of its new primary, or as that primary with those of all other members.
     pub fn ask_members_for_settings(&mut self) {
+        if let Succession::Following(primary, has_compared) = &mut self.shared.succession {
+            let (primary, has_compared) = (primary.clone(), Rc::clone(has_compared.insert(Rc::default())));
+            self.tasks.spawn(move |task| {
+                // The engine drops its reference when the primary changes.
+                while Rc::strong_count(&has_compared) > 1 {
+                    let is_answered = compare(task, &primary, Direction::Both);
+                    let with = primary.clone();
+                    let (now, is_locked_out) = task.with_engine(move |engine| {
+                        // Members without `+shared` can never compare, and must still be able to get that right.
+                        let refusal = engine.shared.exchanges.refusing.get(&with);
+                        (engine.data.now.mono, refusal.is_some_and(|it| !it.lacks_permission()))
+                    });
+                    if is_answered && !is_locked_out {
+                        return has_compared.set(true);
+                    }
+                    task.wait(now + if is_locked_out { COMPARISON_PERIOD } else { RETRY_PERIOD });
+                }
+            });
+            return;
+        }
         let members = &self.group_view.members;
         let missing = Rc::new(Cell::new(members.len() / 2));
         let until = self.data.now.mono + ASKING_TIME_MAX;

@@ -62,6 +62,8 @@ struct Suspended {
     client: Option<ClientId>,
     /// CLIENT REPLY has turned the reply off.
     is_silent: bool,
+    /// Whether the reply may show data, and so has to wait for a group's commit.
+    shows_data: bool,
     /// One for each call.
     answers: Vec<Option<Value>>,
     awaits_answers: bool,
@@ -156,9 +158,19 @@ pub(crate) fn start(
     context: &mut Context<'_>,
     body: impl FnOnce(&Task<'_>, &mut Reply<'_>) -> CommandResult + 'static,
 ) -> CommandResult {
+    start_showing(context, true, body)
+}
+
+/// The same. Without `shows_data`, the reply leaves also at a member whose group commits nothing.
+pub(crate) fn start_showing(
+    context: &mut Context<'_>,
+    shows_data: bool,
+    body: impl FnOnce(&Task<'_>, &mut Reply<'_>) -> CommandResult + 'static,
+) -> CommandResult {
     let may_wait = may_wait(context);
     let (id, mut task) = context.engine.tasks.create(context.reply.protocol(), may_wait, body)?;
     (task.client, task.is_silent) = (Some(context.session.id), context.session.suppresses_replies());
+    task.shows_data = shows_data;
     match context.engine.resume_task(id, task) {
         Some(ended) => context.reply.output().append(ended?),
         None => context.session.blocked = Some(BlockedOn::Pending { only_reads: true }),
@@ -229,7 +241,18 @@ impl Tasks {
             body(&Task { yielder, id, may_wait }, &mut Reply::new(&mut output, protocol)).map(|()| output)
         });
         let (client, answers, deadline) = (None, Vec::new(), None);
-        Ok((id, Suspended { coroutine, client, is_silent: false, answers, awaits_answers: false, deadline }))
+        Ok((
+            id,
+            Suspended {
+                coroutine,
+                client,
+                is_silent: false,
+                shows_data: true,
+                answers,
+                awaits_answers: false,
+                deadline,
+            },
+        ))
     }
 
     fn schedule(&mut self, task: u64, at: Mono) {
@@ -261,7 +284,7 @@ impl Engine {
     /// Gives one task a slice. Returns its client if the task has ended: the client has its reply and is unblocked.
     pub fn run_task_slice(&mut self) -> Option<ClientId> {
         let (id, task) = self.tasks.take_due(self.data.now.mono)?;
-        let (client, is_silent) = (task.client, task.is_silent);
+        let (client, is_silent, shows_data) = (task.client, task.is_silent, task.shows_data);
         let ended = self.resume_task(id, task)?;
         let client = client?;
         if let (Err(error), false) = (&ended, is_silent) {
@@ -273,7 +296,7 @@ impl Engine {
             Err(error) => reply.error_bytes(&error.text()),
         })?;
         // A group holds the reply back until all that it may show is committed.
-        self.must_await_commit = true;
+        self.must_await_commit |= shows_data;
         Some(client)
     }
 

@@ -171,6 +171,7 @@ impl Subsystems {
         crate::reply_gate::forget_commits(&mut engine.clients);
         self.replication.set_committed(&mut self.effects, None);
         engine.node_status.group = None;
+        engine.shared.leave_group();
         engine.data.write_holds.by_group = false;
         engine.group_view = Default::default();
         engine.group_records = Default::default();

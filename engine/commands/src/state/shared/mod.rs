@@ -36,6 +36,8 @@ pub struct SharedSettings {
     pub(crate) succession: Succession,
     /// The users and parameters that commands have changed without sharing them.
     pub(crate) own_changes: BTreeMap<Name, Origin>,
+    /// What commands have changed at this member alone, because it was not in step with its group.
+    pub(crate) interim_changes: BTreeSet<Name>,
 }
 
 /// Where a user or a parameter came from that has been changed at this server alone.

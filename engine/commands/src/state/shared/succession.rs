@@ -4,6 +4,8 @@
 //! 1. A user is deleted while member C is cut off.
 //! 2. C returns, and is elected because it lacks no write.
 //! 3. C serves that user until the next periodic comparison.
+//!
+//! The other members compare with each new primary, and share no change before that.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -13,12 +15,15 @@ use squall_clock::Mono;
 use super::SharedSettings;
 use crate::state::acl::Acl;
 use crate::state::node_status::GroupService;
+use crate::state::routing::NodeAddress;
 
 #[derive(Default)]
 pub(crate) enum Succession {
-    /// This server does not lead a group.
+    /// This server belongs to no group, or knows no primary.
     #[default]
     None,
+    /// It follows this primary. The cell says whether it has compared with it, and is `None` until it has begun to.
+    Following(NodeAddress, Option<Rc<Cell<bool>>>),
     /// It has just been elected, and has yet to ask.
     Due,
     /// So many more members have to answer, unless the time runs out.
@@ -33,14 +38,19 @@ impl SharedSettings {
     /// What a member may do with data, given that its group allows it `service`.
     pub(crate) fn limit_service(&mut self, service: GroupService, acl: &Acl, now: Mono) -> GroupService {
         if !matches!(service, GroupService::Serves | GroupService::Waits | GroupService::Stalled) {
-            self.succession = Succession::None;
+            match (&service, &self.succession) {
+                (GroupService::Replica { primary: Some(primary) }, Succession::Following(known, _))
+                    if primary == known => {}
+                (GroupService::Replica { primary: Some(primary) }, _) => {
+                    self.succession = Succession::Following(primary.clone(), None);
+                }
+                _ => self.succession = Succession::None,
+            }
             return service;
         }
         let is_done = match &self.succession {
             Succession::Done => return service,
-            // A server that lets everybody do everything has no login that could have been revoked.
-            Succession::None if acl.default_user_needs_no_auth() && !acl.has_restrictions() => true,
-            Succession::None | Succession::Due => {
+            Succession::None | Succession::Following(..) | Succession::Due => {
                 self.succession = Succession::Due;
                 false
             }
@@ -51,12 +61,29 @@ impl SharedSettings {
         if is_done {
             self.succession = Succession::Done;
         }
-        if !is_done && service == GroupService::Serves { GroupService::Waits } else { service }
+        // A server that lets everybody do everything has no login that could have been revoked.
+        let may_serve = is_done || acl.default_user_needs_no_auth() && !acl.has_restrictions();
+        if !may_serve && service == GroupService::Serves { GroupService::Waits } else { service }
+    }
+
+    /// Ends the comparisons with a group that this server has left.
+    pub fn leave_group(&mut self) {
+        self.succession = Succession::None;
+        self.interim_changes.clear();
+    }
+
+    /// Whether this member has compared its settings with its primary, or as the primary with the others.
+    pub(crate) fn has_compared_with_group(&self) -> bool {
+        match &self.succession {
+            Succession::Following(_, has_compared) => has_compared.as_ref().is_some_and(|it| it.get()),
+            Succession::Done => true,
+            Succession::None | Succession::Due | Succession::Asking { .. } => false,
+        }
     }
 
     /// Whether [`crate::Engine::ask_members_for_settings`] is due.
     #[inline]
     pub fn must_ask_members(&self) -> bool {
-        matches!(self.succession, Succession::Due)
+        matches!(self.succession, Succession::Due | Succession::Following(_, None))
     }
 }
