@@ -256,3 +256,63 @@ fn a_group_gets_its_first_password_after_the_members_have_a_user() {
     assert_eq!(ask(mesh, C, "AUTH first"), "OK");
     assert_eq!(mesh.info(C, "group_members_online"), "3", "{}", logs(mesh));
 }
+
+#[test]
+fn a_member_that_was_away_gives_no_data_for_a_revoked_password() {
+    for is_emptied in [false, true] {
+        let mesh = &mut group(&[&APP[..], &["--proxy-port", "6380"]].concat());
+        mesh.isolate(C);
+        assert_eq!(ask(mesh, A, "ACL SETUSER app resetpass >new"), "OK");
+        if is_emptied {
+            mesh.servers[C].disk = Default::default();
+        }
+        mesh.divide(Some(C));
+        mesh.restart(C, &[]);
+        mesh.proxy_client(C);
+        assert_eq!(ask(mesh, C, "AUTH app secret"), "OK");
+        mesh.send(C, &["SET", "intruder", "1"]);
+        mesh.divide(None);
+        mesh.run(seconds(2));
+        assert!(mesh.servers[C].closed.contains(&mesh.client(C)), "{}", logs(mesh));
+        assert_eq!(ask(mesh, A, "EXISTS intruder"), "Integer(0)");
+        mesh.proxy_client(C);
+        assert_eq!([ask(mesh, C, "AUTH app new"), ask(mesh, C, "GET begun")], ["OK", "1"]);
+    }
+}
+
+#[test]
+fn restored_users_from_before_a_change_of_the_members_password_do_not_keep_a_group_from_beginning() {
+    let mesh = &mut group(&MEMBER);
+    assert_eq!(ask(mesh, A, "ACL SETUSER member >second"), "OK");
+    assert_eq!(ask(mesh, A, "ACL SETUSER default -replconf"), "OK");
+    let settings = mesh.servers[A].node.config().shared_settings_file.clone();
+    let backup = mesh.servers[A].disk.files[&settings].clone();
+    [A, B, C].into_iter().for_each(|at| mesh.isolate(at));
+    for at in [A, B, C] {
+        mesh.servers[at].disk = Default::default();
+        mesh.servers[at].disk.files.extend((at == A).then(|| (settings.clone(), backup.clone())));
+        mesh.forget_setting(at, "--user");
+        mesh.restart(at, &["--user", "member on >third +@all", "--masterauth", "third"]);
+    }
+    mesh.run(seconds(4));
+    assert_eq!(mesh.info(A, "group_members_online"), "3", "{}", logs(mesh));
+    for at in [A, B, C] {
+        assert_eq!([logs_in(mesh, at, "member third"), logs_in(mesh, at, "member second")], [true, false]);
+    }
+}
+
+#[test]
+fn a_member_that_is_left_with_a_removed_password_reports_that_within_a_second() {
+    let mesh = &mut group(&[&MEMBER[..], &["--proxy-port", "6380"]].concat());
+    assert!(ask(mesh, A, "ACL SETUSER member -proxy").contains("would be locked out"));
+    for request in [
+        "ACL SETUSER default -replconf",
+        "ACL SETUSER member >new",
+        "CONFIG SET masterauth new",
+        "ACL SETUSER member <own",
+    ] {
+        assert_eq!(ask(mesh, A, request), "OK");
+    }
+    mesh.run(millis(1_100));
+    assert_eq!(mesh.info(B, "squall_health"), "limited", "{}", logs(mesh));
+}

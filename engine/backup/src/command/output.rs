@@ -302,8 +302,8 @@ fn users(restored: &Restored) {
     }
     if let Some(file) = &users.shared_settings {
         say(&format!(
-            "The shared settings are in {}, as they were when the backup was made. Their users and passwords apply only \
-             with a 'proxy-port'.",
+            "The shared settings are in {}, as they were when the backup was made. Their users and passwords win over \
+             those of the configuration.",
             file.name
         ));
     }

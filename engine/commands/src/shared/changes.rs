@@ -12,6 +12,7 @@ use crate::config_change::config_set_error;
 use crate::context::ServerHandler;
 use crate::node_control::ConfigChange;
 use crate::state::acl::DEFAULT_USER;
+use crate::state::acl::user::User;
 use crate::state::scripts::ScriptDigest;
 use crate::state::shared::settings::{Content, Kind, Name};
 use crate::state::shared::{BYTES_MAX, Origin};
@@ -287,6 +288,13 @@ impl Engine {
     /// Gives the changes of other servers their effect here, as far as that is possible now.
     pub fn apply_shared_settings(&mut self, node: &mut dyn NodeControl) {
         self.end_interim_changes();
+        self.apply_due_settings(node);
+        // A member of a group knows more exactly when it has been away.
+        self.shared.has_current_users |=
+            self.node_status.group.is_none() && !self.shared.has_unapplied_user();
+    }
+
+    fn apply_due_settings(&mut self, node: &mut dyn NodeControl) {
         if self.shared.unapplied.is_empty() || self.scripts.is_suspended() {
             return;
         }
@@ -339,8 +347,16 @@ impl Engine {
                     .apply(self, node)?,
             },
             (Kind::User, content) => {
+                let before = self.acl.user(name).map(User::describe);
                 content.apply_to_user(&mut self.acl, name, &self.config).map_err(CommandError::line)?;
-                let denied = self.acl.clients_without_rights(&self.clients, &self.subscriptions);
+                let mut denied = self.acl.clients_without_rights(&self.clients, &self.subscriptions);
+                // These clients may have logged in with a password that had long been revoked.
+                if !self.shared.has_current_users && self.acl.user(name).map(User::describe) != before {
+                    let sessions = self.clients.iter().map(|client| &client.session);
+                    let admitted =
+                        sessions.filter(|it| it.authenticated && it.user == name && !denied.contains(&it.id));
+                    denied.extend(Vec::from_iter(admitted.map(|session| session.id)));
+                }
                 denied.into_iter().for_each(|id| node.close_client(self, id));
             }
             (Kind::Library, Content::Set(code)) if !self.scripts.libraries.by_name.contains_key(name) => {

@@ -463,6 +463,9 @@ pub(super) fn compare(task: &Task<'_>, server: &NodeAddress, direction: Directio
         refusing.remove(&with);
         let before = theirs.digest();
         if direction != Direction::ToIt {
+            if engine.node_status.group.is_none() && engine.shared.is_catching_up(&engine.config) {
+                engine.shared.doubt_users();
+            }
             engine.shared.merge_within_limit(theirs.clone()).ok()?;
         }
         if direction != Direction::FromIt && engine.may_send_settings() {

@@ -13,6 +13,8 @@ use crate::{Engine, NodeControl};
 /// How long a new primary waits for the settings of a majority. Members that are busy with a script vote but may not
 /// answer, and must not stop the group.
 const ASKING_TIME_MAX: Nanos = Nanos::from_secs(2);
+/// A new primary answers only when it has asked the others. The clients of a member that has just started wait for that.
+const PRIMARY_RETRY_PERIOD: Nanos = Nanos::from_millis(25);
 
 impl Engine {
     /// Compares this member's settings with those of its new primary, or as that primary with those of all other members.
@@ -32,7 +34,7 @@ impl Engine {
                     if is_answered && !is_locked_out {
                         return has_compared.set(true);
                     }
-                    task.wait(now + if is_locked_out { COMPARISON_PERIOD } else { RETRY_PERIOD });
+                    task.wait(now + if is_locked_out { COMPARISON_PERIOD } else { PRIMARY_RETRY_PERIOD });
                 }
             });
             return;

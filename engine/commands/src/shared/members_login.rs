@@ -6,8 +6,9 @@ use squall_resp::OwnedArgs;
 
 use crate::state::acl::user::User;
 use crate::state::acl::{DEFAULT_USER, all_channels, rules};
+use crate::state::shared::settings::Kind;
 use crate::table::{Call, CommandTable};
-use crate::{CommandError, CommandResult, Config, Context, Engine};
+use crate::{CommandError, CommandResult, Config, Context, Engine, LogLevel, NodeControl};
 
 /// Requests that members send to each other.
 const REQUESTS: [&[&[u8]]; 5] = [
@@ -23,11 +24,17 @@ const REQUESTS: [&[&[u8]]; 5] = [
 pub(super) struct Login<'a> {
     name: &'a [u8],
     password: &'a [u8],
+    /// Whether the members also pass on the requests of `proxy-port`.
+    forwards: bool,
 }
 
 impl<'a> Login<'a> {
     pub(super) fn of(config: &'a Config) -> Login<'a> {
-        Login { name: config.masteruser.as_bytes(), password: config.masterauth.as_bytes() }
+        Login {
+            name: config.masteruser.as_bytes(),
+            password: config.masterauth.as_bytes(),
+            forwards: config.has_proxy_port(),
+        }
     }
 
     /// A member without a password does not log in, and so is the default user.
@@ -54,6 +61,33 @@ impl<'a> Login<'a> {
         };
         loses(&|user| self.is_accepted_by(user))
             || REQUESTS.iter().any(|words| loses(&|user| may_send(user, words)))
+            || self.forwards && loses(&|user| may_send(user, &[b"proxy", b"link", b"1"]))
+    }
+}
+
+impl Engine {
+    /// Gives the members' shared user the password of `masterauth`, if it lacks that. This is for a server that has shared
+    /// settings but no group, as after a restore. Otherwise:
+    ///
+    /// 1. A backup is made, and later the members' password is changed.
+    /// 2. The backup is restored with its users. The servers refuse each other's new password, and found no group.
+    pub fn admit_own_login(&mut self, node: &mut dyn NodeControl) {
+        let login = Login::of(&self.config);
+        let name = login.user().to_vec();
+        let is_locked_out =
+            |user: &&User| !login.password.is_empty() && user.enabled && !login.is_accepted_by(user);
+        let Some(user) = self.acl.user(&name).filter(is_locked_out).filter(|_| self.shared.has_user(&name))
+        else {
+            return;
+        };
+        let mut user = user.clone();
+        user.passwords = vec![password_hash(login.password)];
+        self.acl.set_user(&name, user);
+        self.acl.note_change();
+        let line = format!("The restored user {} gets the password of masterauth", name.escape_ascii());
+        node.log(LogLevel::Warning, line);
+        let change = self.present_state_of((Kind::User, name));
+        self.share(vec![change], node);
     }
 }
 
@@ -102,6 +136,7 @@ pub(super) fn check_requirepass(context: &Context<'_>) -> CommandResult {
     let after = Login {
         name: value_of("masteruser").unwrap_or(before.name),
         password: value_of("masterauth").unwrap_or(before.password),
+        ..before
     };
     let works = engine.acl.user(before.user()).is_some_and(|user| before.is_accepted_by(user));
     if engine.node_status.is_member() && works && after.user() == DEFAULT_USER && after.password != password {

@@ -15,26 +15,29 @@ use super::links::{MemberLinks, request_words};
 use crate::effect::Effects;
 
 const PERIOD: Nanos = Nanos::from_secs(10);
-/// While a login is refused, an operator may be mending the cause, and wants to see the effect.
-const PERIOD_AFTER_REFUSAL: Nanos = Nanos::from_secs(1);
+/// After a refusal or a change of the shared settings, an operator may be at work on the members' user.
+const SHORT_PERIOD: Nanos = Nanos::from_secs(1);
 const ANSWER_TIMEOUT: Nanos = Nanos::from_secs(2);
 
 pub(crate) struct Logins {
     pub inquiry: Inquiry,
     /// When the latest logins have ended.
     ended_at: Mono,
+    /// The version of the shared settings with which they were tried.
+    tried_with: u64,
     /// The members that have refused the latest login.
     pub refusals: Vec<Failure>,
 }
 
 impl Logins {
     pub fn new(now: Mono) -> Logins {
-        Logins { inquiry: Inquiry::default(), ended_at: now, refusals: Vec::new() }
+        Logins { inquiry: Inquiry::default(), ended_at: now, tried_with: 0, refusals: Vec::new() }
     }
 
-    pub fn next_timeout(&self, links: &MemberLinks) -> Mono {
+    pub fn next_timeout(&self, engine: &Engine, links: &MemberLinks) -> Mono {
         let is_refused = !self.refusals.is_empty() || links.has_refused();
-        let period = if is_refused { PERIOD_AFTER_REFUSAL } else { PERIOD };
+        let has_changed = self.tried_with != engine.shared.saved_generation;
+        let period = if is_refused || has_changed { SHORT_PERIOD } else { PERIOD };
         self.inquiry.deadline().unwrap_or(self.ended_at + period)
     }
 
@@ -42,9 +45,10 @@ impl Logins {
     pub fn poll(&mut self, engine: &Engine, effects: &mut Effects, group: &Group, links: &mut MemberLinks) {
         let now = engine.data.now.mono;
         if self.inquiry.deadline().is_none() {
-            if now < self.next_timeout(links) {
+            if now < self.next_timeout(engine, links) {
                 return;
             }
+            self.tried_with = engine.shared.saved_generation;
             let Some(own) = group.own_address().filter(|_| !group.is_removed()) else {
                 self.refusals.clear();
                 self.ended_at = now;

@@ -27,6 +27,9 @@ impl GroupPart {
             settled,
         };
         let primary = group.primary().map(|member| &member.address);
+        if primary.is_none() && !engine.node_status.replica_reads.is_recent {
+            engine.shared.doubt_users();
+        }
         let service = match group.service(engine.data.now.mono) {
             Service::Serves => GroupService::Serves,
             Service::Waits => GroupService::Waits,
@@ -72,7 +75,7 @@ impl GroupPart {
         soonest([
             state.group.poll_timeout(),
             state.links.next_timeout(engine),
-            Some(state.logins.next_timeout(&state.links)),
+            Some(state.logins.next_timeout(engine, &state.links)),
         ])
     }
 

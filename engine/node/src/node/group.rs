@@ -141,6 +141,10 @@ impl Subsystems {
         if let Some(saved) = saved.as_ref().filter(|_| end.term > Term(0)) {
             self.replication.belong_to_group(group::replication_id(saved.group, Term(0)));
         }
+        // In a cluster, the other nodes have the current users.
+        if saved.is_none() && !engine.config.cluster_enabled {
+            engine.admit_own_login(self);
+        }
         let mut seed = [0; 32];
         engine.data.rng.fill_bytes(&mut seed);
         let options = group::options(&engine.config);

@@ -34,6 +34,9 @@ pub struct SharedSettings {
     pub is_read_only: bool,
     pub(crate) exchanges: Exchanges,
     pub(crate) succession: Succession,
+    /// False while this server may have missed a change of the users, because it has just started or was cut off. The logins
+    /// that it grants meanwhile do not outlast such a change.
+    pub(crate) has_current_users: bool,
     /// The users and parameters that commands have changed without sharing them.
     pub(crate) own_changes: BTreeMap<Name, Origin>,
     /// What commands have changed at this member alone, because it was not in step with its group.

@@ -46,7 +46,16 @@ impl SharedSettings {
                 }
                 _ => self.succession = Succession::None,
             }
-            return service;
+            self.has_current_users |= self.has_compared_with_group() && !self.has_unapplied_user();
+            // Clients get no data here before their logins are known to be valid. Otherwise:
+            // 1. A password is revoked while member C is down.
+            // 2. C starts, accepts that password, and its proxy passes the client's writes to the primary.
+            return match service {
+                GroupService::Replica { .. } if !self.has_current_users => {
+                    GroupService::Replica { primary: None }
+                }
+                service => service,
+            };
         }
         let is_done = match &self.succession {
             Succession::Done => return service,
@@ -60,10 +69,17 @@ impl SharedSettings {
         };
         if is_done {
             self.succession = Succession::Done;
+            self.has_current_users = true;
         }
         // A server that lets everybody do everything has no login that could have been revoked.
-        let may_serve = is_done || acl.default_user_needs_no_auth() && !acl.has_restrictions();
+        let may_serve =
+            is_done || self.has_current_users && acl.default_user_needs_no_auth() && !acl.has_restrictions();
         if !may_serve && service == GroupService::Serves { GroupService::Waits } else { service }
+    }
+
+    /// Notes that this member has just started, or has been without a primary for longer than a failover takes.
+    pub fn doubt_users(&mut self) {
+        self.has_current_users = false;
     }
 
     /// Ends the comparisons with a group that this server has left.

@@ -41,8 +41,8 @@ impl Page {
         let line = info.get("group_line_needed");
         if !line.is_empty() {
             self.warnings.push(format!(
-                "the configuration does not name all members, which matters when servers lose their disks. Before the next \
-                 start, change it to: group-members {line}"
+                "this server was not started with the addresses of all members, which matters when servers lose their disks. \
+                 For its next start, its configuration needs: group-members {line}"
             ));
         }
     }
