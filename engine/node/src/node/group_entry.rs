@@ -18,7 +18,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_group::{Address, Group, GroupId, Invitation, JOINING_MAX, MEMBERS_MIN, MemberId, MemberState};
 use squall_resp::{Args, Reply};
 
-use super::group::{Outcome, Procedure};
+use super::group_orders::{Outcome, Procedure};
 use super::subsystems::Subsystems;
 use crate::config_rewrite::Scope;
 use crate::effect::DiskOwner;

@@ -11,7 +11,7 @@ use squall_clock::{Mono, Nanos};
 use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_group::{Address, Membership};
 
-use super::group::{Outcome, Procedure};
+use super::group_orders::{Outcome, Procedure};
 use super::subsystems::Subsystems;
 use crate::group::GroupPart;
 use crate::group::files::Departure;

@@ -9,7 +9,7 @@ use squall_commands::{CommandError, CommandResult, Engine, Session};
 use squall_group::{Address, Refusal, Term};
 use squall_resp::Reply;
 
-use super::group::{Outcome, Procedure};
+use super::group_orders::{Outcome, Procedure};
 use super::subsystems::Subsystems;
 
 /// How long the members may take to answer, and to store what the primary had written before the command.

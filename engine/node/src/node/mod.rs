@@ -47,6 +47,7 @@ mod decisions;
 mod group;
 mod group_entry;
 mod group_exit;
+mod group_orders;
 mod group_removal;
 mod half_close;
 pub(crate) mod invariants;

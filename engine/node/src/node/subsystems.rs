@@ -13,7 +13,7 @@ use squall_commands::{ClientId, Engine, ReplyTicket, Waiters};
 use squall_group::Record;
 
 use super::cron::Cron;
-use super::group::Procedure;
+use super::group_orders::Procedure;
 use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
 use super::proxy_clients::SendOff;
