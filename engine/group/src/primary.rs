@@ -1,9 +1,9 @@
-//! The primary: its lease, the committed offset, and the handover (a planned
-//! failover, Raft's leadership transfer). The replica's side of acknowledgements and handovers is here too.
+//! The primary: its lease, the committed offset, and the handover (a planned failover, Raft's leadership transfer). The
+//! replica's side of acknowledgements and handovers is here too.
 //!
-//! In a handover the primary stops serving and waits until the whole stream is committed and at its successor. Then it gives
-//! its lease up, which releases the others from their promises, and tells the successor to stand at once. If
-//! the deadline passes without a new term, the primary goes on.
+//! In a handover the primary stops serving, and waits until the whole stream is committed and at its successor. Then it
+//! gives its lease up, which releases the others from their promises, and tells the successor to stand at once. If the
+//! deadline passes without a new term, the primary goes on.
 
 use std::collections::{BTreeMap, VecDeque};
 

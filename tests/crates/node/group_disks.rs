@@ -42,6 +42,8 @@ fn a_primary_whose_syncs_hang_is_replaced_and_says_why() {
             mesh.run(seconds(4));
         }
         assert_eq!(primary(&mut mesh), A);
+        assert_eq!(mesh.text(A, &["READY"]), "OK", "it still serves");
+        assert_eq!(mesh.info(A, "squall_health_cause"), "the disk of the append-only file hangs");
         mesh.run(seconds(6));
         assert_eq!(ask_anew(&mut mesh, A, &["READY"]), "NOTREADY the disk of the append-only file hangs");
         let next = primary(&mut mesh);

@@ -23,6 +23,8 @@ pub(crate) struct IndexNotes {
     next: Mono,
 }
 
+const DISK_HANGS: &str = "the disk of the append-only file hangs";
+
 impl Subsystems {
     /// Whether the node listens, and it and all other shards have read their datasets. These happen in any order.
     pub(super) fn has_started(&self) -> bool {
@@ -51,7 +53,8 @@ impl Subsystems {
         let unless = |is_wrong: bool, trouble: Trouble| if is_wrong { Err(trouble) } else { Ok(()) };
         let checks = [
             unless(self.is_stopping(), Trouble::outage("the server is shutting down")),
-            unless(self.persistence.log.hangs(), Trouble::outage("the disk of the append-only file hangs")),
+            // The primary of a group serves with the disks of its replicas, until it counts as stalled and resigns.
+            unless(self.persistence.log.hangs() && !self.group_state.leads(), Trouble::outage(DISK_HANGS)),
             self.cluster_state.check_readiness(engine),
             unless(
                 self.group_state.running().is_some_and(|state| state.group.overruled_by().is_some()),
@@ -124,7 +127,9 @@ impl Subsystems {
     pub(super) fn find_limitation(&self, engine: &Engine) -> Option<&'static str> {
         // A replica that is in a full sync is only unsettled.
         let is_catching_up = self.replication.incoming().is_some();
-        if self.proxy.keeps_requests_waiting(engine.data.now.mono) {
+        if self.persistence.log.hangs() {
+            Some(DISK_HANGS)
+        } else if self.proxy.keeps_requests_waiting(engine.data.now.mono) {
             Some("requests at proxy-port find no primary that serves them")
         } else if self.waiters.has_any_for(Hold::KeysInTransit)
             && self.migrate_jobs.has_hanging(engine.data.now.mono)

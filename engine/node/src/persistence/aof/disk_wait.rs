@@ -29,7 +29,7 @@ impl AppendLog {
         let duration = if is_same { self.disk_wait.duration + period } else { Nanos::ZERO };
         self.disk_wait = DiskWait { began, duration };
         if self.hangs() && !hung {
-            effects.warning("The disk of the append-only file hangs: writes wait until it answers");
+            effects.warning("The disk of the append-only file hangs: no write is stored until it answers");
         } else if hung && !self.hangs() {
             effects.notice("The disk of the append-only file answers again");
         }
