@@ -295,6 +295,7 @@ fn restored_users_from_before_a_change_of_the_members_password_do_not_keep_a_gro
         mesh.restart(at, &["--user", "member on >third +@all", "--masterauth", "third"]);
     }
     mesh.run(seconds(4));
+    mesh.another_client(A);
     assert_eq!(mesh.info(A, "group_members_online"), "3", "{}", logs(mesh));
     for at in [A, B, C] {
         assert_eq!([logs_in(mesh, at, "member third"), logs_in(mesh, at, "member second")], [true, false]);
