@@ -402,8 +402,8 @@ fn of_orders() -> Vec<Pair> {
     let recovered = || {
         let group = lasting(7).line("group = true\nrecovery.as_group = true").alone();
         let group = group.entry("node", "name = 'b'").entry("node", "name = 'c'").writer();
-        let split = group.fault(2_500, 4_000, "partition", "left = ['c'], right = ['a', 'b']");
-        let split = split.client("v", "rate = 10, timeout = '300ms', write_to = ['c']");
+        let split = group.fault(2_500, 4_000, "partition", "left = ['c', 'v1'], right = ['a', 'b']");
+        let split = split.client("v", "rate = 10, timeout = '300ms', write_to = ['a', 'c']");
         split.order(4_500, "recover-group", "nodes = ['c']").forbidding("lost-writes")
     };
     let recovered_rightly =
