@@ -193,9 +193,9 @@ fn a_member_survives_every_message_and_talks_to_members_alone() {
                     let reply = Membership { record, begin: draw.offset(), joining: vec![draw.address()] };
                     let reply = reply.to_string();
                     // The replies of members are believed, and unknown servers have no connection on which they could reply.
-                    let by = draw.address();
+                    let by = Address { host: format!("s{}", draw.below(3)), port: 6379 };
                     if let Ok(standing) = reply.parse()
-                        && !format!("{by} {reply}").contains("stranger")
+                        && !reply.contains("stranger")
                     {
                         group.told(&by, standing, now);
                     }
