@@ -14,8 +14,8 @@ pub(super) const PRICE_OF_SAFETY: Study = Study {
              killed (crash), or loses power. Without Sentinel and group, an operator promotes a replica after one second. \
              With WAIT 1, a client counts a write as acknowledged when one replica has it; min-replicas is \
              min-replicas-to-write 1 with min-replicas-max-lag 1; Sentinel replicates asynchronously, with \
-             down-after-milliseconds 1000; the group has its defaults. Nothing is synced to disks. Latency and throughput \
-             are those before the fault.",
+             down-after-milliseconds 1000; the group has its defaults, so it alone syncs each write to disks. Latency and \
+             throughput are those before the fault.",
     sweeps,
     samples: &[SampleKind::Latency],
     outcomes: &[
