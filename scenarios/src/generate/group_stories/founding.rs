@@ -1,14 +1,15 @@
 //! Members lose their directories, and start with a `group-members` line that is no longer, or not only, about empty
 //! servers. They have to return to the group, and must not found another one.
 
-use squall_scenario_format::file::Condition;
+use squall_scenario_format::file::{Condition, Order};
 
-use super::story::{FIVE, GOES_ON_WITHIN_MS, PRIMARY, Story, TEMPTATION_MS, THREE, address};
+use super::story::{FIVE, GOES_ON_WITHIN_MS, PRIMARY, Story, TEMPTATION_MS, THREE, address, password};
 
 /// The group has grown to five, and all three servers of the line start empty. Only a call of the others tells them of
-/// the data, and that comes a moment after their start.
+/// the data, and that comes a moment after their start. At first they also lack the password, so they cannot follow the call.
 pub(super) fn founders_are_emptied(story: &mut Story) {
     story.set_up(&THREE, &["d", "e"]);
+    story.scenario.server.extend(password("secret"));
     story.make_members(&FIVE);
     let [first, second, last] = story.shuffled(THREE);
     story.stop(first);
@@ -21,9 +22,12 @@ pub(super) fn founders_are_emptied(story: &mut Story) {
         story.interrupt(newcomer, silence_ms, false);
     }
     for founder in THREE {
-        story.start_empty(founder);
+        story.order(Order::Start { node: founder.to_owned(), empty: true, config: Some(password("")) });
     }
     story.wait(TEMPTATION_MS);
+    for founder in THREE {
+        story.order(Order::Restart { node: founder.to_owned(), config: password("secret") });
+    }
 }
 
 /// Two members start empty while the third is down. One of them is `a`, which would be the founder.

@@ -4,7 +4,9 @@ use squall_scenario_format::file::Order;
 use squall_sim::random::chance;
 use squall_sim::{DiskFault, Fault, Size, Span, Workload, WorkloadKind};
 
-use super::story::{FIRST_STEP_MS, GOES_ON_WITHIN_MS, PRIMARY, Story, THREE, apart, settings, text, work};
+use super::story::{
+    FIRST_STEP_MS, GOES_ON_WITHIN_MS, PRIMARY, Story, THREE, apart, password, settings, work,
+};
 use crate::generate::faults::steps::{disk, power_loss, slow_sync};
 use crate::generate::swarm::{expect_zero, pick, unspanned};
 
@@ -80,7 +82,7 @@ pub(super) fn rotated_password(story: &mut Story) {
         story.wait(1_000);
     }
     for member in story.shuffled(THREE) {
-        let config = settings([("requirepass", text("second")), ("masterauth", text("second"))]);
+        let config = password("second");
         story.order(Order::Restart { node: member.to_owned(), config });
         story.make_members(&THREE);
     }
@@ -90,7 +92,7 @@ pub(super) fn rotated_password(story: &mut Story) {
 pub(super) fn wrong_password(story: &mut Story) {
     set_up_with_password(story);
     let member = *pick(&mut story.rng, &THREE);
-    let config = settings([("requirepass", text("wrong")), ("masterauth", text("wrong"))]);
+    let config = password("wrong");
     story.order(Order::Restart { node: member.to_owned(), config });
     for _ in 0..3 {
         let delay_ms = story.between(500, 1_500);
@@ -105,5 +107,5 @@ pub(super) fn wrong_password(story: &mut Story) {
 fn set_up_with_password(story: &mut Story) {
     story.set_up(&THREE, &[]);
     story.add_readers(&THREE);
-    story.scenario.server.extend(settings([("requirepass", text("first")), ("masterauth", text("first"))]));
+    story.scenario.server.extend(password("first"));
 }

@@ -6,6 +6,9 @@ use squall_sim::random::chance;
 
 use super::story::{GOES_ON_WITHIN_MS, Node, PRIMARY, Story, TEMPTATION_MS, THREE, address};
 
+/// The line of a server that talks to `x`, but does not let it stand for any member.
+const OLD_AND_NEW: [Node; 4] = ["a", "b", "c", "x"];
+
 /// One member moves while the others have a primary.
 pub(super) fn one_member(story: &mut Story) {
     story.set_up(&THREE, &["x"]);
@@ -80,8 +83,9 @@ pub(super) fn clone_beside_a_lagging_member(story: &mut Story) {
 pub(super) fn clone_completes_the_seats(story: &mut Story) {
     let [behind, emptied, original] = start_clone(story);
     // Even one line that still names the original has to prevent that election.
-    let line = if chance(&mut story.rng, 0.5) { THREE } else { [behind, emptied, "x"] };
-    story.start_with_line(emptied, &line, true);
+    let without_original = [behind, emptied, "x"];
+    let line: &[Node] = if chance(&mut story.rng, 0.5) { &OLD_AND_NEW } else { &without_original };
+    story.start_with_line(emptied, line, true);
     story.wait(TEMPTATION_MS);
     end_clone(story, original);
 }
@@ -104,7 +108,7 @@ fn start_clone(story: &mut Story) -> [Node; 3] {
     story.stop(original);
     put_directory(story, original, "x", true);
     story.start_with_line("x", &[behind, other, "x"], false);
-    story.start(behind);
+    story.start_with_line(behind, &OLD_AND_NEW, false);
     [behind, other, original]
 }
 

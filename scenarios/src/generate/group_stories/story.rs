@@ -189,6 +189,11 @@ pub(super) fn settings<const N: usize>(lines: [(&str, Setting); N]) -> BTreeMap<
     lines.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
+/// The settings of a member that asks for this password, and sends it to the others.
+pub(super) fn password(password: &str) -> BTreeMap<String, Setting> {
+    settings([("requirepass", text(password)), ("masterauth", text(password))])
+}
+
 fn line(members: &[Node]) -> Setting {
     Setting::Text(Vec::from_iter(members.iter().map(|node| address(node))).join(" "))
 }
