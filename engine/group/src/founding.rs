@@ -52,7 +52,8 @@ pub(crate) struct Founding {
     own: Option<Address>,
     /// The latest hello of each other server, and when it arrived.
     seen: BTreeMap<Address, (Hello, Mono)>,
-    /// When a member of a group has last called this server.
+    /// When a member of a group has first called this server, and when last.
+    first_called_at: Option<Mono>,
     called_at: Option<Mono>,
     /// The addresses in the latest invitation.
     seeds: Vec<Address>,
@@ -67,6 +68,7 @@ impl Founding {
             next_hello: now,
             own: None,
             seen: BTreeMap::new(),
+            first_called_at: None,
             called_at: None,
             seeds: Vec::new(),
             has_found_group: false,
@@ -123,7 +125,10 @@ impl Group {
             }
             // A removed server asks this for as long as it runs, and must not keep a restored group from beginning.
             Message::PreVote { term: QUESTION, .. } => {}
-            _ => founding.called_at = Some(self.now),
+            _ => {
+                founding.first_called_at.get_or_insert(self.now);
+                founding.called_at = Some(self.now);
+            }
         }
     }
 
@@ -309,7 +314,8 @@ impl Group {
         }
         // The members may call any server of the line, and not the founder.
         if !self.has_listened() || others.iter().any(|hello| !hello.has_listened) {
-            if founding.called_at.is_some() {
+            // A founder's first heartbeat may overtake its welcome, which is no cause for a warning.
+            if founding.first_called_at.is_some_and(|at| self.now.since(at) >= self.listening_time()) {
                 self.warn_once(
                     "No new group begins, because members of an existing one call this server".to_owned(),
                 );
