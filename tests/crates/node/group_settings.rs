@@ -281,6 +281,16 @@ fn a_member_that_was_away_gives_no_data_for_a_revoked_password() {
 }
 
 #[test]
+fn a_member_that_was_away_applies_the_users_without_waiting_for_its_periodic_round() {
+    let mesh = &mut group(&[&APP[..], &["--hz", "1"]].concat());
+    mesh.isolate(C);
+    assert_eq!(ask(mesh, A, "ACL SETUSER app resetpass >new"), "OK");
+    mesh.restart(C, &[]);
+    mesh.run(millis(300));
+    assert!(logs_in(mesh, C, "app new"), "{}", logs(mesh));
+}
+
+#[test]
 fn restored_users_from_before_a_change_of_the_members_password_do_not_keep_a_group_from_beginning() {
     let mesh = &mut group(&MEMBER);
     assert_eq!(ask(mesh, A, "ACL SETUSER member >second"), "OK");

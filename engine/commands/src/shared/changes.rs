@@ -287,6 +287,7 @@ impl Engine {
 
     /// Gives the changes of other servers their effect here, as far as that is possible now.
     pub fn apply_shared_settings(&mut self, node: &mut dyn NodeControl) {
+        self.shared.has_fetched_changes = false;
         self.end_interim_changes();
         self.apply_due_settings(node);
         // A member of a group knows more exactly when it has been away.

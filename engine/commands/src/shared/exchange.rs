@@ -277,6 +277,7 @@ impl Engine {
         let awaited = if self.data.role == Role::Replica { Direction::FromIt } else { Direction::Both };
         self.shared.is_catching_up(&self.config)
             && self.routing.is_none()
+            && !self.shared.has_compared_with_group()
             && node.other_servers(self).iter().any(|(_, way)| *way == awaited)
     }
 
@@ -467,6 +468,8 @@ pub(super) fn compare(task: &Task<'_>, server: &NodeAddress, direction: Directio
                 engine.shared.doubt_users();
             }
             engine.shared.merge_within_limit(theirs.clone()).ok()?;
+            engine.shared.has_fetched_changes |=
+                engine.node_status.group.is_some() && !engine.shared.unapplied.is_empty();
         }
         if direction != Direction::FromIt && engine.may_send_settings() {
             theirs.merge(engine.shared.settings.clone());

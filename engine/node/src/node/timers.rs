@@ -70,6 +70,7 @@ deadlines! { Timer(engine, node)
     Proxy: node.proxy.next_timeout() => node.proxy.retry_due(engine, &mut node.effects),
     Loopback: at_once_if(node.loopbacks.have_work()) => node.serve_loopbacks(engine),
     SharedSettings: at_once_if(engine.shared.must_ask_members()) => engine.ask_members_for_settings(),
+    FetchedSettings: at_once_if(engine.shared.has_fetched_changes) => engine.apply_shared_settings(node),
     SendOff: node.send_off.as_ref().map(|send_off| send_off.next_review) => node.review_send_off(engine),
     // The remaining timers only have to cause a turn. Their work is done in the phases at its end.
     Shutdown: node.shutdown.as_ref().and_then(|shutdown| shutdown.deadline(engine.data.now.mono)) => (),

@@ -37,6 +37,9 @@ pub struct SharedSettings {
     /// False while this server may have missed a change of the users, because it has just started or was cut off. The logins
     /// that it grants meanwhile do not outlast such a change.
     pub(crate) has_current_users: bool,
+    /// Whether a member of a group has just got changes in a comparison. Its clients may be waiting for them, so they are
+    /// applied at once, and not in the next periodic round.
+    pub has_fetched_changes: bool,
     /// The users and parameters that commands have changed without sharing them.
     pub(crate) own_changes: BTreeMap<Name, Origin>,
     /// What commands have changed at this member alone, because it was not in step with its group.
