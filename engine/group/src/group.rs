@@ -339,6 +339,11 @@ impl Group {
                 self.handle_welcome(group, id, term, list, founders);
             }
             (message, Some(_)) if self.group().is_none() => self.handle_call(message),
+            // The majority may be led by a member that joined while this one was cut off. Its verdict needs no answer, so its
+            // address need not be known. Otherwise both sides would serve for ever.
+            (Message::Overruled { term }, _) if is_own_group && !self.is_searching() => {
+                address.into_iter().for_each(|by| self.handle_overruled(by, term));
+            }
             (message, _) if is_own_group => self.handle_member(from, is_short, message),
             // An address may be reused by a member of another group, whose terms and offsets mean nothing here.
             _ => address.iter().for_each(|address| self.notice_second_group(address)),
@@ -364,7 +369,6 @@ impl Group {
             ));
         }
         match message {
-            Message::Overruled { term } => return self.handle_overruled(address, term),
             _ if self.overruled_by().is_some() => return self.pass_verdict_on(address, &message),
             _ if latest.era() > self.term().era() => return self.hear_later_era(address, &message),
             _ => self.record_contact(address.clone(), is_short),
