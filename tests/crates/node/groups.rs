@@ -416,6 +416,7 @@ fn a_founder_that_lost_the_groups_records_takes_the_groups_data() {
     assert_in_step(&mut mesh, &[A, B, C]);
     mesh.isolate(A);
     mesh.run(seconds(2));
+    mesh.servers[A].disk.files.retain(|name, _| !name.starts_with("appendonlydir"));
     mesh.restart(A, &members);
     mesh.run(seconds(3));
     assert_in_step(&mut mesh, &[A, B, C]);
