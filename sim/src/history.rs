@@ -20,6 +20,8 @@ pub(crate) const LOCK_TAKEN: &str = "the lock is taken";
 pub(crate) const LIMIT_REACHED: &str = "the limit is reached";
 /// Memcached's replies to a write whose key has changed since it was read.
 pub(crate) const CAS_LOST: [&str; 3] = ["EXISTS", "NOT_STORED", "NOT_FOUND"];
+/// The outcome of a transaction whose watched key has changed, or of an MSETNX that has found one of its keys.
+pub(crate) const CONDITION_FAILED: &str = "its condition has failed";
 /// The key of a rate limiter's window ends in this and its limit.
 pub(crate) const LIMIT_MARK: &str = ":limit-";
 /// The reasons for a missing reply.
@@ -155,7 +157,7 @@ pub enum Answer {
     Value(Option<u64>),
     /// The value of a counter.
     Count(i64),
-    /// The two halves of a pair, if they differ: a read saw half of a transaction.
+    /// The two halves of a pair, or the credits and the debts of a ledger, if they differ: a read saw half of a transaction.
     Torn(i64, i64),
     /// The element taken from a queue or stream: the number of the operation that put it there, or nothing.
     Taken(Option<u64>),
@@ -257,7 +259,7 @@ pub struct FinalData {
     pub appended: BTreeMap<String, Vec<u64>>,
     /// The values of counters.
     pub counters: BTreeMap<String, i64>,
-    /// Pairs whose halves differ.
+    /// Pairs whose halves differ, and the first account of each ledger whose credits and debts do.
     pub split_pairs: Vec<String>,
     /// For each queue or stream, the elements that were not delivered, or claimed but not confirmed.
     pub undelivered: BTreeMap<String, Vec<u64>>,
@@ -461,11 +463,13 @@ impl Operation {
         matches!(self.outcome, Outcome::Done(_))
     }
 
-    /// Whether a node served the operation. That a lock is taken, a limit reached, or a CAS lost, is an answer, too.
+    /// Whether a node served the operation. That a lock is taken, a limit reached, or a CAS or a watch lost, is an
+    /// answer, too.
     pub fn is_served(&self) -> bool {
         let is_regular_answer = |reason: &String| {
             self.action == Action::Acquire && [LOCK_TAKEN, LIMIT_REACHED].contains(&reason.as_str())
                 || self.action == Action::Increment && CAS_LOST.contains(&reason.as_str())
+                || self.action == Action::Change && reason == CONDITION_FAILED
         };
         self.is_acknowledged()
             || matches!(&self.outcome, Outcome::Refused(reason) if is_regular_answer(reason))

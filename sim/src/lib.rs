@@ -132,7 +132,7 @@ pub use {
     testbed::{Testbed, TestbedHost},
     workload::{
         Arrivals, Assignment, BROKEN_PROMISE, Backoff, CONSUMER_GROUP, LOST_PROLONGED_KEY, MEMCACHED_PORT,
-        PROXY_PORT, WRONG_RESULT, Workload, WorkloadClient, WorkloadKind, WriteConfirmation,
-        claimed_list_key, database_of, is_denial, pair_key, parse_appended,
+        PROXY_PORT, WRONG_RESULT, Workload, WorkloadClient, WorkloadKind, WriteConfirmation, audit_ledger,
+        claimed_list_key, database_of, is_denial, is_text_list, pair_key, parse_appended,
     },
 };

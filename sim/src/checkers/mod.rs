@@ -54,6 +54,7 @@ pub use sessions::{SessionViolations, check_sessions};
 pub use stale_reads::{StaleReads, stale_reads};
 pub use transactions::{
     AnomalyKind, TransactionAnomaly, TransactionOrder, TransactionReport, check_transactions,
+    torn_transactions,
 };
 pub use withdrawn_reads::{withdrawn_events, withdrawn_reads};
 

@@ -15,6 +15,7 @@ const SCRIPT: &str = concat!(
     include_str!("script/lanes.js"),
     include_str!("script/pen.js"),
     include_str!("script/diagram.js"),
+    include_str!("script/rounds.js"),
     include_str!("script/charts.js"),
     include_str!("script/selectable.js"),
     include_str!("script/selection.js"),
@@ -32,11 +33,12 @@ const SCRIPT: &str = concat!(
 const BUTTONS: [(&str, &str, &str); 4] =
     [("-", "−", "Zoom out"), ("+", "+", "Zoom in"), ("0", "Whole run", "Whole run"), ("?", "Keys", "Keys")];
 
-const HELP: [(&str, &str); 13] = [
+const HELP: [(&str, &str); 14] = [
     ("← →", "move through time"),
     ("+ − 0", "zoom in, zoom out, show the whole run"),
     ("o m b", "select the next operation, message or band"),
     ("f r l", "select the next fault, order or line of output"),
+    ("t", "select the next attempt of a request across shards"),
     ("n p", "select the next or previous one of the same kind"),
     ("d", "go to the details of the selection"),
     ("Esc", "clear the selection"),

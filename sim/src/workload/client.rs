@@ -11,6 +11,7 @@ use squall_resp::Value;
 use super::arrivals::Gaps;
 use super::items::ItemClient;
 use super::keys::Keys;
+use super::list_append::ListTransaction;
 use super::open_loop::{self, sleep_unless_stopped};
 use super::queries::Queries;
 use super::replies::{interpret, taken_element};
@@ -20,14 +21,12 @@ use super::subscriber::Subscriber;
 use super::values::encode_value;
 use super::{Assignment, Workload, WorkloadKind, WriteConfirmation};
 use super::{
-    cross_slot, list_append, members, merged_values, merging, mixed_commands, namesakes, successors, user,
+    cross_slot, members, merged_values, merging, mixed_commands, namesakes, successors, transfers, user,
 };
 use crate::any_client::AnyClient;
 use crate::checkers::LockHold;
 use crate::client::{CallError, Client};
-use crate::history::{
-    Action, Answer, Dispatch, History, LIMIT_MARK, ListAccess, OpId, Outcome, UNEXPECTED_ERROR,
-};
+use crate::history::{Action, Answer, Dispatch, History, LIMIT_MARK, OpId, Outcome, UNEXPECTED_ERROR};
 use crate::host::SimHost;
 use crate::random::{below, chance, seeded_rng};
 use crate::sentinel_client::{SentinelClient, Wanted};
@@ -61,8 +60,8 @@ pub struct WorkloadClient<H: TestbedHost = SimHost> {
     queries: Option<Queries>,
     /// For the workload `scans`: the latest scan.
     scan: Option<Scan>,
-    /// For the workload `list-append`: the commands of the current transaction.
-    transaction: Vec<ListAccess>,
+    /// For the workload `list-append`: the current transaction.
+    transaction: ListTransaction,
     /// The receipt of the last claim, and the number of its connection.
     claimed: Option<(Vec<u8>, u64)>,
 }
@@ -153,7 +152,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             keys: sibling.map_or_else(|| Keys::new(workload, &assignment), |sibling| sibling.keys.clone()),
             queries: (workload.kind == WorkloadKind::Queries).then(|| Queries::new(host.name())),
             scan: None,
-            transaction: Vec::new(),
+            transaction: ListTransaction::default(),
             claimed: None,
             host: host.clone(),
             assignment,
@@ -362,10 +361,10 @@ impl<H: TestbedHost> WorkloadClient<H> {
     }
 
     fn record_transaction(&self, id: OpId) {
-        for access in &self.transaction {
+        for access in &self.transaction.accesses {
             self.host.world().trace(&self.name, format_args!("op {} {access}", id.0));
         }
-        self.history.record_transaction(id, self.transaction.clone());
+        self.history.record_transaction(id, self.transaction.accesses.clone());
     }
 
     /// Records the start of an operation that counts from `since`.
@@ -392,10 +391,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
             return scan.requests(&mut self.rng);
         }
         if self.workload.kind == WorkloadKind::ListAppend {
-            let earlier = self.history.count_transaction(key);
-            self.transaction = list_append::draw(&mut self.rng, action, key, id, earlier);
+            let WorkloadClient { rng, workload, keys, history, .. } = self;
+            self.transaction = match workload.across_shards {
+                true => ListTransaction::across_shards(rng, workload, action, (key, keys), id, history),
+                false => ListTransaction::within_slot(rng, action, key, id, history),
+            };
             self.record_transaction(id);
-            return list_append::requests(&self.transaction, &self.workload, &mut self.letters);
+            return self.transaction.requests(&self.workload, &mut self.letters);
         }
         let value = match (&self.claimed, action) {
             (Some((receipt, _)), Action::Confirm) => receipt.clone(),
@@ -432,7 +434,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
             }
             WorkloadKind::Members => return vec![members::request(&mut self.rng, key)],
             WorkloadKind::CrossSlotTransactions if action == Action::Increment => {
-                return cross_slot::requests(key, id.0, self.workload.database);
+                return cross_slot::requests(key, id.0, &self.workload);
+            }
+            WorkloadKind::Queues if action == Action::Put && self.workload.across_shards => {
+                return cross_slot::push_requests(key, id.0, &value);
+            }
+            WorkloadKind::Transfers => {
+                return transfers::requests(&mut self.rng, action, key, &self.keys.all());
             }
             WorkloadKind::Promises => {
                 return vec![merging::promise(&mut self.rng, &self.workload, key, id.0, &self.name)];
@@ -490,8 +498,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
         let requests: Vec<&[&[u8]]> = requests.iter().map(Vec::as_slice).collect();
         let mut replies = client.pipeline(key.as_bytes(), &requests, at_replicas).await;
         let confirmation = self.pipelined_wait(action).and_then(|_| replies.as_mut().ok()?.pop());
-        if kind == WorkloadKind::ListAppend && replies.as_deref().is_ok_and(list_append::ran_without_multi) {
-            return AttemptResult::Completed(Outcome::Unknown("the commands ran without MULTI".to_owned()));
+        if let (WorkloadKind::ListAppend, Ok(replies)) = (kind, &replies) {
+            if self.transaction.ran_without_multi(replies) {
+                return AttemptResult::Completed(Outcome::Unknown(
+                    "the commands ran without MULTI".to_owned(),
+                ));
+            }
+            self.transaction.note_watched_reads(replies);
         }
         if let (Some(scan), Ok(replies)) = (&mut self.scan, &mut replies) {
             // After an error in either request, the next attempt asks for the same page again.
@@ -506,6 +519,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
         {
             return AttemptResult::Completed(outcome);
         }
+        let (spans_slots, across_shards) = (self.workload.spans_slots(), self.workload.across_shards);
         let client = self.client(action);
         match reply {
             Ok(Value::Error(message))
@@ -514,9 +528,7 @@ impl<H: TestbedHost> WorkloadClient<H> {
             {
                 AttemptResult::Completed(Outcome::Done(Answer::Acknowledged))
             }
-            Ok(Value::Error(message))
-                if kind == WorkloadKind::CrossSlotTransactions && cross_slot::rejects_keys(&message) =>
-            {
+            Ok(Value::Error(message)) if spans_slots && cross_slot::rejects_keys(&message) => {
                 // After a resend, `GiveUp` would make the outcome unknown, and so hide the error.
                 AttemptResult::Completed(Outcome::Refused(format!("{UNEXPECTED_ERROR}{message}")))
             }
@@ -536,8 +548,13 @@ impl<H: TestbedHost> WorkloadClient<H> {
                     let given = taken_element(kind, action, &reply).ok().flatten();
                     self.claimed = given.map(|given| given.receipt).zip(client.connection_number());
                 }
-                let outcome = match kind {
-                    WorkloadKind::ListAppend => list_append::interpret(&mut self.transaction, &reply),
+                let outcome = match (kind, &reply) {
+                    (WorkloadKind::ListAppend, _) => self.transaction.interpret(&reply),
+                    (WorkloadKind::CrossSlotTransactions, Value::Array(replies))
+                        if across_shards && action == Action::Increment =>
+                    {
+                        cross_slot::atomic_outcome(replies)
+                    }
                     _ => interpret(kind, action, &reply),
                 };
                 match outcome {

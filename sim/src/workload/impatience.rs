@@ -47,6 +47,7 @@ impl Workload {
             | WorkloadKind::CrossSlotTransactions
             | WorkloadKind::Scripts
             | WorkloadKind::ListAppend
+            | WorkloadKind::Transfers
             | WorkloadKind::RateLimits
             | WorkloadKind::Races
             | WorkloadKind::EditRaces

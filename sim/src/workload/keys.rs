@@ -62,6 +62,11 @@ impl Keys {
         self.name_in(which, self.shards.get(which as usize).copied())
     }
 
+    /// The names of all shared keys.
+    pub(super) fn all(&self) -> Vec<String> {
+        (0..self.count).map(|which| self.name(which)).collect()
+    }
+
     /// The name of key `which`, with a hash tag if its slot is restricted. It tells its database, so that a history
     /// keeps equal numbers of several databases apart.
     fn name_in(&self, which: u64, shard: Option<[u16; 2]>) -> String {

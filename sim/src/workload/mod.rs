@@ -27,6 +27,7 @@ mod requests;
 mod scans;
 mod subscriber;
 mod successors;
+mod transfers;
 mod user;
 mod values;
 
@@ -47,9 +48,11 @@ pub use confirmation::WriteConfirmation;
 pub use impatience::Backoff;
 pub use items::MEMCACHED_PORT;
 pub use keys::database_of;
+pub use list_append::is_text_list;
 pub use merging::{BROKEN_PROMISE, LOST_PROLONGED_KEY};
 pub use queries::WRONG_RESULT;
 pub use requests::{CONSUMER_GROUP, claimed_list_key};
+pub use transfers::audit_ledger;
 pub use user::is_denial;
 pub use values::{pair_key, parse_appended};
 
@@ -91,6 +94,12 @@ pub struct Workload {
     /// that user, at nodes that say READY.
     #[serde(default, skip_serializing_if = "is_false")]
     pub own_user: bool,
+    /// Operations have keys of several slots, and count on being atomic there, as they are at `proxy-port`. `list-append`
+    /// then spreads each transaction over its hash tags, and also sends single commands, MGET, MSETNX and WATCH. With `batch`
+    /// it sends only single commands. `queues` pushes within such a transaction, and `cross-slot-transactions` adds keys
+    /// that expire, and accepts no error of one part.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub across_shards: bool,
     /// For `channels`: the subscribers speak RESP3, and publish over their own connections, too.
     #[serde(default, skip_serializing_if = "is_false")]
     pub subscribers_publish: bool,
@@ -234,10 +243,14 @@ pub enum WorkloadKind {
     Members,
     /// SSCAN, HSCAN and ZSCAN of collections that the client changes meanwhile.
     Scans,
+    /// MULTI and EXEC move amounts between accounts in any slots, and MGET reads all of them.
+    Transfers,
 }
 
 /// A larger table of weights would dominate the memory of a run.
 const SKEWED_KEYS_MAX: u64 = 1_000_000;
+/// Each read of a ledger gets all its accounts.
+const ACCOUNTS_MAX: u64 = 1_000;
 /// A run holds each value many times: in requests, in the data of each node, in backlogs and in files.
 const VALUE_MAX: Size = Size(64 << 20);
 /// A longer time is probably a typo.
@@ -316,6 +329,7 @@ impl Workload {
             sentinel: false,
             proxy: false,
             own_user: false,
+            across_shards: false,
             subscribers_publish: false,
             replica_reads: false,
             slots: None,
@@ -339,6 +353,17 @@ impl Workload {
             until: None,
             preceded_by: Vec::new(),
         }
+    }
+
+    /// Whether one request of these clients may have keys of several slots.
+    pub fn spans_slots(&self) -> bool {
+        self.across_shards
+            || matches!(self.kind, WorkloadKind::CrossSlotTransactions | WorkloadKind::Transfers)
+    }
+
+    /// The names of the keys that a client with this assignment shares with the others.
+    pub fn shared_keys(&self, assignment: &Assignment) -> Vec<String> {
+        keys::Keys::new(self, assignment).all()
     }
 
     /// Where the clients reach these nodes.
@@ -431,6 +456,16 @@ impl Workload {
                 "list-append needs unique elements, which a retry would repeat; retries must be 0".to_owned()
             );
         }
+        let can_span = matches!(
+            self.kind,
+            WorkloadKind::ListAppend | WorkloadKind::Queues | WorkloadKind::CrossSlotTransactions
+        );
+        if self.across_shards && !can_span {
+            return Err("across_shards is for list-append, queues and cross-slot-transactions".to_owned());
+        }
+        if self.kind == WorkloadKind::Transfers && self.keys > ACCOUNTS_MAX {
+            return Err(format!("transfers has at most {ACCOUNTS_MAX} keys"));
+        }
         if self.lease.0.as_millis() < 2 {
             return Err(format!("lease is {}; it must be at least 2 ms", self.lease));
         }
@@ -463,6 +498,7 @@ impl WorkloadKind {
         WorkloadKind::Successors,
         WorkloadKind::MergedValues,
         WorkloadKind::CrossSlotTransactions,
+        WorkloadKind::Transfers,
         WorkloadKind::Members,
         WorkloadKind::Appends,
         WorkloadKind::Lists,
@@ -569,6 +605,10 @@ impl WorkloadKind {
                 "cross-slot-transactions",
                 "MULTI and EXEC increment two counters of one slot, and write keys of two others: atomicity in a slot, each reply in its place",
             ),
+            WorkloadKind::Transfers => (
+                "transfers",
+                "MULTI and EXEC move amounts between accounts in any slots, and MGET reads all: the credits equal the debts",
+            ),
             WorkloadKind::Members => (
                 "members",
                 "scripts send SADDEX, SPEXPIRE, ZMOVE, BLESS and related commands: expiry times, members and blessings stay as they were set",
@@ -640,7 +680,7 @@ impl WorkloadKind {
             WorkloadKind::Queues | WorkloadKind::ReliableQueues => Action::Put,
             _ if reads => Action::Read,
             WorkloadKind::Registers => Action::Write,
-            WorkloadKind::ListAppend => Action::Change,
+            WorkloadKind::ListAppend | WorkloadKind::Transfers => Action::Change,
             WorkloadKind::Counters
             | WorkloadKind::Transactions
             | WorkloadKind::CrossSlotTransactions
@@ -694,6 +734,7 @@ impl WorkloadKind {
             WorkloadKind::Queries => "query",
             WorkloadKind::Scans => "scan",
             WorkloadKind::ListAppend => "txn",
+            WorkloadKind::Transfers => "account",
         }
     }
 }

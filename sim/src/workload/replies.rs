@@ -3,7 +3,7 @@
 use squall_resp::Value;
 
 use super::values::leading_number;
-use super::{WorkloadKind, cross_slot};
+use super::{WorkloadKind, cross_slot, transfers};
 use crate::history::{Action, Answer, LIMIT_REACHED, LOCK_TAKEN, Outcome};
 
 /// The element that a claim returned, and the receipt that confirms it.
@@ -26,6 +26,9 @@ pub(super) fn interpret(kind: WorkloadKind, action: Action, reply: &Value) -> Ou
             _,
             Value::Bulk(broken),
         ) => Outcome::Refused(broken.escape_ascii().to_string()),
+        (WorkloadKind::Transfers, _, Value::Array(replies)) => transfers::outcome(action, replies),
+        (WorkloadKind::Transfers, ..) => Outcome::Unknown(format!("an odd reply: {reply:?}")),
+        (_, Action::Put, Value::Array(replies)) => cross_slot::push_outcome(replies),
         (_, Action::Change, _) => Outcome::Done(Answer::Acknowledged),
         (_, Action::Write | Action::Acquire | Action::Publish, Value::Simple(ok)) if ok == "OK" => {
             Outcome::Done(Answer::Acknowledged)

@@ -116,6 +116,23 @@ pub fn check_transactions(
     }
 }
 
+/// The transactions of which `lists` have some appends, but not all. A copy of the data at one moment has none.
+pub fn torn_transactions(
+    transactions: &BTreeMap<OpId, Vec<ListAccess>>,
+    lists: &BTreeMap<String, Vec<u64>>,
+) -> Vec<OpId> {
+    let is_torn = |accesses: &[ListAccess]| {
+        let are_there = Vec::from_iter(accesses.iter().filter_map(|access| match access {
+            ListAccess::Append { list, element } => {
+                Some(lists.get(list).is_some_and(|it| it.contains(element)))
+            }
+            ListAccess::Read { .. } => None,
+        }));
+        are_there.contains(&true) && are_there.contains(&false)
+    };
+    transactions.iter().filter(|(_, accesses)| is_torn(accesses)).map(|(id, _)| *id).collect()
+}
+
 impl Transaction<'_> {
     fn is_refused(&self) -> bool {
         matches!(self.operation.outcome, Outcome::Refused(_))

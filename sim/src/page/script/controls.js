@@ -20,6 +20,7 @@ function setUpToggles() {
     byId("toggles").append(toggleFor(name, name, `${label} ${counted(byOutcome[name].length)}`));
   }
   byId("toggles").append(toggleFor("messages", "message", "messages"), toggleFor("requests", "request", "requests"));
+  if (attempts.length) byId("toggles").append(toggleFor("rounds", "round", "rounds across shards"));
   makeOneTabStop(byId("toggles"), "button");
 }
 

@@ -26,6 +26,7 @@ function drawDiagram() {
     drawPrintedLines(pen);
     drawEndOfFaults(pen);
     drawBands(pen);
+    if (!view.hidden.has("rounds")) drawAttempts(pen);
     drawOrders(pen);
     drawFaults(pen);
     if (view.selection) SELECTABLE[view.selection.kind].highlight(pen, view.selection.index);

@@ -50,7 +50,7 @@ function thingAt(x, y) {
   const marked = y >= top + faultTop
     && (nearestInLane("order", x, (index) => orders[index].nodes.includes(node))
       ?? nearestInLane("fault", x, (index) => faults[index].nodes.includes(node)));
-  return marked || (isOnBand ? nearestInLane("band", x, (index) => bands[index].node === node) : nearestMessage(x, y));
+  return marked || isOnBand && nearestAttempt(x, node) || (isOnBand ? nearestInLane("band", x, (index) => bands[index].node === node) : nearestMessage(x, y));
 }
 
 function showTip(x, y) {

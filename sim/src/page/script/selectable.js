@@ -61,6 +61,24 @@ const SELECTABLE = {
     }),
   },
 
+  attempt: {
+    count: attempts.length,
+    key: "t",
+    shown: () => view.hidden.has("rounds") ? [] : [...attempts.keys()],
+    period: (index) => [attempts[index].from, attempts[index].to],
+    y: (index) => yOfNode(attempts[index].events[0].node),
+    highlight: (pen, index) => drawAttempt(pen, attempts[index], "ink", 2),
+    summary: (index) => `${attempts[index].id}: ${attempts[index].fate}`,
+    details: (index) => ({
+      title: "Request across shards",
+      tag: ["round", attempts[index].fate],
+      rows: [
+        ["attempt", attempts[index].id],
+        ...attempts[index].events.map(({ at, node, name }) => [seconds(at, 6), `${run.nodes[node].name} ${MOMENTS[name]}`]),
+      ],
+    }),
+  },
+
   band: {
     count: bands.length,
     key: "b",
