@@ -13,9 +13,9 @@ use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
 use crate::generate::own_setup::invent_faults;
 use crate::generate::{
-    add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_stories,
-    group_swarm, loss_age, managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm,
-    sentinel_swarm, shard_swarm, site_swarm, swarm, with_random_faults,
+    across_shards, add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling,
+    group_stories, group_swarm, loss_age, managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm,
+    query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm, with_random_faults,
 };
 use crate::report::recording::Recording;
 
@@ -54,6 +54,7 @@ pub const BUILTIN_SCENARIOS: &[BuiltinScenario] = entries![
     "split-brain-transactions",
     "group-transactions",
     "cluster-group-transactions",
+    "transfers-across-shards",
     "memcached-cas",
     "all-primaries-fail-together",
     "cluster-group-leaders-in-a-split-bus",
@@ -619,7 +620,10 @@ impl Source {
     /// Whether it is a file of the user's in which nothing happens.
     pub fn lacks_faults(&self) -> bool {
         self.own_file().is_some_and(|LoadedScenario { scenario, .. }| {
-            scenario.faults.is_empty() && scenario.random_faults.is_none() && scenario.operator.is_empty()
+            scenario.faults.is_empty()
+                && scenario.aims.is_empty()
+                && scenario.random_faults.is_none()
+                && scenario.operator.is_empty()
         })
     }
 
@@ -649,6 +653,7 @@ impl Source {
                 {
                     // Real servers get none of the draws that need Squall's simulated ones.
                     found.scenario = generated.scenario_for(seed);
+                    across_shards::remove(&mut found.scenario);
                     let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
                     found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
                     found.scenario.operator.retain(|step| !step.get_ref().order.needs_simulated_disk());

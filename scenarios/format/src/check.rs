@@ -10,6 +10,7 @@ use squall_sim::is_role;
 use squall_sim::{MEMCACHED_PORT, PROXY_PORT, WorkloadKind};
 use toml::Spanned;
 
+use crate::aims::Party;
 use crate::backups::{BackupJob, BackupStep};
 use crate::file::{Compatible, NodeSpec, Order, Scenario, Zone};
 use crate::names::Intervals;
@@ -164,6 +165,7 @@ impl Checker<'_> {
         self.check_clients()?;
         self.check_times()?;
         self.check_faults()?;
+        self.check_aims()?;
         self.check_operator()?;
         self.check_backups()?;
         self.check_expectations()
@@ -439,6 +441,24 @@ impl Checker<'_> {
                     self.scenario.fault_phase.duration
                 );
                 return Err(self.error_at(self.locate_key(step.span(), "at"), message, None));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_aims(&self) -> Result<(), ScenarioError> {
+        let parties = Party::ALL.map(|party| party.name().to_owned());
+        let known = Vec::from_iter(self.scenario.machine_names().into_iter().chain(parties));
+        for aim in &self.scenario.aims {
+            for name in aim.get_ref().names().filter(|name| *name != "*") {
+                if Role::parse(name).is_some() {
+                    self.check_role(aim.span(), name)?;
+                } else {
+                    self.check_name(aim.span(), name, &known, "machine or role")?;
+                }
+            }
+            if let Some(message) = aim.get_ref().mistake(self.scenario) {
+                return Err(self.error_at(aim.span(), message, None));
             }
         }
         Ok(())

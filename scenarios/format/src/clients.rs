@@ -110,6 +110,23 @@ impl Scenario {
                 work.database
             ));
         }
+        let is_ledger = |work: &Workload| work.kind == WorkloadKind::Transfers;
+        if (work.across_shards || is_ledger(work))
+            && work.cluster == Some(true)
+            && !work.proxy
+            && work.database == 0
+        {
+            return Some("in a cluster, requests across shards need `proxy = true`".to_owned());
+        }
+        let mut ledgers = self.clients.iter().map(|group| &group.get_ref().work).filter(|it| is_ledger(it));
+        let has_other_accounts = |other: &Workload| {
+            other.database == work.database && (other.keys, other.slots) != (work.keys, work.slots)
+        };
+        if is_ledger(work) && ledgers.any(has_other_accounts) {
+            return Some(
+                "the clients of transfers share one ledger, so they need the same keys and slots".to_owned(),
+            );
+        }
         if work.kind == WorkloadKind::CompareAndSwap {
             let port = MEMCACHED_PORT.to_string();
             let other =

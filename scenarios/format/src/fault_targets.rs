@@ -98,6 +98,7 @@ impl Scenario {
     pub fn without_faults(&self) -> Scenario {
         let mut calm = self.clone();
         calm.faults.clear();
+        calm.aims.clear();
         calm.random_faults = None;
         calm.operator.clear();
         calm.backups.clear();

@@ -9,6 +9,7 @@ use squall_clock::Nanos;
 use squall_sim::{Fault, FaultStep, LinkChange, LinkSettings, Span, Workload};
 use toml::Spanned;
 
+use crate::aims::Aim;
 use crate::backups::BackupStep;
 use crate::programs::{EndpointSpec, PROGRAM, ProgramSpec};
 use crate::sentinel_group::SentinelGroup;
@@ -138,6 +139,11 @@ pub struct Scenario {
     #[serde(default, rename = "fault", deserialize_with = "read_faults")]
     #[schemars(with = "Vec<FaultEntry>")]
     pub faults: Vec<Spanned<FaultStep>>,
+    /// Faults, moves of slots or a backup that begin at a [moment of a request across shards](scenarios-reference.md#aimed-faults).
+    /// The run fails if that moment never comes. It needs a `[cluster]` of simulated nodes.
+    #[serde(default, rename = "aim", skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<Aim>")]
+    pub aims: Vec<Spanned<Aim>>,
     /// Faults that each seed draws, in addition to those above. [The kinds](hunts-reference.md#random-faults) cover
     /// Jepsen's nemeses, and an empty section works. `squall show NAME --seed N` prints what a seed has drawn.
     pub random_faults: Option<RandomFaults>,
@@ -552,7 +558,8 @@ impl Scenario {
             faults.map(|step| step.at.0.0 + step.lasting.unwrap_or(Span::from_secs(OPEN_FAULT_SECONDS)).0.0);
         let orders = self.operator.iter().map(|step| step.get_ref().at.0.0);
         let backups = self.backups.iter().map(|step| step.get_ref().at.0.0);
-        let last = faults.chain(orders).chain(backups).max().unwrap_or(0);
+        let aims = self.aims.iter().map(|aim| (aim.get_ref().at.0 + aim.get_ref().length().0).0);
+        let last = faults.chain(orders).chain(backups).chain(aims).max().unwrap_or(0);
         let of_random_faults = self.random_faults.as_ref().map(|random| random.usual_duration(self));
         self.fault_phase.duration =
             Span(Nanos(last) + TIME_AFTER_LAST_STEP).max(of_random_faults.unwrap_or_default());

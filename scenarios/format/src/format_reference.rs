@@ -10,13 +10,13 @@ use crate::file::Scenario;
 
 /// A file repeats these sections with double brackets.
 const REPEATED: &[&str] = &[
-    "site", "node", "sentinel", "zone", "route", "clients", "program", "fault", "operator", "backup",
+    "site", "node", "sentinel", "zone", "route", "clients", "program", "fault", "aim", "operator", "backup",
     "expect",
 ];
 /// The page has its sections in this order. Those that are not listed follow.
 const ORDER: &[&str] = &[
     "title", "about", "node", "cluster", "sentinel", "server", "clients", "system", "program", "endpoint",
-    "fault", "operator", "backup", "faults", "recovery", "expect",
+    "fault", "aim", "operator", "backup", "faults", "recovery", "expect",
 ];
 /// These fields need an example value, because their type alone gives none.
 const EXAMPLES: &[(&str, &str)] = &[

@@ -8,6 +8,7 @@
 //!   own. Each of them runs on a **machine**, and a **zone** is a named set of machines.
 //! - A **fault** is something that goes wrong, such as a crash. An **order** is an action of the operator, such as a
 //!   promotion. Both can name a node by its **role**, such as `primary of shard 2`.
+//! - An **aim** lets faults begin at a **moment** of a request across shards, instead of at a time.
 //! - A **measure** is a named figure of a run, such as `lost-writes`, and an **amount** is its value. An
 //!   **expectation** sets bounds for a measure.
 //! - A **short form** stands for several machines, as the pattern `a*` does.
@@ -36,6 +37,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+pub mod aims;
 pub mod amount;
 pub mod backups;
 mod check;

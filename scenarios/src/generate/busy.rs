@@ -55,7 +55,8 @@ pub(super) fn add(seed: u64, scenario: &mut Scenario) {
     let burst = burst(variant, scenario).filter(|_| chance(family, 0.7));
     let heavy = heavy_request(variant, scenario, speed).filter(|_| chance(family, 0.6));
     if let Some(mut work) = burst {
-        if work.pool {
+        // A retry would repeat the elements of `list-append`.
+        if work.pool && work.kind != WorkloadKind::ListAppend {
             work.retries = 2;
             let backoff = Backoff::new(Span::from_millis(20), Span::from_millis(200));
             work.backoff = chance(variant, 0.5).then_some(backoff);

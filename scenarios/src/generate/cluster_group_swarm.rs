@@ -10,12 +10,23 @@ use super::cluster_swarm::{
     scenario_of, slot_migration_orders,
 };
 use super::faults::steps::{lost_disk, step};
-use super::lasting;
 use super::swarm::{expect_zero, family_of, links};
 use super::templates::ClusterDraft;
+use super::{across_shards, lasting};
+
+/// The share of the families that are all about requests across shards.
+const ACROSS_SHARDS_SHARE: f64 = 0.5;
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
+    across_shards::draw(seed, true, ACROSS_SHARDS_SHARE).unwrap_or_else(|| {
+        let mut scenario = with_random_faults(seed);
+        across_shards::add_clients(seed, &mut scenario);
+        scenario
+    })
+}
+
+fn with_random_faults(seed: u64) -> Scenario {
     let mut family = seeded_rng(family_of(seed), "cluster group swarm shape", 0);
     let spec = ClusterSpec {
         primaries: 3,

@@ -1,5 +1,5 @@
 //! Features that are added to a swarm's finished scenario, each with what would notice its faults: whole databases,
-//! split transactions, shared parameters, scans, and the commands of Redis 8.12. Each draws from a random stream of its own,
+//! transactions across slots, shared parameters, scans, and the commands of Redis 8.12. Each draws from a random stream of its own,
 //! so it changes only the seeds that get it.
 
 use std::collections::BTreeMap;
@@ -78,8 +78,8 @@ fn may_change_one_key(scenario: &Scenario, work: &Workload) -> bool {
         || work.slots.is_none() && orders(scenario).any(|order| matches!(order, Order::Reshard { .. }))
 }
 
-/// In most clusters, clients at `proxy-port` send transactions with keys of several slots. Either the proxy splits them,
-/// or they lie in a whole database.
+/// In most clusters, clients at `proxy-port` send transactions with keys of several slots. Either the proxy runs them
+/// across shards, or they lie in a whole database.
 pub(super) fn add_cross_slot_transactions(seed: u64, scenario: &mut Scenario) {
     let rng = &mut seeded_rng(family_of(seed), "cross-slot transactions", 0);
     // An eviction would take one counter of a pair.
@@ -91,7 +91,11 @@ pub(super) fn add_cross_slot_transactions(seed: u64, scenario: &mut Scenario) {
     work.reads = 0.2;
     work.keys = 8;
     if chance(rng, 0.5) {
-        set(scenario, "proxy-split-transactions", Setting::Flag(true));
+        work.across_shards = true;
+        // This parameter makes pipelines unordered, and must not make a transaction any less atomic.
+        if chance(rng, 0.5) {
+            set(scenario, "proxy-split-transactions", Setting::Flag(true));
+        }
         exhaust_memory(seed, scenario);
     } else {
         work.database = WHOLE_DATABASE;
@@ -186,9 +190,9 @@ fn add_blocking_consumers(seed: u64, scenario: &mut Scenario, mut work: Workload
     scenario.clients.push(unspanned(ClientGroup { name: "jobs".to_owned(), count: 2, work }));
 }
 
-/// In most variants, one of the first primaries is out of memory for two seconds. It fails its parts of split
-/// transactions, while the other shards run theirs.
-fn exhaust_memory(seed: u64, scenario: &mut Scenario) {
+/// In most variants, one of the first primaries is out of memory for two seconds. It refuses new parts of
+/// transactions, and has to run those that it has stored.
+pub(super) fn exhaust_memory(seed: u64, scenario: &mut Scenario) {
     let rng = &mut seeded_rng(seed, "shard without memory", 0);
     let Some(cluster) = scenario.cluster else { return };
     let node = cluster.member_names().swap_remove(below(rng, cluster.primaries as u64) as usize);
@@ -342,6 +346,20 @@ fn work_at_proxy(scenario: &Scenario, kind: WorkloadKind) -> Option<Workload> {
     Some(work)
 }
 
+/// The first slots that the operator moves.
+pub(super) fn moving_slots(scenario: &Scenario) -> Option<[u16; 2]> {
+    scenario.operator.iter().find_map(|step| match &step.get_ref().order {
+        Order::Reshard { slots, .. } => Some(*slots),
+        Order::Send { words, .. } | Order::SendOnce { words, .. } => match &words[..] {
+            [_, _, range, first, last, ..] if range == "SLOTSRANGE" => {
+                Some([first.parse().ok()?, last.parse().ok()?])
+            }
+            _ => None,
+        },
+        _ => None,
+    })
+}
+
 /// The nodes that no permanent fault takes away.
 fn remaining_nodes(scenario: &Scenario) -> Vec<String> {
     let names = scenario.nodes.iter().map(|node| node.get_ref().name.clone());
@@ -357,7 +375,7 @@ fn stops(fault: &Fault, name: &str) -> bool {
 }
 
 fn faults(scenario: &Scenario) -> impl Iterator<Item = &Fault> {
-    scenario.faults.iter().map(|step| &step.get_ref().fault)
+    scenario.all_faults()
 }
 
 fn orders(scenario: &Scenario) -> impl Iterator<Item = &Order> {

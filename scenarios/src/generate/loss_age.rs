@@ -35,7 +35,7 @@ fn keeps_old_writes(scenario: &Scenario) -> bool {
             .get(name)
             .is_some_and(|value| value.config_lines(name) == [format!("{name} {wanted}")])
     };
-    let faults = || scenario.faults.iter().map(|step| &step.get_ref().fault);
+    let faults = || scenario.all_faults();
     let loses_power = faults().any(|fault| matches!(fault, Fault::PowerLoss { .. }));
     // The simulated kernel writes nothing back by itself, so a power loss can take all of a log that is never synced.
     let is_logged = is("appendonly", "yes") && !(is("appendfsync", "no") && loses_power);

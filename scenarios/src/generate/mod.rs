@@ -10,7 +10,9 @@
 //! hang or fill up and shortens logs, and [`rolling_changes`] changes parameters in rolling restarts. `past` gives
 //! servers a history before their faults. `file_handling` has an operator copy and remove files, `group_stories` has
 //! one who runs a group, and `persistence` leaves the choice of files to the servers in some seeds.
+//! `across_shards` has the clients and the aimed faults of transactions that span shards.
 
+pub(crate) mod across_shards;
 pub mod backup_swarm;
 mod busy;
 pub mod cluster_group_swarm;

@@ -5,14 +5,19 @@ use squall_scenario_format::file::{ClientGroup, Order, Scenario, Setting};
 use squall_sim::random::{chance, seeded_rng};
 use squall_sim::{MEMCACHED_PORT, Span, Workload, WorkloadKind};
 
+use super::features::moving_slots;
 use super::swarm::{expect_zero, pick, unspanned};
-use super::{cluster_group_swarm, cluster_swarm, features, group_swarm, managed_swarm, sentinel_swarm};
+use super::{
+    across_shards, cluster_group_swarm, cluster_swarm, features, group_swarm, managed_swarm, sentinel_swarm,
+};
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
-    let swarms = [
+    let swarms: [fn(u64) -> Scenario; 5] = [
         group_swarm::draw,
-        cluster_swarm::draw_without_past,
+        |seed| {
+            across_shards::draw(seed, false, 0.25).unwrap_or_else(|| cluster_swarm::draw_without_past(seed))
+        },
         cluster_group_swarm::draw,
         managed_swarm::draw_without_past,
         sentinel_swarm::draw,
@@ -21,9 +26,14 @@ pub fn draw(seed: u64) -> Scenario {
     for group in &mut scenario.clients {
         group.get_mut().work.proxy = true;
     }
+    // The check of a backup supposes that there is one database, in which no key expires.
+    if scenario.has_backups() {
+        return scenario;
+    }
     add_replica_reads(seed, &mut scenario);
     add_plain_clients(seed, &mut scenario);
     features::add_cross_slot_transactions(seed, &mut scenario);
+    across_shards::add_clients(seed, &mut scenario);
     features::add_newest_commands_at_proxy(seed, &mut scenario);
     features::add_shared_parameters(seed, &mut scenario);
     add_closing_clients(&mut scenario);
@@ -141,20 +151,6 @@ pub(super) fn add_plain_clients(seed: u64, scenario: &mut Scenario) {
     }
     zeros.dedup();
     scenario.expectations.extend(zeros.into_iter().map(expect_zero).map(unspanned));
-}
-
-/// The first slots that the operator moves.
-fn moving_slots(scenario: &Scenario) -> Option<[u16; 2]> {
-    scenario.operator.iter().find_map(|step| match &step.get_ref().order {
-        Order::Reshard { slots, .. } => Some(*slots),
-        Order::Send { words, .. } | Order::SendOnce { words, .. } => match &words[..] {
-            [_, _, range, first, last, ..] if range == "SLOTSRANGE" => {
-                Some([first.parse().ok()?, last.parse().ok()?])
-            }
-            _ => None,
-        },
-        _ => None,
-    })
 }
 
 fn is_drained(scenario: &Scenario, name: &str) -> bool {

@@ -99,6 +99,9 @@ pub fn play_real(name: &str, scenario: &Scenario, options: RealOptions<'_>) -> R
     if !scenario.backups.is_empty() {
         return Err(RealError::Environment("[[backup]] needs the simulator: use `squall run`".to_owned()));
     }
+    if !scenario.aims.is_empty() {
+        return Err(RealError::Environment("[[aim]] needs the simulator: use `squall run`".to_owned()));
+    }
     if let Some(lack) = scenario.variables.lack() {
         return Err(RealError::Environment(lack));
     }

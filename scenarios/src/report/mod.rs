@@ -192,6 +192,7 @@ impl Report {
             ))
         }));
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
+        failures.extend(missed_aims(scenario, record).into_iter().map(Failure::without_proof));
         failures.extend(record.forbidden_replies.iter().cloned().map(Failure::without_proof));
         let reviewed = record.undone_decisions.iter().chain(&record.destroyed_writes);
         failures.extend(reviewed.cloned().map(|(text, proof)| Failure::new(text, proof)));
@@ -473,6 +474,17 @@ fn missed_faults(scenario: &Scenario, record: &RunRecord) -> Vec<String> {
     let Some((begin, end)) = faults.chain(orders).min() else { return Vec::new() };
     let missed = |program: &ProgramRun| program.missed_fault(record.begin + begin, record.begin + end);
     record.programs.iter().filter(|program| !scenario.is_setup(&program.machine)).filter_map(missed).collect()
+}
+
+/// The aims whose moment has never come. Without them, the run has not tested what its file describes.
+fn missed_aims(scenario: &Scenario, record: &RunRecord) -> Vec<String> {
+    let aims = scenario.aims.iter().map(toml::Spanned::get_ref).enumerate();
+    let missed = aims.filter(|(number, _)| !scenario.allow_unjudged && !record.aims.hits.contains(number));
+    missed
+        .map(|(_, aim)| {
+            format!("no request across shards has reached `{}` for the aim at {}", aim.after.name(), aim.at)
+        })
+        .collect()
 }
 
 /// Whether the nodes have not recovered, and the comparison with another server keeps that from failing the run.

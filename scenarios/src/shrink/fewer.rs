@@ -64,6 +64,7 @@ fn forget(scenario: &mut Scenario, is_gone: impl Fn(&str) -> bool) {
     }
     scenario.operator.retain(|step| !mentions(&step.get_ref().order, &is_gone));
     scenario.backups.retain(|step| !step.get_ref().job.node().is_some_and(&is_gone));
+    scenario.aims.retain(|aim| !aim.get_ref().names().any(&is_gone));
     let mut faults = Vec::new();
     for step in &scenario.faults {
         let mut step = step.get_ref().clone();

@@ -204,7 +204,8 @@ impl ScenarioSize {
         ScenarioSize {
             nodes: scenario.nodes.len(),
             clients: scenario.clients.iter().map(|group| group.get_ref().count).sum(),
-            faults: scenario.faults.len(),
+            faults: scenario.faults.len()
+                + scenario.aims.iter().map(|aim| aim.get_ref().faults.len()).sum::<usize>(),
             orders: scenario.operator.len(),
             operations,
         }
@@ -216,6 +217,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
     fn round(&mut self) -> bool {
         let before = self.best.to_toml(&SquallRules);
         self.cut(|scenario| &mut scenario.faults);
+        self.cut(|scenario| &mut scenario.aims);
         self.cut(|scenario| &mut scenario.clients);
         self.cut_orders();
         self.cut(|scenario| &mut scenario.backups);
@@ -473,6 +475,9 @@ fn shortened(scenario: &Scenario) -> Scenario {
         let mut step = fault.get_ref().clone();
         (step.at, step.lasting) = (sooner(step.at), step.lasting.map(shorter));
         *fault = unspanned(step);
+    }
+    for aim in candidate.aims.iter_mut().map(Spanned::get_mut) {
+        aim.at = sooner(aim.at);
     }
     for order in &mut candidate.operator {
         let mut step = order.get_ref().clone();

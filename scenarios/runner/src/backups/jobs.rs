@@ -367,7 +367,7 @@ impl Backups {
         self.world.annotate("backup-jobs", format_args!("backup {what}"));
     }
 
-    fn is_dead(&self, node: &str) -> bool {
+    pub(super) fn is_dead(&self, node: &str) -> bool {
         !matches!(self.world.status(self.machine_of(node)), MachineStatus::Running | MachineStatus::Paused)
     }
 

@@ -31,11 +31,12 @@ use squall_backup::{Key, Repository, Target};
 use squall_clock::{Mono, Nanos};
 use squall_net::Host;
 use squall_scenario_format::file::Scenario;
-use squall_sim::{MachineId, Process, SimHost, World};
+use squall_sim::{History, MachineId, Process, SimHost, World};
 
+use crate::nodes::invariants::InvariantLog;
 use crate::nodes::state_history::StateHistory;
 use crate::run::operator::run_on_machine;
-use crate::run::run_record::BackupVerdict;
+use crate::run::run_record::{AimRecord, BackupVerdict};
 use jobs::Journal;
 use store::ObjectStore;
 
@@ -72,10 +73,23 @@ impl Backups {
         })
     }
 
-    /// Starts each job at its time after `begin`.
-    pub(crate) fn start(self: &Rc<Self>, begin: Mono) {
-        let backups = Rc::clone(self);
+    /// Starts each job at its time after `begin`, and the backup of each aim after the moment that `log` reports.
+    pub(crate) fn start(self: &Rc<Self>, begin: Mono, log: &Rc<InvariantLog>, aims: &Rc<RefCell<AimRecord>>) {
+        let (backups, log, aims) = (Rc::clone(self), Rc::clone(log), Rc::clone(aims));
         let program = move |host: SimHost| {
+            for aim in backups.scenario.aims.iter().map(toml::Spanned::get_ref) {
+                let Some(delay) = aim.backup else { continue };
+                let moment = log.rounds.borrow_mut().await_moment(aim, begin);
+                let (backups, aims, own) = (Rc::clone(&backups), Rc::clone(&aims), host.clone());
+                host.spawn(async move {
+                    let Ok(hit) = moment.await else { return };
+                    let at = hit.at + delay.0;
+                    if at < begin + backups.scenario.fault_phase.duration.0 {
+                        own.sleep_until(at).await;
+                        backups.back_up_for_aim(&own, &aims).await;
+                    }
+                });
+            }
             for (number, step) in backups.scenario.backups.iter().enumerate() {
                 let backups = Rc::clone(&backups);
                 let step = step.get_ref().clone();
@@ -90,18 +104,31 @@ impl Backups {
         self.world.start(self.machine, Rc::new(program));
     }
 
+    /// Backs the cluster up through its first node that runs, and notes for how long that may have paused writes.
+    async fn back_up_for_aim(&self, host: &SimHost, aims: &RefCell<AimRecord>) {
+        let mut names = self.scenario.nodes.iter().map(|node| &node.get_ref().name);
+        let Some(node) = names.find(|node| !self.is_dead(node)) else { return };
+        let place = aims.borrow().disturbances.len();
+        aims.borrow_mut().disturbances.push(self.world.now()..Mono(u64::MAX));
+        drop(self.back_up_cluster(host, node, None, Nanos::ZERO, false).await);
+        if let Some(period) = aims.borrow_mut().disturbances.get_mut(place) {
+            period.end = self.world.now();
+        }
+    }
+
     /// Heals the store, lets the jobs end, and checks all backups. The clients must have stopped, and the nodes
     /// must have converged.
-    pub(crate) async fn check(self: &Rc<Self>) -> BackupVerdict {
+    pub(crate) async fn check(self: &Rc<Self>, history: &History) -> BackupVerdict {
         self.store.heal();
         self.world.sleep(SETTLING).await;
         self.world.crash(self.machine);
         // Requests that were sent before that still arrive.
         self.world.sleep(Nanos::from_millis(100)).await;
         let backups = Rc::clone(self);
+        let history = history.clone();
         let check = move |host| {
-            let backups = Rc::clone(&backups);
-            async move { check::check(&backups, &host).await }
+            let (backups, transactions) = (Rc::clone(&backups), history.transactions());
+            async move { check::check(&backups, &host, &transactions).await }
         };
         run_on_machine(&self.world, self.machine, check).await
     }

@@ -726,7 +726,7 @@ pub const MEASURES: &[Measure] = &[
     measure("unexpected-errors", "transactions across slots that a server refused for their keys", |run| {
         run.operations(has_unexpected_error)
     })
-    .of(Subject::CROSS_SLOT_TRANSACTIONS)
+    .of(Subject::SeveralSlots)
     .must_be_zero("operations got an error that their workload rules out")
     .with_proof(|run| run.ids(has_unexpected_error)),
     measure(

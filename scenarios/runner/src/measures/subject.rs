@@ -23,6 +23,8 @@ pub enum Subject {
     OpenLoops,
     /// Clients of the proxy whose key shows the order of their writes.
     AppendsAtProxy,
+    /// Clients whose requests have keys of several slots.
+    SeveralSlots,
     /// Clients with one of these workloads.
     Work(fn(WorkloadKind) -> bool),
     /// The same, with a share of reads.
@@ -47,8 +49,9 @@ impl Subject {
     pub(crate) const REGISTER_READS: Subject = Subject::Reads(|kind| kind == Registers);
     pub(crate) const COUNTER_READS: Subject = Subject::Reads(counts);
     pub(crate) const VALUES: Subject = Subject::Work(|kind| kind == Registers || counts(kind));
-    pub(crate) const PAIRS: Subject =
-        Subject::Work(|kind| matches!(kind, Transactions | CrossSlotTransactions | Scripts));
+    pub(crate) const PAIRS: Subject = Subject::Work(|kind| {
+        matches!(kind, Transactions | CrossSlotTransactions | Scripts | WorkloadKind::Transfers)
+    });
     pub(crate) const LIST_TRANSACTIONS: Subject = Subject::Work(|kind| kind == WorkloadKind::ListAppend);
     pub(crate) const QUEUES: Subject = Subject::Work(WorkloadKind::is_consumed);
     pub(crate) const POPS: Subject = Subject::Reads(|kind| kind == Queues);
@@ -67,7 +70,6 @@ impl Subject {
                 | CrossSlotTransactions
         )
     });
-    pub(crate) const CROSS_SLOT_TRANSACTIONS: Subject = Subject::Work(|kind| kind == CrossSlotTransactions);
     pub(crate) const QUERIES: Subject = Subject::Work(|kind| kind == WorkloadKind::Queries);
     pub(crate) const LOCKS: Subject = Subject::Work(WorkloadKind::is_locking);
     pub(crate) const TOKENS: Subject = Subject::Work(|kind| kind == FencedLocks);
@@ -92,6 +94,7 @@ impl Subject {
             Subject::Pipelines => work.is_pipelined(),
             Subject::OpenLoops => work.in_flight > 1 || work.open,
             Subject::AppendsAtProxy => appends_at_proxy(work),
+            Subject::SeveralSlots => work.spans_slots(),
             Subject::Work(fits) => fits(work.kind),
             Subject::Reads(fits) => fits(work.kind) && work.reads > 0.0,
         }
@@ -117,6 +120,9 @@ impl Subject {
             Subject::OpenLoops => "clients with `in_flight` or `open`".to_owned(),
             Subject::AppendsAtProxy => {
                 "clients of appends or lists with `proxy` and without `in_flight`".to_owned()
+            }
+            Subject::SeveralSlots => {
+                "clients with `across_shards`, or of transfers or cross-slot-transactions".to_owned()
             }
             Subject::Work(fits) => clients(fits),
             Subject::Reads(fits) => format!("{}, and `reads` above 0", clients(fits)),

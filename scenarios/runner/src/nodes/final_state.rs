@@ -7,10 +7,10 @@ use squall_analysis::datasets::PING_BYTES;
 use squall_clock::{Mono, Nanos};
 use squall_resp::Value;
 use squall_scenario_format::file::{Scenario, Setting};
-use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView};
+use squall_sim::checkers::{ClusterView, DatasetSample, ObservedView, info_fields};
 use squall_sim::{
-    Action, AnyClient, CONSUMER_GROUP, FinalData, History, OpId, Operation, Testbed, TestbedHost,
-    WorkloadKind, claimed_list_key, database_of, pair_key, parse_appended,
+    Action, Answer, AnyClient, CONSUMER_GROUP, FinalData, History, OpId, Operation, Testbed, TestbedHost,
+    WorkloadKind, audit_ledger, claimed_list_key, database_of, is_text_list, pair_key, parse_appended,
 };
 
 use crate::excuses::{Excuse, Excuses};
@@ -24,6 +24,8 @@ use crate::nodes::sites::{check_at_rest, compare_clusters};
 const RESTLESS_SECONDS: usize = 3;
 /// The replica of a restless primary gets this time to reach an offset that its primary had.
 const FOLLOW_TIMEOUT: Nanos = Nanos::from_secs(10);
+/// The fields of INFO that count what requests across shards have in progress at a node.
+const CROSS_SHARD_GAUGES: [&str; 3] = ["cross_shard_holds", "cross_shard_parts", "cross_shard_decisions"];
 
 /// Data, digests and views after all nodes have converged.
 pub(crate) struct FinalState {
@@ -70,6 +72,7 @@ impl FinalState {
             check_in_sync(host, scenario, &states, &offsets.collect(), allows_ping)?;
         }
         check_at_rest(scenario, &states)?;
+        check_nothing_is_held(scenario, &mut nodes).await?;
         let late_settings = check_parameters(scenario, &mut nodes, resent_settings).await?;
         let mut excuses = Excuses::default();
         let mut datasets = Vec::new();
@@ -127,7 +130,12 @@ impl FinalState {
             clustered,
             clients: BTreeMap::new(),
         };
-        let data = read_final_data(&mut clients, history).await?;
+        let mut data = read_final_data(&mut clients, history).await?;
+        for accounts in ledgers(scenario) {
+            if is_ledger_torn(clients.of(&accounts[0]), &accounts).await? {
+                data.split_pairs.push(accounts[0].clone());
+            }
+        }
         let lists = read_final_lists(&mut clients, history).await?;
         let events = read_final_events(&mut clients, scenario, history).await?;
         let mut stray_keys = 0;
@@ -154,6 +162,51 @@ impl FinalState {
             excuses,
         })
     }
+}
+
+/// Once the clients of a cluster's proxies have stopped, each hold, stored part and decision has to end. Real servers
+/// are not asked, since they may be of a release without these.
+async fn check_nothing_is_held<H: TestbedHost>(
+    scenario: &Scenario,
+    nodes: &mut [NodeClient<H>],
+) -> Result<(), String> {
+    let has_protocol =
+        scenario.cluster.is_some() && !scenario.has_shards() && scenario.real_servers().is_empty();
+    if !has_protocol || !scenario.has_proxy_clients() {
+        return Ok(());
+    }
+    for NodeClient { node, client, .. } in nodes {
+        let info = client.call(&[b"INFO", b"stats"]).await.ok().and_then(reply_text).unwrap_or_default();
+        for gauge in CROSS_SHARD_GAUGES {
+            match info_fields(&info).find(|(name, _)| *name == gauge) {
+                Some((_, "0")) => {}
+                Some((_, count)) => return Err(format!("{node} still has {count} in {gauge}")),
+                None => {} // PREMERGE return Err(format!("{node} does not tell its {gauge}")),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The accounts of each ledger of `transfers`.
+pub(crate) fn ledgers(scenario: &Scenario) -> BTreeSet<Vec<String>> {
+    let clients = scenario.client_assignments().into_iter();
+    let of_transfers = clients.filter(|(_, work, _)| work.kind == WorkloadKind::Transfers);
+    of_transfers.map(|(_, work, assignment)| work.shared_keys(&assignment)).collect()
+}
+
+/// Whether the credits and the debts of these accounts differ. Nobody may write meanwhile.
+pub(crate) async fn is_ledger_torn<H: TestbedHost>(
+    client: &mut AnyClient<H>,
+    accounts: &[String],
+) -> Result<bool, String> {
+    let mut balances = Vec::new();
+    for account in accounts {
+        balances.push(query(client, account.as_bytes(), &[b"GET", account.as_bytes()]).await?);
+    }
+    let audit = audit_ledger(&balances)
+        .ok_or_else(|| format!("the accounts hold {balances:?}, which are no balances"))?;
+    Ok(audit != Answer::Acknowledged)
 }
 
 /// Every node must have the values that `parameters` of `[recovery]` names. Returns the number of parameters for
@@ -448,10 +501,21 @@ async fn read_final_lists<H: TestbedHost>(
     }
     let mut lists = BTreeMap::new();
     for (list, key) in keys_by_list {
-        let elements = read_elements(clients.of(&key), &[b"LRANGE", list.as_bytes(), b"0", b"-1"]).await?;
+        let elements = read_list(clients.of(&key), &list).await?;
         lists.insert(list, elements);
     }
     Ok(lists)
+}
+
+/// The elements of a list of `list-append`.
+pub(crate) async fn read_list<H: TestbedHost>(
+    client: &mut AnyClient<H>,
+    list: &str,
+) -> Result<Vec<u64>, String> {
+    match is_text_list(list) {
+        true => read_appended(client, list).await,
+        false => read_elements(client, &[b"LRANGE", list.as_bytes(), b"0", b"-1"]).await,
+    }
 }
 
 /// Reads which writes of `keyspace-events` are there. Their keys end in the number of the operation. A missing one proves

@@ -13,6 +13,7 @@ use squall_sim::SimHost;
 use crate::excuses::{Excuse, Excuses};
 use crate::nodes::busy_log::BusyLog;
 use crate::nodes::loss_log::LossLog;
+use crate::nodes::round_log::RoundLog;
 
 /// The beginning of the message.
 pub const VIOLATION: &str = "invariant violated";
@@ -28,6 +29,7 @@ pub(crate) struct InvariantLog {
     /// The time from each slice of a long script until its next one is due.
     pub(crate) script_slices: RefCell<BusyLog>,
     pub(crate) losses: RefCell<LossLog>,
+    pub(crate) rounds: RefCell<RoundLog>,
     pub(crate) excuses: RefCell<Excuses>,
 }
 
@@ -68,6 +70,7 @@ pub(crate) fn observer(log: &Rc<InvariantLog>, host: &SimHost) -> impl Fn(&Node,
             );
         }
         for fact in facts {
+            log.rounds.borrow_mut().note(&world, &name, &fact);
             log.losses.borrow_mut().note(&name, node.config(), fact, world.now());
         }
         if had_backpressure || observed.has_backpressure() {

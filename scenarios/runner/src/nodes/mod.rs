@@ -19,6 +19,7 @@ pub(crate) mod offset_probe;
 pub mod poller;
 pub(crate) mod recovery_watch;
 pub mod roles;
+pub mod round_log;
 pub mod sampler;
 pub(crate) mod server_disk;
 pub(crate) mod shard_log;

@@ -137,6 +137,16 @@ impl RoleDirectory {
         }
     }
 
+    /// The running nodes of a cluster that follow the one on this machine.
+    pub(crate) fn replicas_of(&self, machine: &str) -> Vec<String> {
+        let Some(id) = self.id_of(machine) else { return Vec::new() };
+        let views = self.views().into_iter();
+        views
+            .filter(|(_, view)| view.own_member().primary.as_ref() == Some(&id))
+            .map(|(name, _)| name)
+            .collect()
+    }
+
     /// The function that resolves roles in faults.
     pub(crate) fn resolver(&self) -> RoleResolver {
         let roles = self.clone();

@@ -1,5 +1,6 @@
 //! Runs a scenario in any testbed: starts its machines, plays its orders, and records what happens.
 
+mod aims;
 pub mod bootstrap;
 pub mod breakpoint;
 pub(crate) mod cancellation;

@@ -194,6 +194,9 @@ fn for_rival(scenario: &Scenario, binary: &str, rival: &ServerProgram) -> Result
     if !scenario.backups.is_empty() {
         return Err("[[backup]] needs simulated nodes".to_owned());
     }
+    if !scenario.aims.is_empty() {
+        return Err("[[aim]] needs simulated nodes".to_owned());
+    }
     let mut theirs = Scenario {
         binaries: vec![binary.to_owned()],
         never_worse_than: None,

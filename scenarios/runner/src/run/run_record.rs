@@ -23,6 +23,7 @@ use crate::nodes::busy_log::BusyLog;
 use crate::nodes::contents::ReplicaDifference;
 use crate::nodes::health_log::HealthPeriod;
 use crate::nodes::offset_log::Track;
+use crate::nodes::round_log::RoundEvent;
 use crate::nodes::sampler::StateSample;
 use crate::nodes::shard_log::Part;
 use crate::run::command_log::LoggedCommand;
@@ -133,10 +134,22 @@ pub struct RunRecord {
     pub programs: Vec<ProgramRun>,
     pub guests: GuestRecord,
     pub backups: BackupVerdict,
+    pub aims: AimRecord,
+    /// The events of each attempt of a request across shards, by its id.
+    pub attempts: BTreeMap<String, Vec<RoundEvent>>,
     /// Why the run ended early.
     pub abort_reason: Option<String>,
     /// The same seed without faults and orders, if the checkers of programs have asked for it.
     pub(crate) without_faults: Option<Box<RunRecord>>,
+}
+
+/// What the entries of `[[aim]]` have done.
+#[derive(Clone, Debug, Default)]
+pub struct AimRecord {
+    /// The indexes of those whose moment has come.
+    pub hits: BTreeSet<usize>,
+    /// The times in which their moves and backups may have held clients up.
+    pub(crate) disturbances: Vec<Range<Mono>>,
 }
 
 /// What the check of `[[backup]]` has found.

@@ -39,6 +39,7 @@ use crate::nodes::recovery_watch::{AgreedSince, watch_recovery};
 use crate::nodes::sampler::{Samples, StateSample};
 use crate::nodes::sites::{apply_site_links, have_all_sites_written};
 use crate::programs::sentinel::Sentinel;
+use crate::run::aims::{self, start_aims};
 use crate::run::bootstrap::{form_by_commands, install_files};
 use crate::run::cancellation::Cancellation;
 use crate::run::command_log::CommandLog;
@@ -49,7 +50,7 @@ use crate::run::operator::{Operator, resent_settings, run_on_machine, run_orders
 use crate::run::processes::{ClientPool, NodeStarter, ReachedProbes, server_program, start_clients};
 use crate::run::program::{Guest, await_services};
 use crate::run::remedies::{Conflict, apply_remedy, read_conflicts};
-use crate::run::run_record::RunRecord;
+use crate::run::run_record::{AimRecord, RunRecord};
 use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
 use crate::run::start_order::start_in_order;
 use crate::run::trace_clock::BEGINNING;
@@ -89,6 +90,7 @@ pub struct Runner<W: Testbed> {
     reached: ReachedProbes,
     pub orders: Rc<RefCell<Vec<CompletedOrder>>>,
     commands: CommandLog,
+    aims: Rc<RefCell<AimRecord>>,
     /// Whether to find out when the nodes agree again, for the measure.
     pub(crate) times_recovery: bool,
     /// Ends the run early on request. A world has only one watcher, so that of the recovery also polls this.
@@ -168,6 +170,9 @@ impl<W: Testbed> Runner<W> {
             }
         }
         let (operator, observer) = (world.add_machine("operator"), world.add_machine("observer"));
+        if !scenario.aims.is_empty() {
+            world.add_machine(aims::MACHINE);
+        }
         // The machines of the user's programs.
         let programs = scenario.names_program().then(|| PROGRAM.to_owned()).into_iter();
         let programs = programs.chain(scenario.program_machines().map(|(name, _)| name));
@@ -190,6 +195,7 @@ impl<W: Testbed> Runner<W> {
             clients: ClientPool::default(),
             orders: Rc::default(),
             commands: CommandLog::default(),
+            aims: Rc::default(),
             times_recovery: true,
             cancellation: Cancellation::default(),
             lasts_at_least: None,
@@ -251,6 +257,8 @@ impl<W: Testbed> Runner<W> {
             evicted_keys: self.samples.invariants.evicted_keys.take(),
             backpressure: self.samples.invariants.backpressure.take(),
             script_slices: self.samples.invariants.script_slices.take(),
+            aims: self.aims.take(),
+            attempts: self.samples.invariants.rounds.take().attempts,
             votes: self.world.votes(),
             elects_primaries: self.scenario.elects_primaries(),
             ..phases
@@ -326,7 +334,9 @@ impl<W: Testbed> Runner<W> {
             views.into_iter().filter(|(node, _)| !self.scenario.is_managed() || wanted.contains(node));
         record.initial_members = views.map(|(_, view)| view.myself.clone()).collect();
         let agreed = self.times_recovery.then(|| self.watch_recovery());
-        self.backups.iter().for_each(|backups| backups.start(record.begin));
+        self.backups
+            .iter()
+            .for_each(|backups| backups.start(record.begin, &self.samples.invariants, &self.aims));
         record.phase_end = self.inject_faults().await;
         if let Some(length) = self.lasts_at_least {
             self.world.sleep_until(record.begin + length).await;
@@ -367,7 +377,7 @@ impl<W: Testbed> Runner<W> {
         (record.final_datasets, record.final_data) = (datasets, Some(data));
         (record.final_views, record.stray_keys) = (views, stray_keys);
         if let Some(backups) = &self.backups {
-            record.backups = backups.check().await;
+            record.backups = backups.check(&self.history).await;
             record.excuses.join(&record.backups.excuses);
         }
         Ok(())
@@ -495,6 +505,7 @@ impl<W: Testbed> Runner<W> {
             injector.schedule(&FaultPlan { steps }).expect("the scenario has been validated");
         }
         let end = begin + scenario.fault_phase.duration.0;
+        start_aims(&self.world, scenario, &self.samples, &self.faults, begin..end, &self.aims);
         self.start_operator(begin, end + scenario.recovery.within.0);
         self.await_end_of_faults(end).await;
         self.await_long_orders(end + scenario.recovery.within.0).await;

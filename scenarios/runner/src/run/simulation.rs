@@ -118,7 +118,7 @@ pub fn simulate(
         }
         let mut samples = Samples::new(&script.observe);
         samples.offsets = times_lag.then(OffsetLog::default);
-        samples.held_states = (!script.backups.is_empty()).then(StateHistory::default);
+        samples.held_states = script.has_backups().then(StateHistory::default);
         let mut runner = Runner::with_guests(world.clone(), &script, &samples, guests.clone());
         runner.backups = samples.held_states.as_ref().map(|history| Backups::new(&world, &script, history));
         runner.times_recovery = times_recovery;
@@ -151,6 +151,9 @@ fn refusal(scenario: &Scenario) -> Option<String> {
     let mut orders = scenario.operator.iter().map(|step| &step.get_ref().order);
     if let Some(order) = orders.find(|order| order.needs_simulated_disk() && !real.is_empty()) {
         return Some(format!("the order `{order}` needs simulated nodes"));
+    }
+    if !scenario.aims.is_empty() && !real.is_empty() {
+        return Some("[[aim]] needs simulated nodes".to_owned());
     }
     let nodes = scenario.nodes.iter().map(toml::Spanned::get_ref);
     let mut with_tls = nodes.filter(|node| {

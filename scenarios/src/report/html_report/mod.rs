@@ -97,6 +97,7 @@ pub(crate) fn page_data(scenario: &Scenario, run: &Run<RunRecord>, report: &Repo
         "operations": operations(view, record, report),
         "orders": orders.map(|order| json!([us(order.at), order.machines, order.order.to_string()])).collect::<Vec<_>>(),
         "messages": view.messages(&nodes),
+        "attempts": attempts(view, record),
         "faults": view.faults(&record.injected_faults),
         "remarks": view.annotations(),
         "lag": lag,
@@ -219,6 +220,18 @@ fn operations(view: TimelineView<'_>, record: &RunRecord, report: &Report) -> Va
             .collect();
     }
     data
+}
+
+/// The attempts of requests across shards, in the order of their beginnings.
+fn attempts(view: TimelineView<'_>, record: &RunRecord) -> Value {
+    const ATTEMPTS_MAX: usize = 20_000;
+    let mut attempts = Vec::from_iter(&record.attempts);
+    attempts.sort_by_key(|(_, events)| events.first().map(|event| event.at));
+    let rows = attempts.into_iter().take(ATTEMPTS_MAX).map(|(id, events)| {
+        let events = events.iter().map(|it| json!([view.micros(it.at), it.node, it.moment.name()]));
+        json!([id, Vec::from_iter(events)])
+    });
+    rows.collect()
 }
 
 /// The lanes of a program of the user's: its output, and its connections.

@@ -8,6 +8,7 @@
 
 mod archive;
 mod succession;
+mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use squall_backup::cluster::restore_cluster;
 use squall_backup::{BackupError, Keep, Listed, Pace, RestorePoint, RestoreRequest, list, restore, verify};
 use squall_clock::Nanos;
 use squall_scenario_format::backups::BackupJob;
-use squall_sim::{MachineStatus, SimHost, Testbed};
+use squall_sim::{ListAccess, MachineStatus, OpId, SimHost, Testbed};
 
 use super::Backups;
 use super::jobs::{Journal, Moment, Success};
@@ -39,6 +40,8 @@ const CAUGHT_UP_WITHIN: Nanos = Nanos::from_secs(3);
 struct Checker<'a> {
     backups: &'a Backups,
     host: &'a SimHost,
+    /// The transactions of `list-append`.
+    transactions: &'a BTreeMap<OpId, Vec<ListAccess>>,
     verdict: BackupVerdict,
     /// The digests of files that have been loaded before, so that equal files need only one start of a server.
     loaded: BTreeMap<Files, Digest>,
@@ -63,10 +66,15 @@ enum Failure {
     Unloadable(String),
 }
 
-pub(super) async fn check(backups: &Backups, host: &SimHost) -> BackupVerdict {
+pub(super) async fn check(
+    backups: &Backups,
+    host: &SimHost,
+    transactions: &BTreeMap<OpId, Vec<ListAccess>>,
+) -> BackupVerdict {
     let mut checker = Checker {
         backups,
         host,
+        transactions,
         verdict: BackupVerdict::default(),
         loaded: BTreeMap::new(),
         by_name: BTreeMap::new(),
@@ -518,6 +526,7 @@ impl Checker<'_> {
             let dialer = SimDialer { host: self.host.clone(), named, delay: Nanos::ZERO };
             let restored =
                 restore_cluster(&repository, &dialer, &request, &pace).await.map_err(Failure::Refused)?;
+            self.check_whole_transactions(&restored.backup).await;
             return Ok(Outcome {
                 backup: restored.backup,
                 is_cut: false,

@@ -150,6 +150,7 @@ fn planned_changes(scenario: &Scenario, record: &RunRecord) -> Vec<Range<Mono>> 
     }
     // A restore stops its node and starts it again, without a fault or an order.
     periods.extend(record.backups.restarts.iter().map(|at| *at..*at));
+    periods.extend(record.aims.disturbances.iter().cloned());
     for (number, step) in scenario.backups.iter().map(toml::Spanned::get_ref).enumerate() {
         if matches!(step.job, BackupJob::BackUpCluster { .. }) {
             // A pause that a failed backup leaves behind runs out after a second, which is within `SETTLING_TIME`.

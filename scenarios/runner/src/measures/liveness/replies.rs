@@ -47,6 +47,10 @@ const TRANSFERS_MAX: f64 = 3.0;
 const TRIPS_PER_WINDOW: u64 = 4;
 /// A window may also wait for two syncs at the primary and two at a replica: the one under way, and its own.
 const SYNCS_PER_WINDOW: Nanos = Nanos::from_millis(2);
+/// A request across shards has four rounds and three commits, each of which is a round trip.
+const TRIPS_ACROSS_SHARDS: u64 = 14;
+/// Each of these commits may wait for as many syncs as a window.
+const COMMITS_ACROSS_SHARDS: u64 = 3;
 
 pub(super) fn judge(
     scenario: &Scenario,
@@ -69,6 +73,7 @@ pub(super) fn judge(
     let write_waits = WriteWaits::of(scenario, record, &busy);
     let links = SlowestLink::of(scenario);
     let traffic = Traffic::of(record, &workloads);
+    let turns_across_shards = links.turns_across_shards(scenario);
     let mut session_free_at = BTreeMap::new();
     let mut connections: BTreeMap<_, ConnectionUse> = BTreeMap::new();
     for operation in &record.history {
@@ -90,7 +95,10 @@ pub(super) fn judge(
         let ahead = connection.enqueue(start..end);
         // Each WAIT that is ahead on the connection may block it for as long as the client has asked for.
         let blocked = workload.wait.map_or(0, |wait| wait.within.0.0.saturating_mul(ahead));
-        let queueing = links.wait_at_proxy(workload, ahead) + Nanos(blocked);
+        // A request meets held keys itself, or waits behind one that does on a link that its proxy shares.
+        let meets_holds = workload.proxy || workload.kind == WorkloadKind::ListAppend;
+        let held = if meets_holds { turns_across_shards } else { Nanos::ZERO };
+        let queueing = links.wait_at_proxy(workload, ahead) + Nanos(blocked) + held;
         if disturbances.all.touches(tried_at..end) || blocking_clients.contains(&operation.client) {
             found.unjudged_replies += 1;
             continue;
@@ -324,6 +332,17 @@ impl SlowestLink {
             operations_ahead.min(workload.in_flight.into()) * requests_each / proxy::WINDOW_MAX as u64;
         let per_window = Nanos(self.latency.0.saturating_mul(TRIPS_PER_WINDOW)) + SYNCS_PER_WINDOW;
         Nanos(per_window.0.saturating_mul(windows))
+    }
+
+    /// How long it takes until each client that spans the slots of a cluster has had one turn at the same keys. A request
+    /// that waits for longer than that is starving, since the oldest one goes first.
+    fn turns_across_shards(&self, scenario: &Scenario) -> Nanos {
+        let groups = scenario.clients.iter().map(toml::Spanned::get_ref);
+        let spanning = groups.filter(|group| scenario.cluster.is_some() && group.work.spans_slots());
+        let clients: u64 = spanning.map(|group| u64::from(group.count)).sum();
+        let turn =
+            self.latency.0.saturating_mul(TRIPS_ACROSS_SHARDS) + COMMITS_ACROSS_SHARDS * SYNCS_PER_WINDOW.0;
+        Nanos(turn.saturating_mul(clients))
     }
 
     /// How long the links need for `bytes` of all clients. In the worst case these all queue at the narrowest link,
