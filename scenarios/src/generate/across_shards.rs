@@ -8,7 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use squall_scenario_format::aims::{Aim, AimedMove, Moment, Party};
 use squall_scenario_format::file::{ClientGroup, ClusterFormation, ClusterSpec, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
-use squall_sim::{Arrivals, Fault, FaultKind, FaultStep, Latency, LinkChange, Span, Workload, WorkloadKind};
+use squall_sim::{
+    Arrivals, Fault, FaultKind, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind,
+};
 
 use super::cluster_swarm::{configuration, random_faults, scenario_of};
 use super::faults::steps::{crash, partition, power_loss, slow_sync, step};
@@ -101,6 +103,7 @@ pub(super) fn draw(seed: u64, has_groups: bool, share: f64) -> Option<Scenario> 
         doomed_primary,
         orphan,
         orphan,
+        cut_stream,
         stall,
         last,
         last,
@@ -265,6 +268,19 @@ fn doomed_primary(rng: &mut ChaCha8Rng) -> Aim {
         faults.push(step(20 + below(rng, 300), 800, outage(rng, victim)));
     }
     aim(after, faults)
+}
+
+/// A primary's stream trickles to its replicas in pieces that are smaller than one transaction, until the primary is gone.
+/// Its successor may then have any beginning of what it has written in one step.
+fn cut_stream(rng: &mut ChaCha8Rng) -> Aim {
+    let (victim, replicas, after) = match chance(rng, 0.7) {
+        true => (Party::Home, Party::ReplicasOfHome, Moment::Stored),
+        false => (Party::Participant, Party::ReplicasOfParticipant, Moment::Decided),
+    };
+    let latency = Some(Latency::Fixed(Span::from_millis(10)));
+    let change = LinkChange { latency, window: Some(Size(64)), ..LinkChange::default() };
+    let trickle = Fault::Link { from: names(victim), to: names(replicas), change };
+    aim(after, vec![step(0, 300, trickle), step(20 + below(rng, 120), 1_200, power_loss(victim.name()))])
 }
 
 /// A stored part loses its proxy and asks the home, while the proxy's next round is slow on its way there.

@@ -3,6 +3,7 @@
 #[macro_use]
 mod told;
 
+mod across_shards;
 mod anomalies;
 mod artefacts;
 mod backups;

@@ -181,7 +181,7 @@ async fn check_nothing_is_held<H: TestbedHost>(
             match info_fields(&info).find(|(name, _)| *name == gauge) {
                 Some((_, "0")) => {}
                 Some((_, count)) => return Err(format!("{node} still has {count} in {gauge}")),
-                None => {} // PREMERGE return Err(format!("{node} does not tell its {gauge}")),
+                None => return Err(format!("{node} does not tell its {gauge}")),
             }
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use squall_clock::Mono;
+use squall_commands::cross_shard::protocol::{Round, Step};
 use squall_driver::Fact;
 use squall_scenario_format::aims::{Aim, Moment, Party};
 use squall_sim::World;
@@ -101,6 +102,27 @@ fn parties_in(events: &[RoundEvent]) -> BTreeMap<Party, String> {
     parties.into_iter().filter_map(|(party, node)| Some((party, node?.clone()))).collect()
 }
 
-fn moment_of(_fact: &Fact) -> Option<(String, Moment)> {
-    None
+/// The id of the attempt that a fact is about, and its moment.
+fn moment_of(fact: &Fact) -> Option<(String, Moment)> {
+    let of_round = |round| match round {
+        Round::Hold => Moment::HoldRound,
+        Round::Prepare => Moment::PrepareRound,
+        Round::Decide => Moment::DecideRound,
+        Round::Finish => Moment::FinishRound,
+    };
+    let of_step = |step| match step {
+        Step::Held => Moment::Held,
+        Step::Broken => Moment::Broken,
+        Step::Read => Moment::Read,
+        Step::Stored => Moment::Stored,
+        Step::Decided => Moment::Decided,
+        Step::Finished => Moment::Finished,
+        Step::Dropped => Moment::Dropped,
+        Step::Forgotten => Moment::Forgotten,
+    };
+    match fact {
+        Fact::RoundEnded { attempt, round } => Some((attempt.to_string(), of_round(*round))),
+        Fact::Participated { attempt, step } => Some((attempt.to_string(), of_step(*step))),
+        _ => None,
+    }
 }

@@ -6,6 +6,7 @@ mod facts;
 mod navigation;
 mod other_pages;
 mod programs;
+mod rounds;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
