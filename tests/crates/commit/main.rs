@@ -1,0 +1,7 @@
+//! The protocol for requests across shards.
+
+mod exploration;
+mod formats;
+mod history;
+mod queues;
+mod world;
