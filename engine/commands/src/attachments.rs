@@ -43,6 +43,7 @@ impl Engine {
             functions: self.scripts.libraries.codes(),
             slot_migrations: migrations.map(|(job, note)| format!("{job} {note}")).collect(),
             group_records: self.group_records.clone(),
+            cross_shard: self.cross_shard_records(),
             indexes: self.data.indexes.commands(),
             graphs: self.data.indexes.graphs(),
             site: self.site.as_ref().map(|site| site.to_fields()).unwrap_or_default(),
@@ -62,6 +63,10 @@ impl Engine {
         self.slot_migration_notes = migrations.map(|(job, note)| (job.to_owned(), note.to_owned())).collect();
         if !self.config.cluster_enabled {
             self.slot_migration_notes.remove(WHOLE_DATABASES_NOTE);
+        }
+        self.data.cross_shard.clear();
+        for record in &attachments.cross_shard {
+            self.apply_record(record).map_err(|error| String::from_utf8_lossy(&error.text()).into_owned())?;
         }
         self.data.author = attachments.author;
         self.data.delayed_flush = attachments.delayed_flush;

@@ -183,6 +183,10 @@ impl Engine {
                 session.read_question = Some(ReadQuestion { number, input_end: session.input_end });
                 return Some(Dispatched::Postponed(Hold::Question));
             }
+            // The proxy sends the request over a link to this server, where it waits like any forwarded one.
+            Err(Admission::Wait(Hold::Keys { .. })) if session.frontend.uses_proxy() => {
+                return Some(Dispatched::Misrouted { ask: None });
+            }
             Err(Admission::Wait(hold)) => return Some(Dispatched::Postponed(hold)),
             Ok(()) => match session.queue(&self.config, &mut self.stats, args) {
                 Ok(()) => {

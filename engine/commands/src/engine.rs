@@ -326,6 +326,7 @@ impl Engine {
     /// Removes what the engine holds for a client that has disconnected or called RESET.
     pub fn forget_client(&mut self, id: ClientId) {
         self.data.watches.forget(id);
+        self.data.cross_shard.disconnect(id.0);
         self.subscriptions.forget(id);
         self.data.blocked_clients.forget(id);
         self.data.tracking.forget(id);
@@ -372,6 +373,8 @@ impl Engine {
                 .node_status
                 .reads_wait_beyond_bytes
                 .is_some_and(|bytes| self.clients.buffer_bytes() > bytes),
+            // The node wakes these requests one by one, when their keys are free.
+            Hold::Keys { .. } => self.data.cross_shard.is_active(),
             Hold::Script => self.scripts.is_suspended(),
             Hold::KeysInTransit => !self.migrating_keys.is_empty(),
             Hold::Disk => self.node_status.aof_write_error.is_some(),

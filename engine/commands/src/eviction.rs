@@ -115,6 +115,9 @@ impl Engine {
             let Some((db, key)) = self.eviction.choose_victim(&mut self.data, &self.config) else {
                 return EvictionOutcome::NothingToEvict;
             };
+            if self.data.is_held_key(db, &key) {
+                continue;
+            }
             let bytes_before = self.data.keyspace.db(db).entry_bytes();
             match self.config.latency_monitor_threshold_ms {
                 0 => self.evict_key(db, &key),

@@ -28,6 +28,7 @@ pub mod command_info;
 mod config_change;
 pub mod connection;
 pub mod context;
+pub mod cross_shard;
 mod databases;
 pub mod dispatch;
 pub mod engine;
@@ -72,6 +73,7 @@ pub use node_control::{FailoverRequest, NodeControl, ShutdownOptions};
 pub use registry::CONFIG_READER;
 pub use request::database_selected_by;
 pub use squall_config::{self as config, Config, ConfigError, LogLevel};
+pub use squall_dataset::budgets::request_bytes_max;
 pub use squall_dataset::propagation::Subject;
 pub use squall_dataset::{
     Change, ClientId, CommandError, CommandResult, DataContext, Dataset, Hold, JournalPosition, Role, Writer,

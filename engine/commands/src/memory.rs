@@ -30,7 +30,7 @@ impl Engine {
         let of_clients = self.data.watches.heap_bytes()
             + self.data.tracking.heap_bytes()
             + self.subscriptions.heap_bytes();
-        of_clients + self.scripts.heap_bytes() + self.acl.heap_bytes()
+        of_clients + self.scripts.heap_bytes() + self.acl.heap_bytes() + self.data.cross_shard.table_bytes()
     }
 
     /// The memory of the site that counts for `maxmemory`.

@@ -14,6 +14,8 @@ pub(crate) struct Request<'a> {
     pub call: Call<'a>,
     /// For an EXEC within a transaction.
     queued: Option<Vec<Call<'a>>>,
+    /// The commands are a shard's part of a request across shards. Their slots, keys and rights have been checked.
+    pub is_part: bool,
 }
 
 impl<'a> Request<'a> {
@@ -22,12 +24,17 @@ impl<'a> Request<'a> {
         let queued = transaction.map(|transaction| {
             transaction.queued.iter().filter_map(|request| Call::find(table, request.as_args())).collect()
         });
-        Request { call, queued }
+        Request { call, queued, is_part: false }
     }
 
     /// A request that is no EXEC.
     pub fn single(row: &'static Row, args: Args<'a>) -> Request<'a> {
-        Request { call: Call::new(row, args), queued: None }
+        Request { call: Call::new(row, args), queued: None, is_part: false }
+    }
+
+    /// A part of a request across shards, which is admitted as the given EXEC with these commands would be.
+    pub fn of_part(exec: Call<'a>, commands: Vec<Call<'a>>) -> Request<'a> {
+        Request { call: exec, queued: Some(commands), is_part: true }
     }
 
     /// The commands that would run: those of the transaction for EXEC, else the request's own.

@@ -8,6 +8,7 @@ use crate::request::Request;
 use crate::session::ClientId;
 use crate::state::command_log::FinishedCommand;
 use crate::state::frontend::{UNBLOCKED, is_about_routing};
+use crate::table::Call;
 use crate::{BlockedOn, Dataset, Engine, NodeControl, Writer};
 
 const ROLE_CHANGED: &str =
@@ -32,6 +33,14 @@ impl Engine {
                         self.data.blocked_clients.defer(db, key.clone());
                         continue;
                     }
+                    if self.data.cross_shard.is_active() {
+                        let (row, request, its_db) =
+                            (self.table.row(blocked.row), blocked.request.clone(), blocked.db);
+                        if self.meets_held_keys(&Call::new(row, request.as_args()), its_db) {
+                            self.data.blocked_clients.defer(db, key.clone());
+                            continue;
+                        }
+                    }
                     self.retry_blocked_request(client, node);
                     data_type = kind_of(&self.data, db, &key);
                 }
@@ -39,7 +48,7 @@ impl Engine {
         }
     }
 
-    /// Lets the blocked clients be served that had to wait for MIGRATE. No write wakes them, so nothing else keeps them
+    /// Lets the blocked clients be served that had to wait for MIGRATE, or for held keys. No write wakes them, so nothing else keeps them
     /// from writing while writes are held. The node calls this periodically.
     pub fn resume_deferred_clients(&mut self) {
         if self.may_change(Writer::BlockedClient).is_ok() && !self.has_paused_slots() {

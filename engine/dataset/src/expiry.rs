@@ -52,7 +52,7 @@ impl Dataset {
         if !self.counts_as_expired(entry, now) {
             return self.removes_as_emptied(db, entry) && self.remove_emptied_hash(db, key);
         }
-        if self.may_delete_expired() {
+        if self.may_delete_expired() && !self.is_held_key(db, key) {
             self.remove(db, key, Removal::Expired);
         }
         true
@@ -92,9 +92,11 @@ impl Dataset {
         self.role == Role::Primary && !self.is_shared && self.may_change(Writer::Expiry).is_ok()
     }
 
-    /// Whether the key's expiry is left to another node for now. The source of an import may have extended its time.
-    pub fn is_changing_owner(&self, db: usize, key: &[u8]) -> bool {
+    /// Whether the key's expiry is put off, because the key is held or is changing its owner. The source of an import may have
+    /// extended its time.
+    pub fn defers_expiry(&self, db: usize, key: &[u8]) -> bool {
         self.is_in_hidden_slot(db, key)
+            || self.is_held_key(db, key)
             || !self.paused_slots.is_empty() && self.paused_slots.contains(&self.slot_of_key(db, key))
     }
 
@@ -125,7 +127,7 @@ impl Dataset {
                 .db_mut(db)
                 .sweep_expired_step(now, budget, |entry| expired.push(entry.key().to_vec()));
             complete &= sweep == SweepProgress::Complete;
-            expired.retain(|key| !self.is_changing_owner(db, key));
+            expired.retain(|key| !self.defers_expiry(db, key));
             total_expired += expired.len();
             for key in expired {
                 self.remove(db, &key, Removal::Expired);

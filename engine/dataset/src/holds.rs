@@ -39,6 +39,8 @@ pub enum Hold {
     Room,
     /// The owner of this slot is about to change.
     Slot(Slot),
+    /// A request across shards holds a key. Only requests wait, and if `is_late` not here but at their proxy.
+    Keys { is_late: bool },
 }
 
 /// Who wants to change data, other than a client. Admission decides about those, request by request.
@@ -56,6 +58,8 @@ pub enum Writer {
     SlotImport,
     /// Memcached's `flush_all`, when its delay is over.
     DelayedFlush,
+    /// Runs or drops a stored part of a request across shards.
+    StoredPart,
     /// Adds to the replication stream without changing a key.
     Stream,
 }
@@ -72,6 +76,7 @@ impl Writer {
             Writer::OtherSite | Writer::DelayedFlush => {
                 &[Pause, Failover, Group, Script, KeysInTransit, Disk, Room]
             }
+            Writer::StoredPart => &[Pause, Failover, Group, Script],
             Writer::SlotImport => &[Pause, Failover, Script],
             Writer::Stream => &[Failover, Group],
         };
@@ -119,7 +124,7 @@ impl Dataset {
             Hold::Loading => self.loading,
             Hold::Import => self.config.import_mode,
             // The engine knows these. Expiry and reads, the writers that ask here, do not wait for them.
-            Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) => false,
+            Hold::Script | Hold::KeysInTransit | Hold::Disk | Hold::Slot(_) | Hold::Keys { .. } => false,
             Hold::Site | Hold::Backpressure | Hold::Break | Hold::Question | Hold::Replies => false,
         }
     }

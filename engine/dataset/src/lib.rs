@@ -9,6 +9,7 @@
 //! - `lookup`: look-ups, and the one place that notices a changed key; `collections`: reading and editing
 //!   collections; `writes`: storing, moving and flushing; `removal`: the one way out for a key;
 //! - `expiry`, `element_expiry`: expired keys, fields and members; `holds`: when data may change;
+//!   `held_keys`: the keys of requests across shards;
 //! - `propagation`: the replication stream; `observer`, `edits`: typed changes; `journal`: the keys that have changed;
 //! - `notifications`, `watches`, `blocking`, `tracking`: the clients that learn of a change;
 //! - `items`: the flags and CAS numbers of Memcached's clients;
@@ -33,6 +34,7 @@ pub mod error;
 mod expiry;
 pub mod facts;
 mod freeing;
+pub mod held_keys;
 mod holds;
 pub mod hyperloglog;
 pub mod indexes;
@@ -58,7 +60,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
-use squall_clock::Now;
+use squall_clock::{Nanos, Now};
+use squall_commit::Participant;
 use squall_config::{Config, EvictionPolicy};
 use squall_search::Indexes;
 use squall_store::{Keyspace, LazyFreeQueue, Partitioning, Slot, fnv, slot_of};
@@ -136,6 +139,8 @@ pub struct Dataset {
     pub hidden_slots: BTreeSet<Slot>,
     /// Slots whose owner is about to change. Their keys expire at the next owner, so that only one node reports it.
     pub paused_slots: BTreeSet<Slot>,
+    /// The holds, stored parts and decisions of requests across shards.
+    pub cross_shard: Participant,
     /// What finds documents by their contents.
     pub indexes: Indexes,
     pub cursors: Cursors,
@@ -208,6 +213,7 @@ impl Dataset {
             id_mark: None,
             stream_readers: StreamReaders::default(),
             indexes: Indexes::new(crate::indexes::text_settings(&config)),
+            cross_shard: Participant::new(Nanos::from_millis(config.group_timeout_ms)),
             request_budget: budgets::request_budget(&config),
             config,
             now,

@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use squall_commands::ClientId;
+pub use squall_commands::cross_shard::protocol::{AttemptId, Round, Step};
 pub use squall_commands::facts::Cause;
 use squall_commands::facts::{DataFact, KeyHash};
 
@@ -29,6 +30,10 @@ pub enum Fact {
     Discarded { has_tried_copy: bool },
     /// The node has carried out an order. A replica that turns to another primary goes from `Following` to `Following`.
     RoleChanged { from: RoleName, to: RoleName },
+    /// The node's proxy has all replies to a round of a request across shards. Rounds without messages are left out.
+    RoundEnded { attempt: AttemptId, round: Round },
+    /// The node has done this for its shard's part of such a request. Its group may not have committed that yet.
+    Participated { attempt: AttemptId, step: Step },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -90,6 +90,7 @@ mod tls;
 
 pub use squall_base::{FileIdentity, work};
 pub use squall_commands::config::{self, Config};
+pub use squall_commands::cross_shard::wire::SETTLE_OPTION;
 pub use squall_commands::node_control::{LogLevel, ProcessInfo};
 pub use squall_commands::slow_reads::{FinishedRead, SlowRead};
 pub use squall_commands::{CONFIG_READER, REDIS_VERSION, SQUALL_VERSION};
@@ -102,7 +103,7 @@ pub use effect::{
     DiskDone, DiskError, DiskOp, DiskOwner, DiskQueue, DiskRequest, DiskResult, DiskTicket, Effect, FileId,
     LinkId, ListenAddress, ListenFor, ListenRequest, OpenFor,
 };
-pub use facts::{Cause, Fact, RoleName};
+pub use facts::{AttemptId, Cause, Fact, RoleName, Round, Step};
 pub use listeners::requests as listen_requests;
 pub use memory_usage::MemoryUsage;
 pub use node::busy::{Audience, SignOfLife};

@@ -323,6 +323,7 @@ fn what_a_file_says_about_itself_comes_back() {
                 fields
             },
             stream_gaps: "gaps".into(),
+            cross_shard: vec!["part".into(), "decision".into()],
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec(), vec![0; 300]]],
             functions: vec!["#!lua name=lib\nreturn 1".into()],
             slot_migrations: vec!["job IMPORTING a b 1 2".into(), "other GRANTED c d 3 3".into()],

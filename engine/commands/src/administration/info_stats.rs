@@ -105,6 +105,12 @@ pub(super) fn stats_section(source: &InfoSource<'_>, text: &mut String) {
     fields.add("proxy_retried_requests", stats.proxy.retried);
     fields.add("proxy_timed_out_requests", stats.proxy.timed_out);
     fields.add("proxy_closed_connections", stats.proxy.closed);
+    fields.add("cross_shard_requests", stats.proxy.cross_shard);
+    fields.add("cross_shard_retries", stats.proxy.cross_shard_retries);
+    let counts = data.cross_shard.counts();
+    fields.add("cross_shard_holds", counts.holds);
+    fields.add("cross_shard_parts", counts.parts);
+    fields.add("cross_shard_decisions", counts.decisions);
     fields.add("acl_access_denied_auth", stats.auth_denied);
     fields.add("acl_access_denied_cmd", stats.commands_denied);
     fields.add("acl_access_denied_key", stats.keys_denied);

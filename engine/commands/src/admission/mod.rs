@@ -6,6 +6,7 @@
 
 mod breaks;
 mod group;
+mod held_keys;
 mod permissions;
 mod routing;
 mod shown_keys;
@@ -17,6 +18,7 @@ use squall_resp::Protocol;
 use squall_site_data::site_slot;
 
 pub(crate) use self::group::fails_probation;
+pub(crate) use self::held_keys::{add_claims, add_watched_claims};
 use self::routing::Redirect;
 use crate::eviction::{EVICTIONS_PER_COMMAND, EvictionOutcome};
 use crate::node_status::GroupService;
@@ -95,7 +97,9 @@ impl Engine {
                 return Ok(());
             }
         }
-        self.check_rights(call, session)?;
+        if !request.is_part {
+            self.check_rights(call, session)?;
+        }
         if self.scripts.is_suspended() && !call.has(Flag::AllowBusy) {
             return Err(self.scripts.busy_error().into());
         }
@@ -127,6 +131,7 @@ impl Engine {
             return Err(Admission::Wait(Hold::KeysInTransit));
         }
         if call.row.is_routed()
+            && !request.is_part
             && (!session.frontend.uses_proxy() || !call.row.placement.is_routed_by_proxy())
         {
             let route = self.route(request, session, db, session.asking);
@@ -169,6 +174,9 @@ impl Engine {
         }
         if self.is_held(Hold::Replies) && queued.is_none() && reads_many_values(request) {
             return Err(Admission::Wait(Hold::Replies));
+        }
+        if self.data.cross_shard.is_active() && !request.is_part {
+            self.await_held_keys(request, session)?;
         }
         if self.whole_databases.differing_note(&self.slot_migration_notes).is_some()
             && request.may_write(&self.scripts)
@@ -217,7 +225,10 @@ impl Engine {
             session.is_subscribed && session.protocol == Protocol::Resp2,
             Preconditions::NOT_WHILE_SUBSCRIBED,
         );
-        require(self.routing.is_some(), Preconditions::ROUTED);
+        if self.routing.is_some() {
+            require(true, Preconditions::ROUTED);
+            require(self.data.cross_shard.is_active(), Preconditions::ANY);
+        }
         require(!self.migrating_keys.is_empty(), Preconditions::WRITE);
         require(self.data.loading, Preconditions::NOT_WHILE_LOADING);
         require(

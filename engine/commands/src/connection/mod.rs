@@ -63,6 +63,13 @@ pub const COMMANDS: &[Command] = &[
 ];
 
 fn ping(context: &mut Context<'_>) -> CommandResult {
+    if context.session.is_primary_link()
+        && let Some(record) = crate::cross_shard::record_in(context.args)
+    {
+        context.engine.apply_record(record)?;
+        context.reply.ok();
+        return Ok(());
+    }
     let in_messages = context.session.is_subscribed && !context.reply.is_resp3();
     match context.args.len() {
         // In RESP2, a subscribed client expects PING's reply in the format of a message.

@@ -90,7 +90,7 @@ pub(super) fn randomkey(context: &mut DataContext<'_>) -> CommandResult {
             context.reply.bulk(entry.key());
             return Ok(());
         }
-        if data.may_delete_expired() && !data.is_changing_owner(db, entry.key()) {
+        if data.may_delete_expired() && !data.defers_expiry(db, entry.key()) {
             let key = entry.key().to_vec();
             data.remove(db, &key, Removal::ExpiredInPassing);
             visible -= 1;
@@ -131,7 +131,7 @@ pub(super) fn scan(context: &mut Context<'_>) -> CommandResult {
     };
     let data = &mut context.engine.data;
     if data.may_delete_expired() {
-        expired.retain(|key| !data.is_changing_owner(db, key));
+        expired.retain(|key| !data.defers_expiry(db, key));
         for key in &expired {
             data.remove(db, key, Removal::ExpiredInPassing);
         }

@@ -162,6 +162,7 @@ impl Engine {
             && self.data.role == Role::Primary
             && !self.data.loading
             && self.may_change(Writer::DelayedFlush).is_ok()
+            && self.data.cross_shard.yield_all_keys(self.data.now.mono)
         {
             self.data.propagation.set_muted(false);
             // The flush may come from the files of a server with more databases.

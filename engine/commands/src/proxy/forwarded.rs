@@ -5,13 +5,15 @@
 //!
 //! A request that this server is not the right one for gets a *refusal*, a blob error, which no command can produce. It has had
 //! no effect. So that it cannot be overtaken when it is sent again, all later requests of the link are refused too, until
-//! [`RESUME`]. A request that meets a pause is refused too: see [`waits_at_proxy`].
+//! [`RESUME`]. A request that meets a pause is refused too: see [`waits_at_proxy`]. The messages of requests across
+//! shards have refusals of their own, which extend to nothing else: see [`crate::cross_shard::wire`].
 
 use squall_clock::Nanos;
 use squall_resp::{Args, Output, Protocol, Reply};
 use squall_store::{SLOT_COUNT, Slot, parse_i64};
 
 use super::replica_reads::ReplicaRead;
+use crate::cross_shard::wire::{ROUND, UNKNOWN_USER};
 use crate::session::Transaction;
 pub use crate::state::frontend::{IMPORTED, UNBLOCKED};
 use crate::state::frontend::{LinkState, NextRequest, StreamPosition};
@@ -60,8 +62,8 @@ pub const PATTERNS: &[u8] = b"@patterns";
 
 /// A whole push, which says that the last request has blocked, as BLPOP does at an empty list.
 pub const BLOCKED_PUSH: &[u8] = b">1\r\n$7\r\nblocked\r\n";
-/// The reply to PROXY LINK.
-pub const LINK_ACCEPTED: &str = "OK reports-blocking";
+/// The reply to PROXY LINK. Its further words say what this server can do.
+pub const LINK_ACCEPTED: &str = "OK reports-blocking cross-shard";
 
 /// The first word of a refusal: an earlier request was refused.
 pub const BEHIND: &str = "BEHIND";
@@ -84,7 +86,7 @@ const NOT_HERE: &str = "NOTHERE";
 ///
 /// Under the other holds the server is only slow: it is working through what it has been given.
 pub fn waits_at_proxy(hold: Hold) -> bool {
-    matches!(hold, Hold::Pause | Hold::Failover | Hold::Group | Hold::Slot(_))
+    matches!(hold, Hold::Pause | Hold::Failover | Hold::Group | Hold::Slot(_) | Hold::Keys { is_late: true })
 }
 
 impl Engine {
@@ -102,6 +104,14 @@ impl Engine {
         let name = args.at(0);
         let is_internal = matches!(name, [b'@', ..]);
         if is_internal && !matches!(name, SYNC | RECEIVERS | PATTERNS) {
+            if name == ROUND {
+                let is_refusing = session.frontend.link_mut().is_refusing || is_ending;
+                let dispatched = self.take_round(session, output, args, node, is_refusing);
+                if dispatched == Dispatched::Done {
+                    session.frontend.link_mut().next = NextRequest::default();
+                }
+                return dispatched;
+            }
             if self.follow_directive(session, args, node).is_none() {
                 // The link does not have the state that the proxy relies on.
                 session.close_after_reply = true;
@@ -137,8 +147,7 @@ impl Engine {
                 refuse(&mut self.data, session, output, NOT_HERE);
             } else {
                 session.transaction = None;
-                Reply::new(output, session.protocol)
-                    .error("NOPERM The server that has the keys does not know this user");
+                Reply::new(output, session.protocol).error(UNKNOWN_USER);
             }
         } else {
             let left_over = self.hide_left_over_slots(session.db, args, next);

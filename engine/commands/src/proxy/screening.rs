@@ -89,6 +89,11 @@ impl Engine {
         }
     }
 
+    /// Whether the session's user may make a request. Unlike a refusal, this leaves no entry in ACL LOG.
+    pub fn permits(&self, session: &Session, args: Args<'_>) -> bool {
+        !self.acl.has_restrictions() || self.acl.may_execute(session, args) == Some(true)
+    }
+
     /// Answers a request that is neither run nor forwarded.
     pub fn refuse_at_proxy(
         &mut self,

@@ -28,6 +28,7 @@ pub(super) fn suits_server(engine: &Engine) -> bool {
     // The holds that stop eviction include pauses, failovers, loading and a suspended script.
     let is_held = engine.may_change(Writer::Eviction).is_err()
         || engine.has_paused_slots()
+        || engine.data.cross_shard.is_active()
         || engine.is_held(crate::Hold::Room)
         || engine.is_held(crate::Hold::Replies);
     !is_observed && is_healthy && !is_held

@@ -349,6 +349,12 @@ impl Engine {
         if self.routing.is_none() || session.is_primary_link() {
             return Ok(());
         }
+        // The script has waited for its own slot, and cannot wait now for another.
+        if self.meets_held_keys(&Call::new(row, args), script.db) {
+            return Err(CommandError::line(
+                "TRYAGAIN A request across shards holds a key that the script has not declared",
+            ));
+        }
         if matches!(row.placement, Placement::Scan | Placement::Database(_)) && self.hides_nodes_from(session)
         {
             return self.check_has_all_keys(row, script.db);

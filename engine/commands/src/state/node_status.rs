@@ -30,6 +30,8 @@ pub struct NodeStatus {
     pub is_named_by_sentinel: bool,
     /// The number of online replicas that acknowledged recently, for `min-replicas-to-write`.
     pub good_replicas: u32,
+    /// Whether a replica of this shard has a release that knows no requests across shards.
+    pub has_older_member: bool,
     pub replication_buffers: ReplicationBuffers,
     /// Set after a failed snapshot. With `stop-writes-on-bgsave-error`, writes are rejected.
     pub snapshot_failed: bool,

@@ -35,6 +35,9 @@ pub struct ProxyStats {
     pub timed_out: u64,
     /// Connections that were closed for a write of unknown outcome, or for state at a lost primary.
     pub closed: u64,
+    /// Requests and stretches of pipelines that have run across slots, and the attempts of such that have failed.
+    pub cross_shard: u64,
+    pub cross_shard_retries: u64,
 }
 
 #[derive(Default)]

@@ -118,9 +118,7 @@ fn exec(context: &mut Context<'_>) -> CommandResult {
     context.engine.is_out_of_memory = context.engine.is_out_of_memory();
     context.reply.array(transaction.queued.len());
     let Context { engine, session, reply, node, .. } = context;
-    let reply_bytes = engine.data.new_budget().bytes_left() / session.frontend.transaction_parts();
-    let ceiling = engine.ceiling(transaction.queued_bytes()).at_least(transaction_bytes_max(&engine.config));
-    engine.transaction_budget = TransactionBudget::new(reply_bytes, ceiling);
+    engine.begin_transaction_budget(transaction.queued_bytes(), session.frontend.transaction_parts());
     run_queued(engine, session, reply.output(), *node, transaction.queued.into_iter());
     Ok(())
 }
@@ -142,17 +140,10 @@ pub(crate) fn run_queued(
         };
         // HELLO may have changed the protocol, and the permissions may have changed since the command was
         // queued.
-        let (call, start) = (Call::new(row, args), output.len());
-        if let Err(error) = engine
-            .check_permission(session, &call)
-            .and_then(|()| engine.check_ceiling(engine.transaction_budget.check(row)?, row, 0))
-        {
-            Reply::new(output, session.protocol).error_bytes(&error.text());
-        } else {
-            engine.data.is_in_transaction = true;
-            engine.call(row, session, output, args, node);
-            engine.data.is_in_transaction = false;
-            engine.charge_queued_reply(&call, session, output, start);
+        let call = Call::new(row, args);
+        match engine.check_permission(session, &call) {
+            Ok(()) => engine.run_in_transaction(&call, session, output, node),
+            Err(error) => Reply::new(output, session.protocol).error_bytes(&error.text()),
         }
         session.pending_replies.defer(&mut deferred);
         // The command replies later. The transaction continues, and its further replies are sent after
@@ -174,7 +165,7 @@ pub(crate) fn run_queued(
 }
 
 /// Whether a watched key has changed or expired.
-fn is_watch_broken(engine: &Engine, session: &Session) -> bool {
+pub(crate) fn is_watch_broken(engine: &Engine, session: &Session) -> bool {
     let has_expired = |watched: &WatchedKey| {
         let entry = engine.data.keyspace.db(watched.db).lookup(&watched.key);
         !watched.was_absent && entry.is_some_and(|entry| engine.data.hides(entry))
@@ -190,6 +181,33 @@ const REPLY_DROPPED: &str =
     "ERR the command was executed, but its reply needs more memory than 'request-max-bytes' allows";
 
 impl Engine {
+    /// Sets the limits of a transaction of this size, which is one of `parts` that share the budget for replies.
+    pub(crate) fn begin_transaction_budget(&mut self, sent_bytes: usize, parts: usize) {
+        let reply_bytes = self.data.new_budget().bytes_left() / parts;
+        let ceiling = self.ceiling(sent_bytes).at_least(transaction_bytes_max(&self.config));
+        self.transaction_budget = TransactionBudget::new(reply_bytes, ceiling);
+    }
+
+    /// Runs one command of a transaction, as far as those limits allow.
+    #[inline]
+    pub(crate) fn run_in_transaction(
+        &mut self,
+        call: &Call<'_>,
+        session: &mut Session,
+        output: &mut Output,
+        node: &mut dyn NodeControl,
+    ) {
+        let (row, start) = (call.row, output.len());
+        let ceiling = self.transaction_budget.check(row).map_err(CommandError::from);
+        if let Err(error) = ceiling.and_then(|ceiling| self.check_ceiling(ceiling, row, 0)) {
+            return Reply::new(output, session.protocol).error_bytes(&error.text());
+        }
+        self.data.is_in_transaction = true;
+        self.call(row, session, output, call.args, node);
+        self.data.is_in_transaction = false;
+        self.charge_queued_reply(call, session, output, start);
+    }
+
     /// Pays for the reply that begins at `start`, or puts an error in its place.
     #[inline]
     pub(crate) fn charge_queued_reply(

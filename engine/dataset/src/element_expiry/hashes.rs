@@ -89,7 +89,8 @@ impl Dataset {
     /// the last of them is removed, it would exist without fields, and a new field would inherit its time to live.
     #[inline]
     pub(crate) fn removes_as_emptied(&self, db: usize, entry: &Entry) -> bool {
-        self.removes_expired_elements(db) && entry.has_only_expired_fields(self.hides_elements_until())
+        self.removes_expired_elements(db, entry.key())
+            && entry.has_only_expired_fields(self.hides_elements_until())
     }
 
     /// Deletes such a hash, and reports that as the expiry of its fields. Returns false if the key is no hash.
@@ -112,7 +113,7 @@ impl Dataset {
     #[inline]
     fn expire_fields<'n>(&mut self, db: usize, key: &[u8], named: impl Iterator<Item = &'n [u8]>) {
         let now = self.now.unix_ms();
-        if !self.removes_expired_elements(db)
+        if !self.removes_expired_elements(db, key)
             || self.remove_expired_elements(db, key, now, REMOVED_FIELDS_MAX).len() < REMOVED_FIELDS_MAX
         {
             return;

@@ -87,7 +87,7 @@ impl Dataset {
         let mut left = budget;
         let expired = self.keyspace.db(db).keys_with_expired_fields(self.now.unix_ms());
         let keys: Vec<Vec<u8>> =
-            expired.filter(|key| !self.is_changing_owner(db, key)).take(budget).map(<[u8]>::to_vec).collect();
+            expired.filter(|key| !self.defers_expiry(db, key)).take(budget).map(<[u8]>::to_vec).collect();
         for key in keys {
             let removed = self.remove_expired_elements(db, &key, self.now.unix_ms(), left).len();
             self.stats.expired_fields_active += removed as u64;
@@ -100,15 +100,16 @@ impl Dataset {
     }
 
     #[inline]
-    fn removes_expired_elements(&self, db: usize) -> bool {
+    fn removes_expired_elements(&self, db: usize, key: &[u8]) -> bool {
         self.keyspace.db(db).expiring_collections_len() > 0
             && self.may_delete_expired()
             && !self.caller.is_primary_link
+            && !self.is_held_key(db, key)
     }
 
     #[inline]
     fn expire_elements_if_needed(&mut self, db: usize, key: &[u8]) {
-        if self.removes_expired_elements(db) {
+        if self.removes_expired_elements(db, key) {
             self.remove_expired_elements(db, key, self.now.unix_ms(), usize::MAX);
         }
     }

@@ -156,6 +156,8 @@ const COUNTERS: &[Field] = &[
     ("proxy_retried_requests", "proxy_retried_requests_total"),
     ("proxy_timed_out_requests", "proxy_timed_out_requests_total"),
     ("proxy_closed_connections", "proxy_closed_connections_total"),
+    ("cross_shard_requests", "cross_shard_requests_total"),
+    ("cross_shard_retries", "cross_shard_retries_total"),
     ("evicted_scripts", "evicted_scripts_total"),
     ("total_eviction_exceeded_time", "eviction_exceeded_time_ms_total"),
     ("keyspace_hits", "keyspace_hits_total"),

@@ -7,6 +7,7 @@ use squall_clock::Nanos;
 use squall_commands::administration::info::InfoFields;
 use squall_commands::cluster::NodeAddress;
 use squall_commands::config::Config;
+use squall_commands::cross_shard::wire::SETTLE_OPTION;
 use squall_commands::node_control::{
     BackupOrder, ClientControl, ClusterControl, ConfigChange, ConfigControl, GroupChange, LogLevel,
     MigrateRequest, NodeSection, PendingBytes, PersistenceControl, ProcessControl, ReplicationControl,
@@ -137,6 +138,9 @@ impl ReplicationControl for Subsystems {
             reply.ok();
             return Ok(());
         }
+        if args.len() == 3 && args.at(1).eq_ignore_ascii_case(SETTLE_OPTION.as_bytes()) {
+            return self.settle_parts(engine, args.at(2), reply);
+        }
         // A sync would overwrite the data of a replica that belongs to another site. After this error the
         // replica has no registered capabilities, so its PSYNC is refused and it keeps its data.
         let own = engine.config.site_id.as_bytes();
@@ -167,6 +171,7 @@ impl ReplicationControl for Subsystems {
         self.end_batch(engine, session);
         let group = self.group_state.running().and_then(|state| state.group.group());
         self.replication.check_sync_in_group(engine, session, args, group)?;
+        self.check_older_member(engine, session)?;
         // The replica takes this empty node for the one that had its address before, and a sync would erase
         // its data. Redis and Valkey do not name the node that they expect.
         if args.len() > 1 && self.cluster_state.has_nothing_to_replicate(engine) {
@@ -426,6 +431,11 @@ impl ProcessControl for Subsystems {
             NodeSection::Replication => {
                 self.replication.info(engine, text);
                 group::view::info(engine, self.group_state.running(), text);
+                if let Some(home) = super::cross_shard::silent_home(engine) {
+                    let number = text.matches("\nconflict").count();
+                    InfoFields(text)
+                        .add(&format!("conflict{number}"), format!("kind=undecided-request,with={home}"));
+                }
             }
             NodeSection::Persistence => self.persistence.info(engine, self.replication.incoming(), text),
             NodeSection::Transfers => {

@@ -43,6 +43,7 @@ mod cluster;
 mod config_set;
 mod control;
 mod cron;
+mod cross_shard;
 mod decisions;
 mod group;
 mod group_entry;

@@ -135,6 +135,10 @@ impl Subsystems {
             && self.migrate_jobs.has_hanging(engine.data.now.mono)
         {
             Some("writes to some keys wait for a MIGRATE that its target has not confirmed")
+        } else if super::cross_shard::silent_home(engine).is_some() {
+            Some(
+                "some keys wait for another shard to tell the outcome of a request: INFO replication names it",
+            )
         } else if crate::admission::is_full(engine) {
             Some("new clients are refused, because maxclients is reached")
         } else if !crate::admission::has_spare_file(engine, &self.effects) {

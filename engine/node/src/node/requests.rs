@@ -565,6 +565,9 @@ fn take_request(
                 close_for_unread_output(engine, subsystems, client);
             }
             if !is_taken || consumed < input.len() {
+                if !is_taken && client.session.frontend.uses_proxy() {
+                    proxy::look_ahead(engine, subsystems, &mut client.session, input);
+                }
                 return Step::Next(if is_taken { consumed } else { 0 });
             }
             client.parser.reset();

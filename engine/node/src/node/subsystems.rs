@@ -13,6 +13,7 @@ use squall_commands::{ClientId, Engine, ReplyTicket, Waiters};
 use squall_group::Record;
 
 use super::cron::Cron;
+use super::cross_shard::CrossShard;
 use super::group_orders::Procedure;
 use super::log_reload::LogReload;
 use super::loopback::Loopbacks;
@@ -101,6 +102,7 @@ pub(crate) struct Subsystems {
     pub appendonly_clients: Vec<ClientId>,
     pub proxy: Proxy,
     pub loopbacks: Loopbacks,
+    pub cross_shard: CrossShard,
     /// A reusable buffer for the command into which a Memcached request is translated.
     pub memcached_command: squall_resp::OwnedArgs,
     pub slow_script: SlowScript,
@@ -161,6 +163,7 @@ impl Subsystems {
             appendonly_clients: Vec::new(),
             proxy: Proxy::default(),
             loopbacks: Loopbacks::default(),
+            cross_shard: CrossShard::default(),
             memcached_command: Default::default(),
             slow_script: SlowScript::default(),
             member_reserve: MemberReserve::default(),

@@ -69,6 +69,7 @@ deadlines! { Timer(engine, node)
     },
     Proxy: node.proxy.next_timeout() => node.proxy.retry_due(engine, &mut node.effects),
     Loopback: at_once_if(node.loopbacks.have_work()) => node.serve_loopbacks(engine),
+    CrossShard: engine.data.cross_shard.poll_timeout() => node.advance_cross_shard(engine),
     SharedSettings: at_once_if(engine.shared.must_ask_members()) => engine.ask_members_for_settings(),
     FetchedSettings: at_once_if(engine.shared.has_fetched_changes) => engine.apply_shared_settings(node),
     SendOff: node.send_off.as_ref().map(|send_off| send_off.next_review) => node.review_send_off(engine),

@@ -214,6 +214,9 @@ impl Subsystems {
         for fact in engine.data.facts.take() {
             self.effects.report(|| Fact::of_data(fact, offset));
         }
+        for (attempt, step) in engine.data.cross_shard.take_steps() {
+            self.effects.report(|| Fact::Participated { attempt, step });
+        }
     }
 
     /// Passes the pending writes to the targets of slot migrations, the replicas and the append-only file.

@@ -40,6 +40,7 @@ use squall_resp::{Value, decode, encode_command};
 pub(crate) use self::retries::Retries;
 use crate::effect::{Effect, Effects, LinkId};
 use squall_commands::proxy::LINK_VERSION;
+use squall_commands::proxy::forwarded::LINK_ACCEPTED;
 
 /// The longest reply on a link that expects only acknowledgements and statuses.
 const SHORT_REPLY_BYTES_MAX: usize = 1 << 20;
@@ -74,6 +75,8 @@ pub(crate) struct PeerLink {
     login_replies: u8,
     /// The value of `login_replies` at which the reply to `REPLCONF expect-node` comes; zero without one.
     identity_reply: u8,
+    /// The last reply to the login, which says what the peer can do.
+    greeting: String,
     /// The requests that wait for the end of the login.
     held: BytesMut,
     /// When each request was made whose reply is expected, oldest first.
@@ -178,6 +181,7 @@ impl PeerLink {
             connecting_since,
             login_replies,
             identity_reply,
+            greeting: String::new(),
             held: BytesMut::new(),
             unanswered: VecDeque::new(),
         }
@@ -194,6 +198,7 @@ impl PeerLink {
             connecting_since: None,
             login_replies: 0,
             identity_reply: 0,
+            greeting: LINK_ACCEPTED.to_owned(),
             held: BytesMut::new(),
             unanswered: VecDeque::new(),
         }
@@ -319,6 +324,9 @@ impl PeerLink {
                 return Err(PeerError::Login(error.clone()));
             }
             self.login_replies -= 1;
+            if let (Value::Simple(text), 0) = (&reply.value, self.login_replies) {
+                self.greeting.clone_from(text);
+            }
             if matches!(reply.value, Value::Error(_)) {
                 return Ok(Some(reply));
             }
@@ -337,6 +345,11 @@ impl PeerLink {
             None if input.len() <= SHORT_REPLY_BYTES_MAX || self.purpose.carries_long_messages() => Ok(None),
             None => Err(PeerError::Protocol),
         }
+    }
+
+    /// Whether the peer has accepted the login, and has named this word in its reply.
+    pub fn has_capability(&self, word: &str) -> bool {
+        self.greeting.split(' ').any(|named| named == word)
     }
 
     /// Whether requests wait for the login, so that none has left yet.

@@ -31,7 +31,9 @@ impl Proxy {
         // A link that is logging in still has its requests. That is no wait for a client that closes right after
         // sending, or it would lose its requests whenever no link happens to be open.
         let has_waited = engine.data.now.mono.since(client.last_request_at) >= PATIENCE_MIN;
-        client.has_given_up = has_waited && self.links.of(&client).any(|link| link.holds_part_of(id));
+        let is_held = self.links.of(&client).any(|link| link.holds_part_of(id))
+            || client.crossing.as_ref().is_some_and(|crossing| crossing.is_unsent());
+        client.has_given_up = has_waited && is_held;
         self.deliver(engine, effects, client);
     }
 
@@ -45,13 +47,18 @@ impl Proxy {
 
     /// Whether a request of the client waits to be sent, or to be sent again.
     pub fn has_unsent(&self, id: ClientId) -> bool {
-        self.clients.get(&id).and_then(Option::as_deref).is_some_and(|client| client.queue.unsent > 0)
+        self.clients.get(&id).and_then(Option::as_deref).is_some_and(|client| {
+            client.queue.unsent > 0 || client.crossing.as_ref().is_some_and(|crossing| crossing.has_to_wait())
+        })
     }
 
     /// Whether the client's first request has to wait. Only the first counts, since the client is owed the replies up
     /// to it. A later one is not sent again before the earlier ones have returned.
     pub(super) fn has_to_wait(&self, engine: &Engine, client: &ProxyClient, session: &Session) -> bool {
         let Some(first) = client.queue.entries.front() else { return false };
+        if client.crossing.as_ref().is_some_and(|crossing| crossing.has_to_wait()) {
+            return true;
+        }
         // A read that a replica has left to the primary is about to be sent there.
         let on_their_way = first.kind.parts().iter().filter(|part| part.is_back_from_replica).count();
         if first.kind.unsent_len() > on_their_way || client.has_given_up {

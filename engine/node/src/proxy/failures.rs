@@ -6,6 +6,7 @@ use std::io;
 
 use bytes::Bytes;
 use squall_clock::Nanos;
+use squall_commands::cross_shard::protocol::Refusal;
 use squall_commands::release::confirm_release;
 use squall_commands::{ClientId, Engine, LogLevel};
 use squall_resp::Value;
@@ -77,6 +78,21 @@ impl Proxy {
                 }
                 // No answer can come any more, and CLIENT KILL or CLIENT UNBLOCK must not wait for ever.
                 (Awaited::Release(number), _) => confirm_release(engine, number),
+                (Awaited::Probe(id), _) if let Some(mut client) = self.take(id) => {
+                    let refusal = match &loss {
+                        Loss::Rejected(error) => Refusal::Error(rejection(&link, error).into()),
+                        Loss::Broken(_) | Loss::Retired => Refusal::NotNow,
+                    };
+                    self.take_probe(
+                        engine,
+                        effects,
+                        &mut client,
+                        link.peer.id,
+                        Some((refusal, engine.data.now.mono)),
+                    );
+                    self.put_back(client);
+                    affected.insert(id);
+                }
                 (Awaited::Part { ticket, .. }, _) => {
                     affected.insert(ticket.client);
                     if let Some(client) = self.client_mut(ticket.client) {
@@ -88,6 +104,13 @@ impl Proxy {
         }
         if let Some(client) = link.holder.and_then(|holder| self.client_mut(holder)) {
             client.lose_own_link(&link);
+        }
+        for id in self.crossing_clients() {
+            if let Some(mut client) = self.take(id) {
+                self.lose_rounds(engine, effects, &mut client, &link);
+                self.put_back(client);
+                affected.insert(id);
+            }
         }
         self.deliver_to(engine, effects, affected);
     }
@@ -153,7 +176,10 @@ impl Proxy {
             let quiet = now.since(link.last_active);
             let timeout = link.timeout(engine, is_former);
             // Without a timeout the link is idle, or its request blocks at the client's own wish.
-            let delays_clients = link.awaited.len() > usize::from(link.awaits_position);
+            let delays_clients = link
+                .awaited
+                .iter()
+                .any(|awaited| !matches!(awaited, Awaited::Position(_) | Awaited::Answers));
             if timeout.is_some() && link.server.is_some() && delays_clients && quiet >= waits::SILENT_FOR {
                 self.waits.note(now);
             }
@@ -206,6 +232,9 @@ impl ShardLink {
             | Awaited::Heartbeat
             | Awaited::Handover(_)
             | Awaited::Release(_)
+            | Awaited::Round { .. }
+            | Awaited::Probe(_)
+            | Awaited::Answers
             | Awaited::Position(_) => Some(Nanos::from_millis(engine.config.proxy_timeout_ms)),
         }
     }
@@ -224,6 +253,15 @@ fn listener_timeout(engine: &Engine) -> Nanos {
         false => Nanos::from_secs(config.repl_timeout_seconds),
     };
     silence.min(Nanos::from_millis(config.proxy_timeout_ms))
+}
+
+/// The error for a request whose link the other server has rejected with `error`.
+fn rejection(link: &ShardLink, error: &str) -> String {
+    let advice = match error.starts_with("ERR unknown command") {
+        true => "it is not Squall, so connect to it directly",
+        false => login_advice(error).unwrap_or(error),
+    };
+    format!("ERR The proxy cannot use {}: {advice}", link.peer.to)
 }
 
 impl ProxyClient {
@@ -253,11 +291,7 @@ impl ProxyClient {
             // The part stays unanswered, so that the client gets neither a reply to it nor any later one.
             _ if self.must_close => State::Unsent,
             Loss::Rejected(error) if !is_optional => {
-                let advice = match error.starts_with("ERR unknown command") {
-                    true => "it is not Squall, so connect to it directly",
-                    false => login_advice(error).unwrap_or(error),
-                };
-                State::Answered(format!("-ERR The proxy cannot use {}: {advice}\r\n", link.peer.to).into())
+                State::Answered(format!("-{}\r\n", rejection(link, error)).into())
             }
             _ if matches!(target, Target::Server(_)) => State::Missing,
             _ if self.note_failure_since(engine, began) => timed_out(engine),
@@ -274,8 +308,8 @@ impl ProxyClient {
         if link.is_tracking {
             self.push(Kind::Invalidation(None));
         }
-        if let Some(watch) = self.watch.as_mut().filter(|watch| watch.link == Some(link.peer.id)) {
-            watch.link = None;
+        if let Some(watch) = self.watch.as_mut().filter(|watch| watch.needs(link.peer.id)) {
+            watch.is_lost = true;
             // An EXEC must not run on a new link, which watches nothing.
             self.queue.give_up_parts(|_, part| {
                 part.state.unsent() > 0 && Some(part.target) == link.server.map(Target::Server)

@@ -3,7 +3,7 @@
 //! Clients share one link to each server for requests that are answered at once. A request that may block, a
 //! client with state, and a query each have a link of their own, so that they delay nobody. Such a link is
 //! used again afterwards. Reads at a replica share a further link, which can be given up at any time because it
-//! carries nothing else.
+//! carries nothing else. So do the rounds of requests across shards.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -40,6 +40,7 @@ pub(super) struct ShardLinks {
     links: BTreeMap<LinkId, ShardLink>,
     shared: BTreeMap<ServerId, LinkId>,
     for_replica_reads: BTreeMap<ServerId, LinkId>,
+    for_rounds: BTreeMap<ServerId, LinkId>,
     /// Replicas that have failed a read, and when they may get the next one.
     resting_until: BTreeMap<ServerId, Mono>,
     /// The open links that nobody uses, by server. The server is `None` for links of queries.
@@ -63,6 +64,8 @@ pub(super) struct ShardLink {
     pub held_parts: Vec<(ClientId, Range<usize>)>,
     /// When the server was last heard, or was given work after it had none.
     pub last_active: Mono,
+    /// When the link last carried a message for an attempt across shards.
+    pub spoke_at: Mono,
     /// The client that the server takes requests for, and the version of its context.
     pub context: Option<(ClientId, u32)>,
     /// The scripts that have been sent.
@@ -103,6 +106,16 @@ pub(super) enum Awaited {
     /// The heartbeat after an order to release a blocked client, with the number of that release.
     Release(u64),
     Position(Question),
+    /// A message about one part of an attempt across shards.
+    Round {
+        client: ClientId,
+        attempt: u64,
+        part: usize,
+    },
+    /// The heartbeat before which this client begins no attempt.
+    Probe(ClientId),
+    /// The questions of this server's shard about attempts.
+    Answers,
 }
 
 /// Names a part of an entry in a client's queue.
@@ -132,6 +145,14 @@ impl ShardLink {
             put(out, &[SYNC]);
         });
         self.expect(awaited, now);
+    }
+
+    /// Notes that the server tracks keys from now on, if it gets requests of a tracking client.
+    #[inline]
+    pub fn note_tracking(&mut self, client: &ProxyClient, routes_version: u64) {
+        if client.is_tracking && !std::mem::replace(&mut self.is_tracking, true) {
+            self.tracks_since = routes_version;
+        }
     }
 
     /// Whether a part of this client waits for the login.
@@ -209,6 +230,22 @@ impl ShardLinks {
         }
         let id = self.borrow(engine, effects, routes, server, None)?;
         self.shared.insert(server, id);
+        Some(id)
+    }
+
+    /// The same for the link that carries the rounds of requests across shards.
+    pub fn for_rounds(
+        &mut self,
+        engine: &Engine,
+        effects: &mut Effects,
+        routes: &Routes,
+        server: ServerId,
+    ) -> Option<LinkId> {
+        if let Some(id) = self.for_rounds.get(&server) {
+            return Some(*id);
+        }
+        let id = self.borrow(engine, effects, routes, server, None)?;
+        self.for_rounds.insert(server, id);
         Some(id)
     }
 
@@ -306,6 +343,7 @@ impl ShardLinks {
             awaited: VecDeque::new(),
             held_parts: Vec::new(),
             last_active: now,
+            spoke_at: now,
             context: None,
             scripts: BTreeSet::new(),
             is_refusing: false,
@@ -341,6 +379,9 @@ impl ShardLinks {
         self.idle.remove(&(link.server, id));
         if let Some(server) = link.server.filter(|server| self.shared.get(server) == Some(&id)) {
             self.shared.remove(&server);
+        }
+        if let Some(server) = link.server.filter(|server| self.for_rounds.get(server) == Some(&id)) {
+            self.for_rounds.remove(&server);
         }
         if let Some(server) = link.server.filter(|_| link.is_for_replica_reads) {
             self.for_replica_reads.remove(&server);

@@ -177,11 +177,11 @@ impl Proxy {
         if !listens {
             client.handovers = Default::default();
         }
-        let watching = client.watch.as_ref().and_then(|watch| watch.link);
+        let watch = client.watch.as_ref();
         client.own_links.retain(|_, id| {
             let Some(link) = self.links.get_mut(*id) else { return false };
             // The link's next user must not inherit watched keys, which could make its EXEC fail.
-            if watching != Some(*id) && std::mem::take(&mut link.is_watching) {
+            if !watch.is_some_and(|watch| watch.needs(*id)) && std::mem::take(&mut link.is_watching) {
                 link.peer.write(effects, |out| put(out, &[DO, b"UNWATCH"]));
             }
             let is_needed =

@@ -42,7 +42,7 @@ pub(super) fn finish(engine: &mut Engine, client: &mut ProxyClient, session: &Se
         (_, None) => reply.error(UNANSWERED),
         // These replies speak for all servers, so none may be left out.
         (Finish::Merge(Merge::First | Merge::Min), _) if !is_whole => reply.error(UNANSWERED),
-        (Finish::Merge(Merge::First | Merge::AnyOk) | Finish::Watch(_), Some(first)) => reply.raw(first),
+        (Finish::Merge(Merge::First | Merge::AnyOk) | Finish::Watch, Some(first)) => reply.raw(first),
         (Finish::Merge(merge), _) => merged(merge, &replies, reply, &mut engine.data.rng),
         (Finish::Wait(_), _) => merged(Merge::Min, &replies, reply, &mut engine.data.rng),
         (Finish::ByKey(part_of_key), _) => {

@@ -29,7 +29,8 @@
 //! 4. When the first entry of the queue is complete, its reply is made (`merge`, `info`, `memcached`),
 //!    staged, and passed to the client.
 //!
-//! `splitting` and `streams` handle requests with keys in several slots, and `shards` those about the shards
+//! A request with keys in several slots is cut into pieces (`plans`, `splitting`, `streams`), which run atomically
+//! (`crossings`, `attempts`). `runs` does the same with a stretch of a pipeline. `shards` handles requests about the shards
 //! of this server. `transactions`, `listeners` and `handovers` handle clients with state at other servers.
 //! `replica_reads` gives the reads of clients that have sent READONLY to replicas that `positions` finds fresh.
 //! `closed_clients` decides when the end of a client's input cancels its requests.
@@ -49,8 +50,10 @@
 //! In the comments, A and B are primaries. Numbered events show what would happen *without* the rule beside
 //! which they stand.
 
+mod attempts;
 mod calls;
 mod closed_clients;
+mod crossings;
 mod failures;
 mod frames;
 mod handovers;
@@ -61,12 +64,14 @@ mod listeners;
 mod memcached;
 mod merge;
 mod order;
+mod plans;
 mod positions;
 mod queue;
 mod replica_reads;
 mod replies;
 mod requests;
 mod routes;
+mod runs;
 mod sending;
 mod shards;
 mod splitting;
@@ -74,12 +79,13 @@ mod streams;
 mod transactions;
 mod waits;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 pub(crate) use invariants::Observed;
 pub(crate) use requests::dispatch;
+pub(crate) use runs::look_ahead;
 use squall_clock::Mono;
 use squall_commands::proxy::StreamPosition;
 use squall_commands::{BlockedOn, Client, ClientId, Hold, NodeControl, Session};
@@ -105,6 +111,9 @@ pub(crate) struct Proxy {
     positions: Positions,
     /// The times at which clients next try to send their unsent parts.
     retries: BTreeSet<(Mono, ClientId)>,
+    /// The client of each running attempt across shards, by the attempt's number.
+    attempts: BTreeMap<u64, ClientId>,
+    last_attempt: u64,
     /// A reused buffer for the reply of a request that runs here and cannot be delivered yet.
     scratch: Output,
     waits: Waits,
@@ -131,6 +140,8 @@ pub(crate) enum Wait {
     Hold(Hold),
     /// The session is blocked until the replies to its earlier requests are there.
     Replies,
+    /// The request may begin a run, so [`look_ahead`] needs the input behind it.
+    Input,
 }
 
 impl Proxy {
@@ -206,8 +217,11 @@ impl Proxy {
 
     /// Forgets a client that has gone. Closing its own links ends what it was waiting for at other servers.
     pub fn forget(&mut self, effects: &mut Effects, id: ClientId) {
-        let Some(client) = self.clients.remove(&id).flatten() else { return };
+        let Some(mut client) = self.clients.remove(&id).flatten() else { return };
         self.retries.remove(&(client.retry_at.unwrap_or(Mono(0)), id));
+        if let Some(crossing) = client.crossing.take() {
+            self.leave_attempt(effects, *crossing);
+        }
         for link in client.own_links.values() {
             _ = self.links.close(effects, *link);
         }

@@ -1,6 +1,6 @@
 //! Keeps a client's requests in their order across the shards of a cluster. One link keeps its requests in
 //! order, so a request may follow earlier ones to the same server at once. For any other server it waits
-//! until they are answered. Otherwise:
+//! until they are answered, unless it becomes part of a run (`runs`). Otherwise:
 //!
 //! 1. The client pipelines `SET job`, which goes to A, and `LPUSH queue job`, which goes to B.
 //! 2. B runs its request first.
@@ -67,7 +67,11 @@ impl<N: Surroundings> Request<'_, N> {
             && !self.client.in_flight.has_write
             && matches!(self.session.frontend, Frontend::Memcached(_));
         let server = target.and_then(|target| self.node.proxy().0.server_of(target));
-        if !is_multi_get && self.client.would_overtake(server) { Err(Wait::Replies) } else { Ok(()) }
+        if is_multi_get || !self.client.would_overtake(server) {
+            return Ok(());
+        }
+        self.client.note_change_of_shard();
+        Err(Wait::Replies)
     }
 }
 

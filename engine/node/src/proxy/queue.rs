@@ -10,10 +10,12 @@ use squall_commands::scripts::ScriptDigest;
 use squall_resp::{Output, OwnedArgs};
 use squall_store::Slot;
 
+use super::crossings::Crossing;
 use super::handovers::Handovers;
 use super::links::Ticket;
 use super::order::InFlight;
 use super::routes::ServerId;
+use super::runs::Detour;
 use super::streams::ReplyLimits;
 use crate::effect::LinkId;
 
@@ -53,6 +55,9 @@ pub(super) struct ProxyClient {
     /// Whether the client had client-side caching on when its context was made.
     pub is_tracking: bool,
     pub watch: Option<Watch>,
+    /// The request across shards that the first entry of the queue stands for.
+    pub crossing: Option<Box<Crossing>>,
+    pub detour: Option<Detour>,
     /// Commands such as SELECT that a forwarded transaction has run on its link, and that have yet to run in
     /// the client's session.
     pub replays: VecDeque<OwnedArgs>,
@@ -91,11 +96,19 @@ pub(super) struct ProxyClient {
     pub failing: Option<(Mono, Mono)>,
 }
 
-/// Where a client's watched keys are. They all have to be in one slot.
+/// Where a client's watched keys are.
+#[derive(Default)]
 pub(super) struct Watch {
-    pub slot: Slot,
-    /// The link on which the keys are watched. `None` if the watch has been lost, so that EXEC has to fail.
-    pub link: Option<LinkId>,
+    /// The link on which the keys of each slot are watched.
+    pub links: BTreeMap<Slot, LinkId>,
+    /// Changes may have been missed, so that EXEC has to fail.
+    pub is_lost: bool,
+}
+
+impl Watch {
+    pub fn needs(&self, link: LinkId) -> bool {
+        !self.is_lost && self.links.values().any(|own| *own == link)
+    }
 }
 
 #[derive(Default)]
@@ -138,6 +151,10 @@ pub(super) enum Kind {
     /// A request that is forwarded whole, and whose reply is passed on as it is.
     One(Part),
     Gather(Box<Gather>),
+    /// A request across shards, whose state is [`ProxyClient::crossing`].
+    Crossing {
+        is_over: bool,
+    },
 }
 
 /// A request to one server.
@@ -262,7 +279,7 @@ pub(super) enum Finish {
     Listen(Bytes),
     /// The primaries have subscribed. There is no reply yet: the request is dispatched again, and runs here.
     Subscribe,
-    Watch(Slot),
+    Watch,
     /// EXEC, with those commands of the transaction that change the connection.
     Exec(Vec<OwnedArgs>),
 }
@@ -290,6 +307,8 @@ impl ProxyClient {
             own_links: BTreeMap::new(),
             is_tracking: false,
             watch: None,
+            crossing: None,
+            detour: None,
             replays: VecDeque::new(),
             is_subscription_prepared: false,
             written: Vec::new(),
@@ -329,7 +348,7 @@ impl Queue {
     }
 
     #[inline]
-    fn window(&self) -> usize {
+    pub fn window(&self) -> usize {
         if self.window == 0 { WINDOW_START } else { self.window }
     }
 
@@ -341,6 +360,11 @@ impl Queue {
         let longest = std::mem::take(&mut self.longest_reply);
         let wanted = if peak >= self.window() { self.window() * WINDOW_GROWTH } else { self.window() };
         self.window = wanted.min(BYTES_MAX / longest.max(1)).clamp(1, WINDOW_MAX);
+    }
+
+    /// Lets a run whose longest reply had this length count as a full window.
+    pub fn note_run(&mut self, longest_reply: usize) {
+        (self.peak_in_flight, self.longest_reply) = (self.window(), longest_reply);
     }
 
     /// Returns the bytes that `write` appends. `len` is an estimate of their length.
@@ -452,7 +476,7 @@ impl Kind {
     #[inline]
     pub fn parts(&self) -> &[Part] {
         match self {
-            Kind::Ready(_) | Kind::Invalidation(_) => &[],
+            Kind::Ready(_) | Kind::Invalidation(_) | Kind::Crossing { .. } => &[],
             Kind::One(part) => std::slice::from_ref(part),
             Kind::Gather(gather) => &gather.parts,
         }
@@ -461,7 +485,7 @@ impl Kind {
     #[inline]
     pub fn parts_mut(&mut self) -> &mut [Part] {
         match self {
-            Kind::Ready(_) | Kind::Invalidation(_) => &mut [],
+            Kind::Ready(_) | Kind::Invalidation(_) | Kind::Crossing { .. } => &mut [],
             Kind::One(part) => std::slice::from_mut(part),
             Kind::Gather(gather) => &mut gather.parts,
         }
@@ -476,6 +500,7 @@ impl Kind {
     #[inline]
     pub fn is_done(&self) -> bool {
         !self.awaits_round()
+            && !matches!(self, Kind::Crossing { is_over: false })
             && self.parts().iter().rev().all(|part| matches!(part.state, State::Answered(_) | State::Missing))
     }
 
@@ -495,6 +520,8 @@ impl Kind {
             Kind::Invalidation(keys) => keys.iter().flatten().map(Bytes::len).sum(),
             Kind::One(part) => of_part(part),
             Kind::Gather(gather) => gather.parts.iter().map(of_part).sum(),
+            // The request still counts as the client's input.
+            Kind::Crossing { .. } => 0,
         };
         size_of::<Entry>() + own
     }

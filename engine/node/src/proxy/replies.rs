@@ -10,11 +10,9 @@ use squall_resp::{OUTPUT_COPY_BYTES_MAX, Value, decode};
 
 use super::failures::Loss;
 use super::links::{Awaited, Ticket};
-use super::queue::{
-    Entry, Finish, Gather, GatherRound, Kind, Part, ProxyClient, Repeat, State, Target, Watch,
-};
+use super::queue::{Entry, Finish, Gather, GatherRound, Kind, Part, ProxyClient, Repeat, State, Target};
 use super::sending::timed_out;
-use super::{Proxy, frames, merge, waits};
+use super::{Proxy, attempts, frames, merge, waits};
 use crate::effect::{Effect, Effects, LinkId};
 use crate::peers::PeerError;
 use crate::probes::Probe;
@@ -104,10 +102,12 @@ impl Proxy {
             if input.starts_with(b"-NOSCRIPT") {
                 link.scripts.clear();
             }
-            let owner = if let Some(Awaited::Part { ticket, .. }) = awaited {
-                Some(ticket.client)
-            } else {
-                link.holder
+            let notice = if awaited.is_none() { attempts::notice_in(&input[..len]) } else { None };
+            let owner = match (awaited, &notice) {
+                (Some(Awaited::Part { ticket, .. }), _) => Some(ticket.client),
+                (Some(Awaited::Round { client, .. } | Awaited::Probe(client)), _) => Some(client),
+                (_, Some((attempt, _))) => self.attempts.get(&attempt.number).copied(),
+                _ => link.holder,
             };
             if let Some(replica) = failing_replica {
                 self.links.rest_replica(replica, engine.data.now.mono);
@@ -133,6 +133,14 @@ impl Proxy {
                 (Some(Awaited::Handover(slot)), Some(client)) => client.advance_handover(engine, id, slot),
                 (Some(Awaited::Release(number)), _) => confirm_release(engine, number),
                 (Some(Awaited::Position(question)), _) => self.positions.take_answer(question, &input[..len]),
+                (Some(Awaited::Round { attempt, part, .. }), Some(client)) => {
+                    self.take_round_reply(engine, effects, client, (attempt, part), &input[..len])
+                }
+                (Some(Awaited::Probe(_)), Some(client)) => self.take_probe(engine, effects, client, id, None),
+                (Some(Awaited::Answers), _) => attempts::take_answers(engine, &input[..len]),
+                (None, Some(client)) if let Some(notice) = notice.clone() => {
+                    self.take_notice(engine, effects, client, id, notice)
+                }
                 (None, Some(client)) => self.order_push(engine, effects, client, id, &input[..len]),
                 _ => {}
             }
@@ -185,12 +193,12 @@ impl Proxy {
         {
             match gather.finish {
                 Finish::Listen(_) | Finish::Subscribe => state.is_listening = true,
-                Finish::Watch(slot) => {
+                Finish::Watch if let Target::Slot(slot) = gather.parts[ticket.part].target => {
                     state.is_watching = true;
-                    let watch = client.watch.get_or_insert(Watch { slot, link: Some(link) });
-                    // EXEC runs on one link, and would miss changes of keys that an earlier WATCH has named
+                    let watch = client.watch.get_or_insert_default();
+                    // EXEC checks a slot on one link, and would miss changes of keys that an earlier WATCH has named
                     // on another. So it has to fail in that case.
-                    watch.link = watch.link.filter(|earlier| *earlier == link);
+                    watch.is_lost |= *watch.links.entry(slot).or_insert(link) != link;
                 }
                 _ => {}
             }
@@ -283,7 +291,9 @@ impl Proxy {
         }
         session.proxy_bytes = client.held_bytes();
         // The driver has to read ahead from a waiting client, or it would not notice the end of the input.
-        let is_waiting = was_blocked && client.queue.unsent > 0;
+        let is_waiting = was_blocked
+            && (client.queue.unsent > 0
+                || client.crossing.as_ref().is_some_and(|crossing| crossing.has_to_wait()));
         let has_news = is_unblocked || is_waiting || output.len() > sent || client.queue.entries.is_empty();
         let closes = client.must_close;
         if closes {
@@ -325,6 +335,7 @@ impl Proxy {
                 }
                 Kind::One(_) => unreachable!("only parts of a gather go to one particular server"),
                 Kind::Invalidation(keys) => invalidations.push(keys),
+                Kind::Crossing { .. } => self.end_crossing(engine, client, &mut connection.session),
                 Kind::Gather(gather) => match self.next_round(engine, client, gather) {
                     Ok(gather) if let Some(to) = entry.addressee => {
                         client.stage_for_memcached(to, &gather.parts)

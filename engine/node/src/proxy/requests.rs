@@ -20,9 +20,10 @@ use super::{Surroundings, Wait, frames, merge};
 pub(super) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. Give them one hash tag, as in \
 {user1}.a and {user1}.b, or use a database of cluster-whole-databases";
 
-const WRITE_IN_SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same slot, so this write would \
-not be atomic. Give them one hash tag, as in {user1}.a and {user1}.b, use a database of cluster-whole-databases, or set \
-proxy-split-transactions yes if it may be applied in parts";
+const WRITE_IN_SEVERAL_SLOTS: &str = "CROSSSLOT Keys in request don't hash to the same slot, and this write cannot be \
+atomic at a site, with 'shards', or while a shard has a node of an earlier release. Give the keys one hash tag, as in \
+{user1}.a and {user1}.b, use a database of cluster-whole-databases, or set proxy-split-transactions yes if the write may be \
+applied in parts";
 
 /// The entries of a log that SLOWLOG GET returns by default.
 const LOG_ENTRIES: usize = 10;
@@ -76,7 +77,10 @@ pub(crate) fn dispatch<N: Surroundings>(
     } else {
         let taken = Request { engine, node, session, client: &mut client }.take(args);
         // A request waits under a hold only behind an empty queue, so that cancelling it costs no earlier reply.
-        taken.map_err(|wait| if client.queue.entries.is_empty() { wait } else { Wait::Replies })
+        taken.map_err(|wait| match wait {
+            Wait::Hold(_) if !client.queue.entries.is_empty() => Wait::Replies,
+            wait => wait,
+        })
     };
     client.awaits_drain |= matches!(taken, Err(Wait::Replies));
     if client.is_blocked() {
@@ -99,6 +103,11 @@ impl Route {
 impl<N: Surroundings> Request<'_, N> {
     #[inline]
     fn take(&mut self, args: Args<'_>) -> Taken {
+        if self.client.detour.is_some() { self.take_on_detour(args) } else { self.take_directly(args) }
+    }
+
+    #[inline]
+    pub fn take_directly(&mut self, args: Args<'_>) -> Taken {
         if let Some(error) = self.node.stopping_error(self.session) {
             self.write(|_, _, session, output| session.reply_error(output, error.as_bytes()));
             return Ok(());
@@ -403,8 +412,7 @@ impl<N: Surroundings> Request<'_, N> {
         if slots.all(|slot| Some(slot) == first) { Ok(first) } else { Err(CrossSlot) }
     }
 
-    /// Sends a request to the owner of its keys. With keys in several slots it is split, runs on copies, or
-    /// fails.
+    /// Sends a request to the owner of its keys. With keys in several slots it crosses shards if it can.
     #[inline]
     fn by_keys(&mut self, row: &'static Row, args: Args<'_>) -> Taken {
         let may_block = blocks(row, args);
@@ -423,6 +431,18 @@ impl<N: Surroundings> Request<'_, N> {
                 Route::to(slot.map_or(Target::NearestPrimary, Target::Slot), lane),
             );
         }
+        if self.may_cross_shards() && !self.may_read_at_replica(row, args) {
+            self.drain()?;
+            return match self.plan_command(row, args) {
+                Some(plan) => self.cross_shards(plan),
+                None => self.refuse(row, CommandError::line(CROSS_SLOT)),
+            };
+        }
+        self.by_slots(row, args, may_block)
+    }
+
+    /// Runs a request with keys in several slots without the protocol across shards: it is split, runs on copies, or fails.
+    fn by_slots(&mut self, row: &'static Row, args: Args<'_>, may_block: bool) -> Taken {
         let writes = row.command.flags.has(Flag::Write);
         self.keep_order(None, !writes)?;
         match row.placement {
@@ -445,10 +465,7 @@ impl<N: Surroundings> Request<'_, N> {
 
     /// Fetches copies of a request's keys, on which the request then runs here.
     pub fn combine(&mut self, row: &'static Row, args: Args<'_>) {
-        let mut keys: Vec<_> =
-            key_indexes(row, args).into_iter().map(|index| Bytes::copy_from_slice(args.at(index))).collect();
-        keys.sort();
-        keys.dedup();
+        let keys = distinct_keys(row, args);
         let may_use_replicas = self.may_read_at_replica(row, args);
         let parts = keys.iter().map(|key| {
             let slot = slot_of(key);
@@ -666,6 +683,15 @@ pub(super) fn repeat_of(row: &Row, args: Args<'_>) -> Repeat {
         _ if row.command.flags.has(Flag::ReadOnly) && row.full_name != "ft.cursor" => Repeat::Always,
         _ => Repeat::IfRefused,
     }
+}
+
+/// The keys of a request, in ascending order and each once.
+pub(super) fn distinct_keys(row: &Row, args: Args<'_>) -> Vec<Bytes> {
+    let mut keys: Vec<_> =
+        key_indexes(row, args).into_iter().map(|index| Bytes::copy_from_slice(args.at(index))).collect();
+    keys.sort();
+    keys.dedup();
+    keys
 }
 
 fn key_indexes(row: &Row, args: Args<'_>) -> Vec<usize> {

@@ -23,7 +23,7 @@ const SCRIPTS_MAX: usize = 256;
 
 const NO_FILE: &[u8] =
     b"-ERR max number of clients reached: this request needs a link of its own, and the limit on open files leaves none\r\n";
-const TIMED_OUT: &[u8] = b"-MASTERDOWN No primary has taken the request within proxy-timeout\r\n";
+pub(super) const TIMED_OUT: &[u8] = b"-MASTERDOWN No primary has taken the request within proxy-timeout\r\n";
 
 /// Appends a command or a directive to `out`.
 pub(super) fn put(out: &mut BytesMut, words: &[&[u8]]) {
@@ -33,6 +33,24 @@ pub(super) fn put(out: &mut BytesMut, words: &[&[u8]]) {
 /// Appends a directive whose only argument is a number.
 pub(super) fn put_number(out: &mut BytesMut, name: &[u8], number: i64) {
     put(out, &[name, itoa::Buffer::new().format(number).as_bytes()]);
+}
+
+/// Appends the directives after which a link takes a request of this client. `is_refusing` and `current` are the link's state.
+#[inline]
+pub(super) fn put_context(
+    out: &mut BytesMut,
+    is_refusing: &mut bool,
+    current: &mut Option<(ClientId, u32)>,
+    client: &ProxyClient,
+) {
+    // Resuming is safe here: a refusing link has room only after all its refusals have arrived.
+    if std::mem::take(is_refusing) {
+        put(out, &[RESUME]);
+    }
+    let context = Some((client.id, client.context_version));
+    if std::mem::replace(current, context) != context {
+        out.put_slice(&client.context);
+    }
 }
 
 impl ProxyClient {
@@ -227,14 +245,7 @@ impl Proxy {
         }
         let is_held = link.peer.holds_requests();
         link.peer.write(effects, |out| {
-            // Resuming is safe here: a refusing link has room only after all its refusals have arrived.
-            if std::mem::take(&mut link.is_refusing) {
-                put(out, &[RESUME]);
-            }
-            let context = Some((client.id, client.context_version));
-            if std::mem::replace(&mut link.context, context) != context {
-                out.put_slice(&client.context);
-            }
+            put_context(out, &mut link.is_refusing, &mut link.context, client);
             let unsent = part.scripts.iter().filter(|digest| link.scripts.insert(**digest));
             for text in unsent.filter_map(|digest| engine.scripts.text_of(*digest)) {
                 put(out, &[SCRIPT, text]);
@@ -260,9 +271,7 @@ impl Proxy {
             }
         });
         link.expect(Awaited::Part { ticket, may_block: lane == Lane::Blocking }, now);
-        if client.is_tracking && !std::mem::replace(&mut link.is_tracking, true) {
-            link.tracks_since = self.routes.version;
-        }
+        link.note_tracking(client, self.routes.version);
         client.uses_loopback |= server == THIS_SERVER;
         let repeat = part.repeat;
         if repeat == Repeat::IfRefused {
@@ -275,7 +284,7 @@ impl Proxy {
     /// Whether a part needs a new link of its own, for which there is no file. Waiting would not help, since the clients
     /// that hold the links may be blocked for ever.
     #[inline]
-    fn lacks_file(
+    pub(super) fn lacks_file(
         &self,
         engine: &Engine,
         effects: &Effects,
@@ -292,7 +301,7 @@ impl Proxy {
 
     /// The link that a part takes to a server, or `None` if that server cannot be reached now.
     #[inline]
-    fn link_to(
+    pub(super) fn link_to(
         &mut self,
         engine: &Engine,
         effects: &mut Effects,
@@ -320,16 +329,28 @@ impl Proxy {
     /// Sets the client's timer: after an exponential backoff if it has parts to send, and at once if it only
     /// has replies to collect.
     pub(super) fn schedule_retry(&mut self, engine: &Engine, client: &mut ProxyClient) {
-        let has_failed_for_long = |(since, last): (Mono, Mono)| last.since(since) >= waits::RETRIES_FOR;
-        if client.queue.unsent > 0 && client.failing.is_some_and(has_failed_for_long) {
+        let backoff = if client.queue.unsent > 0 { self.backoff(engine, client) } else { Nanos::ZERO };
+        self.set_timer(client, engine.data.now.mono + backoff);
+    }
+
+    /// How long a client that has failed waits before its next attempt. Lasting failures are noted for the server's health.
+    pub(super) fn backoff(&mut self, engine: &Engine, client: &ProxyClient) -> Nanos {
+        if client.failing.is_some_and(|(since, last)| last.since(since) >= waits::RETRIES_FOR) {
             self.waits.note(engine.data.now.mono);
         }
-        let backoff = Nanos::from_millis((1 << client.failures.min(10)) / 4).min(BACKOFF_MAX);
-        let at = engine.data.now.mono + if client.queue.unsent > 0 { backoff } else { Nanos::ZERO };
-        if let Some(earlier) = client.retry_at.replace(at) {
-            self.retries.remove(&(earlier, client.id));
-        }
+        Nanos::from_millis((1 << client.failures.min(10)) / 4).min(BACKOFF_MAX)
+    }
+
+    pub(super) fn set_timer(&mut self, client: &mut ProxyClient, at: Mono) {
+        self.clear_timer(client);
+        client.retry_at = Some(at);
         self.retries.insert((at, client.id));
+    }
+
+    pub(super) fn clear_timer(&mut self, client: &mut ProxyClient) {
+        if let Some(at) = client.retry_at.take() {
+            self.retries.remove(&(at, client.id));
+        }
     }
 
     /// Answers the client's requests that wait for a primary as if `proxy-timeout` had passed.
@@ -340,6 +361,7 @@ impl Proxy {
             let timeouts = engine.stats.proxy.timed_out;
             time_out(engine, &mut client);
             engine.stats.proxy.timed_out = timeouts;
+            self.time_out_crossing(engine, effects, &mut client);
         }
         self.deliver(engine, effects, client);
     }
@@ -357,9 +379,8 @@ impl Proxy {
                 self.send_entries(engine, effects, &mut client, 0);
             }
             // A round that has failed at once starts again after a backoff, which `deliver` sets.
-            if let Some(at) = client.retry_at.take() {
-                self.retries.remove(&(at, id));
-            }
+            self.clear_timer(&mut client);
+            self.drive(engine, effects, &mut client);
             self.deliver(engine, effects, client);
         }
     }

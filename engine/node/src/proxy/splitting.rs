@@ -1,5 +1,6 @@
-//! Requests with keys of several slots that become one part for each slot: MGET and the like, XREAD, and with
-//! `proxy-split-transactions` also MSET and the like, and a transaction of plain writes.
+//! Cuts requests with keys of several slots into one piece for each slot. Where the protocol across shards does not apply,
+//! as for reads at replicas, each piece is sent by itself. That is done for MGET and the like and for XREAD, and with
+//! `proxy-split-transactions` also for MSET and the like, and for a transaction of plain writes.
 //!
 //! Each part of a read has its own budget for the size of its reply. So a read that repeats its keys many
 //! times is not split. It runs here on copies, where one budget limits the whole reply.
@@ -18,7 +19,7 @@ use super::requests::{Request, Route};
 use super::streams::StreamRead;
 
 /// The requests into which one request has been split, and how their replies are merged.
-type Pieces = (Vec<(Slot, OwnedArgs)>, Finish);
+pub(super) type Pieces = (Vec<(Slot, OwnedArgs)>, Finish);
 
 impl<N: Surroundings> Request<'_, N> {
     pub fn split(&mut self, row: &'static Row, args: Args<'_>, split: Split) {
@@ -30,16 +31,11 @@ impl<N: Surroundings> Request<'_, N> {
         self.send_pieces(row, pieces);
     }
 
-    /// Splits an XREAD into one XREAD for each stream.
     pub fn split_streams(&mut self, row: &'static Row, args: Args<'_>, read: StreamRead<'_>) {
         if repeats_arguments(read.keys) {
             return self.combine(row, args);
         }
-        let pieces = read.keys.iter().zip(read.ids.iter()).map(|(key, id)| {
-            let words: Vec<_> = read.head.iter().chain([key, id]).collect();
-            (slot_of(key), OwnedArgs::from_slices(&words))
-        });
-        self.send_pieces(row, (pieces.collect(), Finish::Streams(read.limits)));
+        self.send_pieces(row, pieces_of_streams(&read));
     }
 
     fn send_pieces(&mut self, row: &'static Row, (pieces, finish): Pieces) {
@@ -121,7 +117,7 @@ impl<T> Default for Groups<T> {
 
 /// Makes one request for each slot, from the head of `args`, that slot's keys with their arguments, and the
 /// tail.
-fn pieces_of(split: Split, args: Args<'_>) -> Pieces {
+pub(super) fn pieces_of(split: Split, args: Args<'_>) -> Pieces {
     let mut slots = Groups::default();
     let add = |index| slots.add(slot_of(args.at(index)), args.skip(index).first(split.step));
     let part_of_key = keys_of(split, args).map(add).collect();
@@ -132,6 +128,15 @@ fn pieces_of(split: Split, args: Args<'_>) -> Pieces {
     let finish =
         if split.merge == Merge::ByKey { Finish::ByKey(part_of_key) } else { Finish::Merge(split.merge) };
     (pieces.collect(), finish)
+}
+
+/// Makes one XREAD for each stream.
+pub(super) fn pieces_of_streams(read: &StreamRead<'_>) -> Pieces {
+    let pieces = read.keys.iter().zip(read.ids.iter()).map(|(key, id)| {
+        let words: Vec<_> = read.head.iter().chain([key, id]).collect();
+        (slot_of(key), OwnedArgs::from_slices(&words))
+    });
+    (pieces.collect(), Finish::Streams(read.limits))
 }
 
 /// Whether each key has all its arguments.

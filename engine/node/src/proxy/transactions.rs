@@ -1,10 +1,10 @@
-//! WATCH and EXEC. This server queues a transaction's commands, and sends them with EXEC as one request. Keys
-//! are watched on the client's own link. If that link or its server is lost, EXEC fails as it does after a
-//! change of these keys.
+//! WATCH and EXEC. This server queues a transaction's commands, and sends them with EXEC as one request, or
+//! across shards if they have keys of several slots. Keys are watched on the client's own links. If such a link or its
+//! server is lost, EXEC fails as it does after a change of these keys.
 
 use bytes::{Bytes, BytesMut};
-use squall_commands::proxy::Placement;
 use squall_commands::proxy::forwarded::{DO, PARTS, QUEUE};
+use squall_commands::proxy::{Merge, Placement, Split};
 use squall_commands::table::Row;
 use squall_commands::{CommandError, Dispatched, Flag, database_selected_by};
 use squall_resp::{Args, OwnedArgs};
@@ -13,6 +13,7 @@ use squall_store::Slot;
 use super::queue::{Finish, Gather, Kind, Lane, Part, Repeat, State, Target};
 use super::requests::{CROSS_SLOT, CrossSlot, Request, Route, Taken, put_directives, repeat_of};
 use super::sending::put;
+use super::splitting::pieces_of;
 use super::{Surroundings, Wait};
 
 const MIXED: &str =
@@ -20,6 +21,8 @@ const MIXED: &str =
 
 const MIXED_WITH_SHARDS: &str =
     "ERR With 'shards' above 1 a transaction that uses data cannot have commands such as AUTH or HELLO";
+
+const WATCH: Split = Split { head: 1, step: 1, tail: 0, merge: Merge::First };
 
 /// What the commands of a transaction need.
 struct Needs {
@@ -43,13 +46,20 @@ impl<N: Surroundings> Request<'_, N> {
             return self.run_here(args);
         }
         self.drain()?;
-        let watched = self.client.watch.as_ref().map(|watch| watch.slot);
-        let slot = self.slot_of_keys(row, args, self.session.db).ok().flatten();
-        let Some(slot) = slot.filter(|slot| watched.is_none_or(|watched| watched == *slot)) else {
-            return self.refuse(row, CommandError::line(CROSS_SLOT));
+        let pieces = match self.slot_of_keys(row, args, self.session.db) {
+            Ok(Some(slot)) => vec![(slot, OwnedArgs::from_args(args))],
+            _ => pieces_of(WATCH, args).0,
         };
-        let part = self.part(row, args, Route::to(Target::Slot(slot), Lane::Own), &[]);
-        self.enqueue(Kind::Gather(Gather::of(vec![part], Finish::Watch(slot))), true);
+        let mut watched = self.client.watch.iter().flat_map(|watch| watch.links.keys());
+        let is_one_slot = pieces.len() == 1 && watched.all(|slot| *slot == pieces[0].0);
+        if !is_one_slot && !self.may_cross_shards() {
+            return self.refuse(row, CommandError::line(CROSS_SLOT));
+        }
+        let parts = pieces.iter().map(|(slot, piece)| {
+            self.part(row, piece.as_args(), Route::to(Target::Slot(*slot), Lane::Own), &[])
+        });
+        let gather = Gather::of(parts.collect(), Finish::Watch);
+        self.enqueue(Kind::Gather(gather), true);
         Ok(())
     }
 
@@ -69,6 +79,16 @@ impl<N: Surroundings> Request<'_, N> {
                 Err(if self.engine.config.shard.is_some() { MIXED_WITH_SHARDS } else { MIXED })
             }
             Some(Ok(needs)) if needs.primary || has_watch => Ok(needs),
+            Some(Err(CrossSlot)) if self.may_cross_shards() => {
+                self.drain()?;
+                return match self.plan_transaction(row) {
+                    Ok(plan) => self.cross_shards(plan),
+                    Err(error) => {
+                        self.end_watch();
+                        self.refuse(row, error)
+                    }
+                };
+            }
             Some(Err(CrossSlot)) if may_split && let Some(gather) = self.split_transaction() => {
                 self.keep_order(None, false)?;
                 self.session.discard_transaction(&mut self.engine.data);
@@ -117,7 +137,8 @@ impl<N: Surroundings> Request<'_, N> {
         // 2. The slot moves to B.
         // 3. EXEC follows the slot, and succeeds because B knows of no watch.
         if let Some(watch) = &self.client.watch {
-            let server = watch.link.and_then(|link| self.node.proxy().0.links.get(link)?.server);
+            let link = watch.links.values().next().filter(|_| !watch.is_lost);
+            let server = link.and_then(|link| self.node.proxy().0.links.get(*link)?.server);
             match server {
                 Some(server) => part.target = Target::Server(server),
                 None => part.state = State::Missing,
@@ -135,7 +156,8 @@ impl<N: Surroundings> Request<'_, N> {
     }
 
     fn needs_of(&self, queued: &[OwnedArgs]) -> Result<Needs, CrossSlot> {
-        let watched = self.client.watch.as_ref().map(|watch| watch.slot);
+        let mut watched_slots = self.client.watch.iter().flat_map(|watch| watch.links.keys().copied());
+        let (watched, None) = (watched_slots.next(), watched_slots.next()) else { return Err(CrossSlot) };
         let mut needs = Needs {
             slot: watched,
             has_keys: false,

@@ -4,7 +4,7 @@
 //! The copy has the commands since the two histories parted. If those are not known, it is a snapshot.
 
 use bytes::{Bytes, BytesMut};
-use squall_commands::Engine;
+use squall_commands::{Engine, cross_shard};
 use squall_lineage::{Keeping, Loss, Verdict};
 use squall_replication::{Position, ReplOffset, last_common_position};
 use squall_resp::{Limits, Parsed, RequestParser, encode_command};
@@ -158,7 +158,7 @@ fn writes_in(mut stream: &[u8], last_db: usize) -> Option<Bytes> {
     while !stream.is_empty() {
         let Ok(Parsed::Command { consumed }) = parser.parse(stream, &Limits::OF_SERVERS) else { return None };
         let args = parser.args(stream);
-        if !is_for_replicas_alone(args) {
+        if !is_for_replicas_alone(args) && cross_shard::record_in(args).is_none() {
             match &args.at(0).to_ascii_uppercase()[..] {
                 b"SELECT" => _ = writes_before_select.get_or_insert(writes),
                 b"MULTI" | b"EXEC" => {}

@@ -329,6 +329,12 @@ impl Replication {
             backlog_bytes_max: engine.config.repl_backlog_bytes_max,
         };
         self.count_good_replicas(engine);
+        engine.node_status.has_older_member = engine.routing.is_some() && self.primary.has_older_member();
+    }
+
+    /// Whether this client is a node of a release that knows no requests across shards.
+    pub fn is_older_member(&self, id: ClientId) -> bool {
+        self.primary.is_older_member(ReplicaKey(id.0))
     }
 
     /// Counts the replicas whose lag is small enough for `min-replicas-to-write`.

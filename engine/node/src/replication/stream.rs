@@ -16,7 +16,7 @@ use bytes::{Bytes, BytesMut};
 use squall_clock::Mono;
 use squall_commands::readers::differs_at_valkey;
 use squall_commands::table::CommandLookup;
-use squall_commands::{Engine, LogLevel, NodeControl, Session};
+use squall_commands::{Engine, LogLevel, NodeControl, Session, cross_shard};
 use squall_replication::Position;
 use squall_resp::{Args, Limits, Output, Parsed, RequestParser, long_input};
 use squall_store::rdb::Author;
@@ -304,12 +304,15 @@ impl StreamApplier {
 }
 
 /// Whether the command leaves the dataset unchanged, so that the append-only file does not need it.
-/// `CLUSTER SYNCSLOTS NOTE` is logged, because the records of slot migrations belong to the dataset.
+/// `CLUSTER SYNCSLOTS NOTE` is logged, because the records of slot migrations belong to the dataset. So do those of
+/// requests across shards.
 pub(super) fn is_for_replicas_alone(args: Args<'_>) -> bool {
     const NAMES: [&[u8]; 5] = [b"PING", b"PUBLISH", b"SPUBLISH", b"REPLCONF", b"CLUSTER"];
     let is = |at, word: &[u8]| args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word));
     let command = args.at(0);
-    NAMES.iter().any(|name| command.eq_ignore_ascii_case(name)) && !(is(1, b"syncslots") && is(2, b"note"))
+    NAMES.iter().any(|name| command.eq_ignore_ascii_case(name))
+        && !(is(1, b"syncslots") && is(2, b"note"))
+        && cross_shard::record_in(args).is_none()
 }
 
 /// Whether the command can fail although the datasets are equal. Older servers send a script as it was

@@ -107,6 +107,7 @@ impl Replication {
         }
         self.publish_role(engine);
         effects.role = self.role.letter();
+        engine.data.cross_shard.step_down();
         engine.data.propagation.feeds_replicas = leads && self.primary.has_backlog();
         if let Some(cluster) = self.authority.cluster_mut() {
             cluster.wait = None;

@@ -68,6 +68,8 @@ pub(super) struct Capabilities {
     pub(super) rewind: bool,
     /// The replica answers requests to secure the stream.
     pub(super) secure: bool,
+    /// The replica keeps the records of requests across shards.
+    pub(super) cross_shard: bool,
     /// The replica could take its full sync over a second connection.
     pub(super) rdb_channel: bool,
     /// How much of the stream the server that the replica imitates would buffer during a full sync.

@@ -453,6 +453,7 @@ impl Primary {
             ReplconfOption::CapaSite => replica.capabilities.site = true,
             ReplconfOption::CapaRewind => replica.capabilities.rewind = true,
             ReplconfOption::CapaSecure => replica.capabilities.secure = true,
+            ReplconfOption::CapaCrossShard => replica.capabilities.cross_shard = true,
             ReplconfOption::CapaRdbChannel => replica.capabilities.rdb_channel = true,
             ReplconfOption::CapaStreamBuffer(bytes) => replica.capabilities.stream_buffer_bytes = bytes,
             ReplconfOption::Version(version) => replica.version = Some(version),

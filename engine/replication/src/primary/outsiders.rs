@@ -23,6 +23,19 @@ impl Primary {
         self.replicas.get(&key).is_some_and(|replica| replica.capabilities.group)
     }
 
+    /// Whether the connection is that of a cluster's node which would ignore the records of requests across shards. Only
+    /// such nodes announce `capa secure`.
+    pub fn is_older_member(&self, key: ReplicaKey) -> bool {
+        self.replicas.get(&key).is_some_and(|it| it.capabilities.secure && !it.capabilities.cross_shard)
+    }
+
+    /// Whether such a node is a replica of this server.
+    pub fn has_older_member(&self) -> bool {
+        self.replicas
+            .values()
+            .any(|it| it.capabilities.secure && !it.capabilities.cross_shard && it.is_attached())
+    }
+
     /// The offset of the dataset or of the keys that an outside replica is being sent, unless that is committed. The server
     /// has to hold them back until it is.
     pub fn uncommitted_start(&self, key: ReplicaKey) -> Option<ReplOffset> {

@@ -35,6 +35,7 @@ pub(super) enum ReplconfOption {
     CapaGroup,
     CapaRewind,
     CapaSecure,
+    CapaCrossShard,
     CapaSite,
     CapaRdbChannel,
     CapaStreamBuffer(u64),
@@ -157,6 +158,7 @@ fn parse_option(lowered: &[u8], option: &[u8], value: &[u8]) -> Result<ReplconfO
         b"capa" if value.eq_ignore_ascii_case(b"group") => ReplconfOption::CapaGroup,
         b"capa" if value.eq_ignore_ascii_case(b"rewind") => ReplconfOption::CapaRewind,
         b"capa" if value.eq_ignore_ascii_case(b"secure") => ReplconfOption::CapaSecure,
+        b"capa" if value.eq_ignore_ascii_case(b"cross-shard") => ReplconfOption::CapaCrossShard,
         b"capa" if value.eq_ignore_ascii_case(b"site") => ReplconfOption::CapaSite,
         b"capa" if value.eq_ignore_ascii_case(b"rdb-channel-repl") => ReplconfOption::CapaRdbChannel,
         b"version" if value.len() <= VERSION_BYTES_MAX => {

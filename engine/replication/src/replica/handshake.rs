@@ -123,7 +123,7 @@ impl Handshake {
             capabilities.extend([&b"capa"[..], b"group"]);
         }
         if options.secures_on_request {
-            capabilities.extend([&b"capa"[..], b"secure"]);
+            capabilities.extend([&b"capa"[..], b"secure", b"capa", b"cross-shard"]);
         }
         let site = options.site.as_ref().map(|site| format!("site:{site}"));
         if let Some(site) = &site {

@@ -47,6 +47,8 @@ pub struct Attachments {
     pub slot_migrations: Vec<String>,
     /// The records of a group's protocol. Only Squall writes this field.
     pub group_records: Vec<String>,
+    /// The stored parts and the decisions of requests across shards. Only Squall writes these fields, one for each record.
+    pub cross_shard: Vec<Bytes>,
     /// The commands that define indexes, each as its words. Only Squall writes these fields, one for each command.
     pub indexes: Vec<Vec<Vec<u8>>>,
     /// The vector graphs of these indexes. Only Squall writes these fields.
@@ -139,6 +141,9 @@ impl Aux {
         if !self.attachments.group_records.is_empty() {
             put_aux(out, b"squall-group", self.attachments.group_records.join("\n").as_bytes());
         }
+        for record in &self.attachments.cross_shard {
+            put_aux(out, b"squall-cross-shard", record);
+        }
         for command in &self.attachments.indexes {
             put_aux(out, b"squall-index", &joined(command));
         }
@@ -185,6 +190,7 @@ impl Aux {
                 self.attachments.slot_migrations = text().lines().map(str::to_owned).collect()
             }
             b"squall-group" => self.attachments.group_records = text().lines().map(str::to_owned).collect(),
+            b"squall-cross-shard" => self.attachments.cross_shard.push(Bytes::copy_from_slice(value)),
             b"squall-index" => self.attachments.indexes.extend(words_of(value)),
             b"squall-delayed-flush" => self.attachments.delayed_flush = DelayedFlush::of_field(&text()),
             b"squall-stream-gaps" => self.attachments.stream_gaps = Bytes::copy_from_slice(value),

@@ -266,7 +266,9 @@ impl Mesh {
 
     /// A field of `INFO`, while nothing moves between the servers.
     pub fn info_now(&mut self, at: usize, field: &str) -> String {
-        let Some(Value::Bulk(all)) = self.ask(at, &["INFO", "replication"]) else { panic!("INFO is a text") };
+        let Some(Value::Bulk(all)) = self.ask(at, &["INFO", "replication", "stats"]) else {
+            panic!("INFO is a text")
+        };
         let all = String::from_utf8_lossy(&all);
         let line = all.lines().find_map(|line| line.strip_prefix(&format!("{field}:")));
         line.unwrap_or_else(|| panic!("INFO has no {field}")).to_owned()

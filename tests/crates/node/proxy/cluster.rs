@@ -26,14 +26,19 @@ pub(super) fn cluster(settings: &[&str]) -> Mesh {
     mesh
 }
 
-fn migrate(mesh: &mut Mesh, from: usize, to: usize, range: &str) {
+/// Gives A a replica that announces itself as the nodes of release 0.6.0 do.
+pub(super) fn attach_older_member(mesh: &mut Mesh) {
+    Plain::at_port(mesh, A, &port(A)).send(mesh, "REPLCONF capa secure; PSYNC ? -1");
+}
+
+pub(super) fn migrate(mesh: &mut Mesh, from: usize, to: usize, range: &str) {
     let target = order(mesh, to, "CLUSTER MYID");
     assert_eq!(order(mesh, from, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE {range} NODE {target}")), "OK");
 }
 
 #[test]
 fn commands_on_several_slots_are_split_or_combined() {
-    let mesh = &mut cluster(&["--proxy-split-transactions", "yes"]);
+    let mesh = &mut cluster(&[]);
     for at in [A, B, C] {
         let client = &mut Plain::at(mesh, at);
         assert_eq!(
@@ -58,7 +63,7 @@ fn commands_on_several_slots_are_split_or_combined() {
                 .ask(mesh, "RENAME a b")
                 .contains("hash tag, as in {user1}.a and {user1}.b, or use a database")
         );
-        assert!(client.ask(mesh, "MULTI; GET a; GET b; EXEC").contains("QUEUED; QUEUED; CROSSSLOT"));
+        assert_eq!(client.ask(mesh, "MULTI; SCARD a; SCARD b; EXEC"), "OK; QUEUED; QUEUED; [2 2]");
         let info = client.ask(mesh, "INFO");
         assert!(
             ["redis_mode:standalone", "cluster_enabled:0", "role:master", "db0:keys=5,"]
@@ -433,8 +438,9 @@ fn links_count_against_maxclients_only_beyond_their_own_limit() {
 }
 
 #[test]
-fn a_transaction_of_plain_writes_is_split_if_that_is_allowed() {
+fn a_transaction_of_plain_writes_is_split_beside_an_earlier_release_if_that_is_allowed() {
     let mesh = &mut cluster(&[]);
+    attach_older_member(mesh);
     let client = &mut Plain::at(mesh, A);
     let mut exec = |mesh: &mut Mesh, commands: &str| {
         let replies = client.ask(mesh, &format!("{commands}; EXEC"));
@@ -444,9 +450,12 @@ fn a_transaction_of_plain_writes_is_split_if_that_is_allowed() {
     assert!(exec(mesh, set_many).starts_with("CROSSSLOT"));
     assert_eq!(Plain::at(mesh, C).ask(mesh, "CONFIG SET proxy-split-transactions yes"), "OK");
     assert_eq!(exec(mesh, set_many), "[OK 1 3 2 OK]");
-    for more in
-        ["MULTI; GET a", "MULTI; RENAME a b", "MULTI; EVAL \"return 1\" 1 a", "WATCH a; MULTI; SET a 1"]
-    {
+    for more in [
+        "MULTI; INCR a; GET a",
+        "MULTI; RENAME a b",
+        "MULTI; EVAL \"return 1\" 1 a",
+        "WATCH a; MULTI; SET a 1",
+    ] {
         assert!(exec(mesh, &format!("{more}; SET b 8")).starts_with("CROSSSLOT"), "{more}");
     }
     order(mesh, B, "CONFIG SET min-replicas-to-write 1");
@@ -455,14 +464,19 @@ fn a_transaction_of_plain_writes_is_split_if_that_is_allowed() {
 }
 
 #[test]
-fn the_parts_of_a_split_transaction_share_one_budget() {
-    let mesh = &mut cluster(&["--proxy-split-transactions", "yes", "--request-max-bytes", "1mb"]);
-    let client = &mut Plain::at(mesh, A);
-    let value = "v".repeat(10_000);
-    (0..20).for_each(|key| drop(client.ask(mesh, &format!("SET k{key} {value}"))));
-    let reads: String = (0..20).map(|key| format!("GETEX k{key}; ")).collect();
-    let replies = client.ask(mesh, &format!("MULTI; {}EXEC", reads.repeat(20)));
-    assert!(replies.contains("request-max-bytes") && replies.len() < 2 << 20, "{}", replies.len());
+fn the_parts_of_a_transaction_share_one_budget() {
+    for is_split in [false, true] {
+        let mesh = &mut cluster(&["--proxy-split-transactions", "yes", "--request-max-bytes", "1mb"]);
+        if is_split {
+            attach_older_member(mesh);
+        }
+        let client = &mut Plain::at(mesh, A);
+        let value = "v".repeat(10_000);
+        (0..20).for_each(|key| drop(client.ask(mesh, &format!("SET k{key} {value}"))));
+        let reads: String = (0..20).map(|key| format!("GETEX k{key}; ")).collect();
+        let replies = client.ask(mesh, &format!("MULTI; {}EXEC", reads.repeat(20)));
+        assert!(replies.contains("request-max-bytes") && replies.len() < 2 << 20, "{}", replies.len());
+    }
 }
 
 #[test]
@@ -645,8 +659,9 @@ fn keys_count_once_while_the_former_owner_deletes_its_copies() {
 }
 
 #[test]
-fn a_write_to_several_slots_is_refused_unless_it_may_be_split() {
+fn a_write_to_several_shards_beside_an_earlier_release_is_refused_unless_it_may_be_split() {
     let mesh = &mut cluster(&[]);
+    attach_older_member(mesh);
     let client = &mut Plain::at(mesh, A);
     client.ask(mesh, "SET a 1; SET b 2; TS.CREATE {a}t; TS.CREATE {b}t");
     let writes = ["MSET a 3 b 4", "DEL a b", "UNLINK a b", "TS.MADD {a}t 1 1 {b}t 2 1"];

@@ -1,5 +1,6 @@
 //! `proxy-port`: plain clients of a primary with replicas, a group, or a cluster.
 
+mod across_shards;
 mod closed_clients;
 mod cluster;
 mod departures;

@@ -28,7 +28,6 @@ pub struct Generator {
     rng: ChaCha8Rng,
     /// Makes values and stream IDs unique.
     serial: u64,
-    splits_writes: bool,
 }
 
 /// Whether the cluster of a seed has `proxy-split-transactions`. The others keep each pipeline in order.
@@ -38,7 +37,7 @@ pub fn splits_writes(seed: u64) -> bool {
 
 impl Generator {
     pub fn new(seed: u64) -> Generator {
-        Generator { rng: ChaCha8Rng::seed_from_u64(seed), serial: 0, splits_writes: splits_writes(seed) }
+        Generator { rng: ChaCha8Rng::seed_from_u64(seed), serial: 0 }
     }
 
     pub fn below(&mut self, count: usize) -> usize {
@@ -77,7 +76,7 @@ impl Generator {
             let tag = self.tag();
             match self.below(10) {
                 0 => requests.extend(self.transaction(tag)),
-                1 => requests.extend(self.writes_in_several_slots()),
+                1 => requests.extend(self.transaction_in_several_slots()),
                 2 | 3 => requests.push(self.on_several_slots()),
                 4 | 5 => requests.push(self.message()),
                 _ => requests.push(self.on_one_slot(tag)),
@@ -165,14 +164,21 @@ impl Generator {
         [vec!["MULTI".to_owned()], commands, vec![end.to_owned()]].concat()
     }
 
-    fn writes_in_several_slots(&mut self) -> Vec<String> {
+    fn transaction_in_several_slots(&mut self) -> Vec<String> {
         let mut requests = vec!["MULTI".to_owned()];
-        let first_tag = self.tag();
         for _ in 0..=self.below(4) {
-            let writes =
-                ["MSET <text 1 >text 2", "INCR <text", "LPUSH <text 1", "DEL <text >set", "PERSIST >text"];
-            let (write, tag) = (self.pick(&writes), self.tag());
-            requests.push(self.filled_write(write, if self.splits_writes { tag } else { first_tag }));
+            let request = self.pick(&[
+                "MSET <text 1 >text 2",
+                "INCR <text",
+                "LPUSH <text 1",
+                "DEL <text >set",
+                "PERSIST >text",
+                "MGET <text >text",
+                "RENAME <text <other",
+                "ECHO #",
+            ]);
+            let tag = self.tag();
+            requests.push(self.filled(request, tag));
         }
         requests.push("EXEC".to_owned());
         requests
@@ -208,6 +214,7 @@ impl Generator {
         let request = self.pick(&[
             "MGET <text >text <other",
             "MSET <text # >other #",
+            "MSETNX <text # >other #",
             "DEL <text >hash",
             "EXISTS <text >text >set",
             "SINTERCARD 2 <set >set",
@@ -218,13 +225,7 @@ impl Generator {
             "CONFIG GET databases",
         ]);
         let tag = self.tag();
-        let writes = request.starts_with("MSET") || request.starts_with("DEL");
-        if writes { self.filled_write(request, tag) } else { self.filled(request, tag) }
-    }
-
-    /// A write that stays in one slot, unless the cluster splits writes.
-    fn filled_write(&mut self, request: &str, tag: &str) -> String {
-        self.filled(&request.replace('>', if self.splits_writes { ">" } else { "<" }), tag)
+        self.filled(request, tag)
     }
 
     /// `<` stands for the tag, `>` for any tag, `#` for a new number and `?` for a digit.

@@ -123,6 +123,13 @@ impl Copier {
             && self.queue.keys.is_empty()
     }
 
+    /// Whether the slots may get another owner as far as requests across shards are concerned. If not, no further such
+    /// request is stored for them, so that a later call succeeds.
+    pub fn vacate(&self, engine: &mut Engine) -> bool {
+        let slots = Vec::from_iter(self.slots.iter().map(|slot| slot.number()));
+        engine.data.cross_shard.vacate(&slots, engine.data.now.mono)
+    }
+
     /// The length of the writes that wait behind large keys.
     pub fn delayed_bytes(&self) -> usize {
         self.delayed_bytes

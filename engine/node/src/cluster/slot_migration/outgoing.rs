@@ -34,6 +34,8 @@ pub(super) struct Outgoing {
     last_round_bytes: usize,
     /// Whether the protocol has been told that the copy is done, and that requests may be paused.
     reported: bool,
+    /// Whether that report waits for requests across shards to leave the slots, and is tried again at the next tick.
+    awaits_vacancy: bool,
 }
 
 /// The possible replies to PING. An error also shows that the target has come that far, in case PING is
@@ -57,6 +59,7 @@ impl SlotMigrator {
             unconfirmed_bytes: 0,
             last_round_bytes: usize::MAX,
             reported: false,
+            awaits_vacancy: false,
         };
         self.outgoing.insert(outgoing.peer.id, outgoing);
     }
@@ -125,11 +128,18 @@ impl SlotMigrator {
             // 3. Its clients wait for as long as the target needs to apply all that.
             if outgoing.is_catching_up() {
                 outgoing.ping(cx.effects);
+            } else if outgoing.copier.as_ref().is_some_and(|copier| !copier.vacate(cx.engine)) {
+                outgoing.awaits_vacancy = true;
             } else {
                 outgoing.reported = true;
                 cx.cluster.migration_copied(outgoing.link, cx.now);
             }
         }
+    }
+
+    /// Lets the hand-overs that wait for requests across shards try again.
+    pub fn retry_vacancies(&mut self) {
+        self.outgoing.values_mut().for_each(|outgoing| outgoing.awaits_vacancy = false);
     }
 
     /// Passes the writes in `stream` to all copiers. Returns the links whose targets are too far behind, and
@@ -188,7 +198,7 @@ impl Outgoing {
     }
 
     fn is_report_due(&self, waiting_bytes: usize) -> bool {
-        !self.reported && !self.awaits_pong && waiting_bytes <= self.rest_bytes_max
+        !self.reported && !self.awaits_pong && !self.awaits_vacancy && waiting_bytes <= self.rest_bytes_max
     }
 
     /// Whether another PING is worth waiting for: the target may lack too much for a pause, and its lag has

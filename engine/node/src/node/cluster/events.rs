@@ -142,6 +142,7 @@ impl Subsystems {
             engine.data.paused_slots.clone_from(&routing.paused_slots);
             let before = engine.routing.replace(Box::new(routing));
             engine.handle_slot_changes(before.as_deref());
+            engine.review_held_slots();
             self.due.mark(Phase::Flush);
             // Requests that waited for a slot can be routed now.
             let postponed = self.waiters.wake(|_| true);

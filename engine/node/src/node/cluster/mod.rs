@@ -127,6 +127,7 @@ impl Subsystems {
         self.cluster_state.report_records(engine);
         self.report_recorded(engine);
         self.advance_set_slot(engine);
+        self.slot_migrator.retry_vacancies();
         self.report_secured_copies(engine);
         self.set_foreign_keys_aside(engine);
         if self.cluster_state.protocol().is_some_and(|cluster| cluster.migrations().is_importing()) {

@@ -59,6 +59,10 @@ impl Subsystems {
         }
         let tells = cluster.table().replicas_accept_set_slot();
         let until = engine.data.now.mono + timeout.unwrap_or(cluster.set_slot_timeout());
+        // Admission has waited until no request across shards names the slot. None may do so until the change is applied.
+        if step != SetSlot::Stable && cluster.myself().slots.contains(slot) && tells && has_replicas {
+            engine.data.cross_shard.close(&[slot.number()], until);
+        }
         // The change goes into the stream even if no replica is in sync. A replica that reconnects continues
         // the stream, and so reads the change before the later writes to the slot.
         if tells {
@@ -177,6 +181,11 @@ impl Subsystems {
     fn apply_set_slot(&mut self, engine: &mut Engine, order: &WaitingRequest) -> Result<(), String> {
         let Some(cluster_state) = self.cluster_state.running_mut() else { return Ok(()) };
         let has_keys = engine.data.keys_in_slot(order.slot) > 0;
+        if order.step != SetSlot::Stable
+            && !engine.data.cross_shard.vacate(&[order.slot.number()], engine.data.now.mono)
+        {
+            return Err("TRYAGAIN A request across shards is under way in this slot".to_owned());
+        }
         cluster_state.cluster.set_slot(order.slot, order.step, has_keys, engine.data.now)?;
         if self.secure_open_slot(order.step, order.client, order.until) {
             return Ok(());

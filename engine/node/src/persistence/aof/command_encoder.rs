@@ -105,13 +105,14 @@ fn put_position(id: &str, offset: Option<u64>, commands: &mut BytesMut) {
     end_frame(commands, start, 0, offset);
 }
 
-/// Writes the commands that restore functions, indexes, a delayed flush and slot migrations. The records of a consensus group
+/// Writes the commands that restore functions, indexes, a delayed flush, slot migrations and requests across shards. The records of a consensus group
 /// are left out because `group.conf` has them. A site never writes a base as commands.
 fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
     let Attachments {
         functions,
         slot_migrations,
         group_records: _,
+        cross_shard,
         site: _,
         stream_gaps: _,
         indexes,
@@ -127,6 +128,9 @@ fn put_attachments(attachments: &Attachments, commands: &mut BytesMut) {
     }
     if delayed_flush.is_some() {
         squall_store::rdb::DelayedFlush::with_command(*delayed_flush, |command| put(commands, command));
+    }
+    for record in cross_shard {
+        put(commands, &squall_commands::cross_shard::record_command(record));
     }
     for record in slot_migrations.iter().filter(|line| !Mark::is_mark(line)) {
         let words = ["CLUSTER", "SYNCSLOTS", "NOTE"].into_iter().chain(record.split(' '));
@@ -152,6 +156,7 @@ mod tests {
             functions: vec!["#!lua name=a".into()],
             slot_migrations: vec!["job IMPORTING peer 1 2".to_owned()],
             group_records: Vec::new(),
+            cross_shard: vec!["record".into()],
             indexes: vec![vec![b"FT.CREATE".to_vec(), b"i".to_vec()]],
             graphs: Default::default(),
             author: Default::default(),
@@ -162,6 +167,7 @@ mod tests {
         let mut expected = BytesMut::new();
         put(&mut expected, &[b"FUNCTION", b"LOAD", b"#!lua name=a"]);
         put(&mut expected, &[b"FT.CREATE", b"i"]);
+        put(&mut expected, &[b"PING", b"record"]);
         put(&mut expected, &[b"CLUSTER", b"SYNCSLOTS", b"NOTE", b"job", b"IMPORTING", b"peer", b"1", b"2"]);
         assert_eq!(encoder.take(&Bytes::new()).unwrap(), expected);
     }

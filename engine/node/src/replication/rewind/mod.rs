@@ -19,7 +19,8 @@
 //!    (`target`).
 //!
 //! A full sync takes over if a journal does not reach back far enough, if too much differs, or if something
-//! other than keys has changed.
+//! other than keys has changed. The table of requests across shards is the exception: it changes too often for that, and is
+//! replaced as a whole.
 
 mod source;
 mod target;

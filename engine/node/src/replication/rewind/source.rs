@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use squall_commands::Engine;
+use squall_commands::cross_shard::record_command;
 use squall_replication::{ReplOffset, ReplicaKey};
 use squall_resp::{Args, encode_command};
 
@@ -71,7 +72,7 @@ impl Rewind {
     }
 
     /// Encodes the copies, after a header with the selected database and the group's records at this offset.
-    fn encode(&self, stream_db: usize, group_records: &[String]) -> Bytes {
+    fn encode(&self, stream_db: usize, group_records: &[String], cross_shard: &[Bytes]) -> Bytes {
         let mut commands = BytesMut::with_capacity(self.copies_bytes);
         let stream_db = stream_db.to_string();
         let mut header = vec![HEADER[0], HEADER[1], stream_db.as_bytes()];
@@ -80,6 +81,9 @@ impl Rewind {
         let mut target = Selection::default();
         for ((db, _), copy) in &self.copies {
             target.select(*db, &mut commands).extend_from_slice(copy);
+        }
+        for record in cross_shard {
+            encode_command(&mut commands, record_command(record).into_iter());
         }
         commands.freeze()
     }
@@ -120,7 +124,11 @@ impl Replication {
                 self.rewinds.push_back(rewind);
             }
             Ok(true) => {
-                let changes = rewind.encode(self.selected_database(engine), &engine.group_records);
+                let changes = rewind.encode(
+                    self.selected_database(engine),
+                    &engine.group_records,
+                    &engine.cross_shard_records(),
+                );
                 effects
                     .notice(format!("sending the {} keys that differ to the replica", rewind.copies.len()));
                 effects.probe(Probe::Rewound);

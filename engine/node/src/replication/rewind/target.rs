@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 use squall_commands::config::Config;
+use squall_commands::cross_shard::protocol::Record;
+use squall_commands::cross_shard::{record_command, record_in};
 use squall_commands::{Engine, NodeControl, Session};
 use squall_replication::{Position, ReplOffset, last_common_position};
-use squall_resp::{Args, Limits, Output, Parsed, RequestParser};
+use squall_resp::{Args, Limits, Output, Parsed, RequestParser, encode_command};
 use squall_store::rdb;
 
 use super::super::Replication;
@@ -80,7 +82,15 @@ impl IncomingChanges {
         }
         let (stream_db, group_records, header_bytes) = header.ok_or("they are empty")?;
         let stream_db = stream_db.min(engine.data.keyspace.databases() - 1);
-        Ok(Changes { position, commands: input.freeze().slice(header_bytes..), stream_db, group_records })
+        let mut commands = input.freeze().slice(header_bytes..);
+        // The changes have the primary's whole table of requests across shards.
+        if engine.data.cross_shard.table_bytes() > 0 {
+            let mut cleared = BytesMut::new();
+            encode_command(&mut cleared, record_command(&Record::Cleared.encode()).into_iter());
+            cleared.extend_from_slice(&commands);
+            commands = cleared.freeze();
+        }
+        Ok(Changes { position, commands, stream_db, group_records })
     }
 }
 
@@ -118,6 +128,7 @@ fn check_command(engine: &Engine, args: Args<'_>) -> Result<(), String> {
         }
         // SUBSTR carries the metadata of a Memcached item.
         b"DEL" | b"BLESS" | b"SUBSTR" => Ok(()),
+        _ if record_in(args).is_some() => Ok(()),
         other => Err(format!("'{}' copies no key", other.escape_ascii())),
     }
 }

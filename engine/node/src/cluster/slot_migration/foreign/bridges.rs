@@ -137,6 +137,15 @@ impl SlotMigrator {
             Action::CaughtUp if cx.engine.scripts.is_suspended() => {
                 return Err(Failure::passing("a long script runs, whose writes could not be paused"));
             }
+            Action::CaughtUp
+                if self
+                    .bridges
+                    .get(&link)
+                    .and_then(|it| it.copier.as_ref())
+                    .is_some_and(|it| !it.vacate(cx.engine)) =>
+            {
+                return Err(Failure::passing("a request across shards is under way in these slots"));
+            }
             Action::CaughtUp => cx.cluster.migration_copied(link, cx.now),
             Action::Dial(channel) => self
                 .dial_for_bridge(cx, link, channel)

@@ -316,6 +316,13 @@ impl Page {
                 self.fault(fault);
                 continue;
             }
+            if part_of(conflict, "kind") == "undecided-request" {
+                self.fault(format!(
+                    "keys are blocked by a request across shards whose outcome only the shard of {other} knows. Bring a \
+                     majority of that shard back"
+                ));
+                continue;
+            }
             let cause = match part_of(conflict, "kind") {
                 "refused-sync" | "refused-dataset" => {
                     format!("the replica {target} keeps writes that its primary {other} lacks")
