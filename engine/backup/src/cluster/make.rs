@@ -5,6 +5,9 @@
 //! before and after that: a slot's keys are those of its owner, and of a node that imports it key by key. Otherwise the
 //! attempt is given up, and repeated.
 //!
+//! Before the pause, the primaries stop storing parts of requests across shards, and finish those that they have. The backup
+//! would otherwise have the writes of one shard without those of another.
+//!
 //! In a migration key by key, the *target* of a slot is the node that imports it. Elsewhere the target is the place
 //! where backups are kept.
 
@@ -39,6 +42,10 @@ use crate::upload::{Uploader, Uploads};
 const PAUSE: Nanos = Nanos::from_secs(1);
 /// An attempt ends earlier than that, since the clocks of the nodes may run faster.
 const ATTEMPT_MAX: Nanos = Nanos::from_millis(900);
+/// How long the primaries get to finish their parts, and how often they are asked meanwhile.
+const SETTLING_MAX: Nanos = Nanos::from_secs(5);
+const SETTLING_PERIOD: Nanos = Nanos::from_millis(10);
+const UNSETTLED: &str = "a request across shards is not finished";
 /// The wait after an attempt doubles up to the longest, so that writes are paused for a small part of the time.
 const FIRST_WAIT: Nanos = Nanos::from_millis(50);
 const LONGEST_WAIT: Nanos = Nanos::from_secs(10);
@@ -246,6 +253,13 @@ async fn attempt(
     if let Some(obstacle) = nodes.values().find_map(Node::obstacle) {
         return Ok(Err(obstacle));
     }
+    let settled_by = host.now().mono + SETTLING_MAX;
+    while has_parts(&mut nodes, PAUSE).await? {
+        if host.now().mono >= settled_by {
+            return Ok(Err(UNSETTLED.to_owned()));
+        }
+        host.sleep_until(host.now().mono + SETTLING_PERIOD).await;
+    }
     let end = host.now().mono + ATTEMPT_MAX;
     // After `end`, one node's pause may have run out before another node began its snapshot.
     let begun = match select(Box::pin(pause_and_begin(&mut nodes)), Box::pin(host.sleep_until(end))).await {
@@ -274,6 +288,12 @@ async fn attempt(
         Download { link: node.snapshot, shard, position, left_bytes: None, check, uploads: Vec::new() }
     };
     Ok(Ok(nodes.into_iter().zip(&begun).map(download).collect()))
+}
+
+/// Whether any node has a stored part. None stores a new one for the given time, and zero ends that.
+async fn has_parts(nodes: &mut BTreeMap<String, Node>, time: Nanos) -> Result<bool> {
+    let answers = try_join_all(nodes.values_mut().map(|node| node.control.settle_parts(time))).await?;
+    Ok(answers.contains(&true))
 }
 
 /// The owners of slots and the nodes to which they move keys, by id.
@@ -334,6 +354,10 @@ async fn pause_and_begin(
 ) -> Result<std::result::Result<Vec<Begun>, Obstacle>> {
     let pause = ["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"];
     try_join_all(nodes.values_mut().map(|node| node.control.ask(&pause))).await?;
+    // Only this answer counts, since no part is stored or finished during the pause.
+    if has_parts(nodes, Nanos::ZERO).await? {
+        return Ok(Err(UNSETTLED.to_owned()));
+    }
     let before = try_join_all(nodes.values_mut().map(|node| View::of(&mut node.control))).await?;
     let is_stable = |views: &[View], nodes: &BTreeMap<String, Node>| {
         let is_right = |((id, view), before): ((&String, &View), &View)| {

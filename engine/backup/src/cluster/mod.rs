@@ -90,6 +90,13 @@ impl Link {
         }
     }
 
+    /// Stops new requests across shards at this node for a time, and returns whether it still has a part of one. A node of an
+    /// earlier release answers with an error, and has none.
+    async fn settle_parts(&mut self, time: squall_clock::Nanos) -> Result<bool> {
+        self.send(&["REPLCONF", squall_node::SETTLE_OPTION, &time.as_millis().to_string()]).await?;
+        Ok(matches!(self.reply().await?, Value::Integer(1..)))
+    }
+
     pub(crate) async fn info(&mut self) -> Result<Info> {
         self.ask(&["INFO"]).await.map(Info)
     }
