@@ -141,8 +141,10 @@ impl Participant {
         }
     }
 
-    /// Breaks the holds that have a claim in a slot for which `is_lost` is true.
-    pub fn break_holds(&mut self, is_lost: impl Fn(SlotNumber) -> bool) {
+    /// Breaks the holds that have a claim in a slot for which `is_lost` is true. Such a slot takes no holds, so it need not stay
+    /// closed, and can be used at once if it returns.
+    pub fn lose_slots(&mut self, is_lost: impl Fn(SlotNumber) -> bool) {
+        self.closed_slots.retain(|slot, _| !is_lost(*slot));
         self.break_holds_where(|hold| hold.slots().any(&is_lost));
     }
 

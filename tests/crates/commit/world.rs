@@ -326,7 +326,7 @@ impl World {
         if from == to || !self.shards[from].participant.vacate(&[key.into()], self.now) {
             return;
         }
-        self.shards[from].participant.break_holds(|slot| slot == key.into());
+        self.shards[from].participant.lose_slots(|slot| slot == key.into());
         let list = self.shards[from].lists.remove(&key).unwrap_or_default();
         self.shards[to].lists.insert(key, list.clone());
         self.shards[to].log.push(Entry { lists: vec![(key, list)], record: None });

@@ -118,7 +118,7 @@ impl Engine {
         let (routing, config) = (self.routing.as_deref(), &self.config);
         let is_whole =
             |slot: SlotNumber| routing.is_some_and(|it| it.has_all_of(Slot::at(slot.into()), config));
-        self.data.cross_shard.break_holds(|slot| !is_whole(slot));
+        self.data.cross_shard.lose_slots(|slot| !is_whole(slot));
     }
 
     /// Checks what is known to keep a part from acting, so that the other shards do not store theirs in vain.

@@ -23,10 +23,6 @@ pub fn record_command(encoded: &[u8]) -> [&[u8]; 2] {
 impl Engine {
     /// Applies a record of this server's primary or files.
     pub(crate) fn apply_record(&mut self, encoded: &[u8]) -> CommandResult {
-        // Outside a cluster nobody could be asked for an outcome, so a stored part would block its keys for ever.
-        if !self.config.cluster_enabled {
-            return Ok(());
-        }
         let record = Record::decode(encoded)
             .ok_or(CommandError::line("ERR This record of a request across shards cannot be read"))?;
         let claims = self.claims_of(&self.parse_part(record.commands())).0;

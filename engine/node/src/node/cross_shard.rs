@@ -23,6 +23,9 @@ pub(crate) struct CrossShard {
 
 impl Subsystems {
     pub(super) fn advance_cross_shard(&mut self, engine: &mut Engine) {
+        if !engine.config.cluster_enabled && engine.serves_as_primary() {
+            self.discard_table(engine);
+        }
         let now = engine.data.now.mono;
         let last_heard = |link| match engine.clients.get(ClientId(link)).map(|client| &client.session) {
             None => Mono(0),
@@ -52,6 +55,18 @@ impl Subsystems {
                  released when that shard has a primary that answers"
             ));
         }
+    }
+
+    /// Empties the table of a shard's data that has left its cluster. Nobody could be asked for an outcome here.
+    fn discard_table(&mut self, engine: &mut Engine) {
+        let parts = engine.data.cross_shard.counts().parts;
+        if parts > 0 {
+            self.effects.warning(format!(
+                "This data comes from a shard of a cluster, and lacks its writes of {parts} requests across shards that \
+                 were under way. Other shards may have theirs"
+            ));
+        }
+        engine.data.cross_shard.clear();
     }
 
     /// Executes `REPLCONF settle-parts`. A backup of all shards is whole only if none of them has a stored part.

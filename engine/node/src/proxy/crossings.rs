@@ -219,10 +219,7 @@ impl Proxy {
         client: &mut ProxyClient,
     ) {
         if let Some(crossing) = client.crossing.as_mut().filter(|crossing| crossing.is_unsent()) {
-            let is_run = matches!(crossing.plan.shape, Shape::Run);
-            let error = &super::sending::TIMED_OUT[1..super::sending::TIMED_OUT.len() - 2];
-            crossing.end =
-                Some(End::Refused(if is_run { Refusal::NotNow } else { Refusal::Error(error.to_vec()) }));
+            crossing.end = Some(End::TimedOut);
             self.drive(engine, effects, client);
         }
     }

@@ -23,7 +23,7 @@ const SCRIPTS_MAX: usize = 256;
 
 const NO_FILE: &[u8] =
     b"-ERR max number of clients reached: this request needs a link of its own, and the limit on open files leaves none\r\n";
-pub(super) const TIMED_OUT: &[u8] = b"-MASTERDOWN No primary has taken the request within proxy-timeout\r\n";
+const TIMED_OUT: &[u8] = b"-MASTERDOWN No primary has taken the request within proxy-timeout\r\n";
 
 /// Appends a command or a directive to `out`.
 pub(super) fn put(out: &mut BytesMut, words: &[&[u8]]) {
@@ -356,14 +356,14 @@ impl Proxy {
     /// Answers the client's requests that wait for a primary as if `proxy-timeout` had passed.
     pub fn give_up_unsent(&mut self, engine: &mut Engine, effects: &mut Effects, id: ClientId) {
         let Some(mut client) = self.take(id) else { return };
+        // The count of timeouts tells an operator that a primary was missing for `proxy-timeout`.
+        let timeouts = engine.stats.proxy.timed_out;
         if client.queue.in_flight == 0 {
-            // The count of timeouts tells an operator that a primary was missing for `proxy-timeout`.
-            let timeouts = engine.stats.proxy.timed_out;
             time_out(engine, &mut client);
-            engine.stats.proxy.timed_out = timeouts;
             self.time_out_crossing(engine, effects, &mut client);
         }
         self.deliver(engine, effects, client);
+        engine.stats.proxy.timed_out = timeouts;
     }
 
     /// Serves the clients whose timers have run out.

@@ -31,8 +31,12 @@ fn stop_before_decision(mesh: &mut Mesh, request: &str) -> Plain {
     let mut client = Plain::at(mesh, C);
     client.ask(mesh, "MGET a b");
     client.send(mesh, request);
-    step_until(mesh, A, "cross_shard_parts");
+    stall(mesh, C, A, true);
+    step_until(mesh, B, "cross_shard_holds");
+    mesh.run(Nanos::ZERO);
     stall(mesh, C, B, true);
+    stall(mesh, C, A, false);
+    step_until(mesh, A, "cross_shard_parts");
     client
 }
 

@@ -683,7 +683,7 @@ fn a_pipeline_keeps_its_order_across_shards() {
     for (at, earlier) in [A, C].into_iter().flat_map(|at| earlier_ones.map(|earlier| (at, earlier))) {
         for later in ["SET b new", "MULTI; SET b new; EXEC"] {
             let client = &mut Plain::at(mesh, at);
-            assert_eq!(client.ask(mesh, "SET a 0; SET b old"), "OK; OK");
+            assert_eq!(client.ask(mesh, "SET a 0; MSET a 0 b old"), "OK; OK");
             stall(mesh, at, B, true);
             client.ask(mesh, &format!("{earlier}; {later}"));
             assert_eq!(order(mesh, A, "GET b"), "old", "{earlier}; {later}");
