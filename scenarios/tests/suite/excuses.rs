@@ -78,13 +78,12 @@ fn a_reconciliation_excuses_no_write_that_was_made_after_its_end() {
     }
 }
 
-/// The proxy does not split transactions, so it rejects the only operation once the pause is over.
+/// The ordinary port refuses keys of several slots, so it rejects the only operation once the pause is over.
 #[test]
 fn a_resend_excuses_no_unexpected_error() {
     let text = r#"
 cluster = { primaries = 2 }
-server = { proxy-port = 6380 }
-clients = [{ work = { kind = "cross-slot-transactions", proxy = true, timeout = "200ms", retries = 20, from = "200ms", until = "500ms" } }]
+clients = [{ work = { kind = "transfers", cluster = false, reads = 1, timeout = "200ms", retries = 20, from = "200ms", until = "500ms" } }]
 fault = [{ at = "0s", for = "1s", fault = "pause", node = "a*" }]
 faults.duration = "2s"
 recovery.within = "2s"

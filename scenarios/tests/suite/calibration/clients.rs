@@ -160,10 +160,10 @@ pub(super) fn of_reads() -> Vec<Calibration> {
             .script(3_000, "a", &added("INCR"))
             .script(4_000, "a", &added("DECR"))
             .exactly("broken-promises", 10),
-        // The proxy does not split transactions, so it refuses each of these.
+        // The ordinary port of a cluster refuses each MGET of two slots.
         lasting(2)
-            .line("cluster.primaries = 2\nserver.proxy-port = 6380")
-            .client("x", "kind = 'cross-slot-transactions', proxy = true, rate = 10, until = '1s'")
+            .line("cluster.primaries = 2")
+            .client("x", "kind = 'transfers', cluster = false, reads = 1, rate = 10, until = '1s'")
             .writer()
             .exactly("unexpected-errors", 10),
         lasting(1).alone().tampered(add_too_many_orders_to_try).exactly("undecided-keys", 1),
