@@ -15,7 +15,7 @@ use squall_sim::{
 use super::cluster_swarm::{configuration, random_faults, scenario_of};
 use super::faults::steps::{crash, partition, power_loss, slow_sync, step};
 use super::features::{exhaust_memory, moving_slots};
-use super::swarm::{expect_zero, family_of, links, pick, unspanned};
+use super::swarm::{expect_zero, family_of, links, local_links, pick, unspanned};
 use super::templates::ClusterDraft;
 
 /// The names of the clients of this module begin with this.
@@ -73,18 +73,20 @@ pub(super) fn draw(seed: u64, has_groups: bool, share: f64) -> Option<Scenario> 
     let clients = contending_clients(family, spec, has_backups);
 
     let variant = &mut seeded_rng(seed, "requests across shards' course", 0);
-    let count = 4 + below(variant, 3);
-    let lasting = Span::from_millis(CALM_MS + count * EPISODE_MS);
+    // Without faults and on quick links, the bound of a reply is tight enough to show two requests that wait for each other.
+    let is_calm = chance(&mut seeded_rng(seed, "calm requests across shards", 0), 0.12);
+    let count = if is_calm { 0 } else { 4 + below(variant, 3) };
+    let lasting = Span::from_millis(CALM_MS + count.max(2) * EPISODE_MS);
     // A group relies on clocks that are right to one per cent, and a cluster finds its nodes by their addresses.
     let without = [FaultKind::ClockDrift, FaultKind::ChangeAddress];
     let mut faults = random_faults(variant, seed, spec, lasting, &without, 0.0);
-    if !chance(variant, 0.2) {
+    if is_calm || !chance(variant, 0.2) {
         faults.clear();
     }
     let draft = ClusterDraft {
         spec,
         server,
-        links: links(family),
+        links: if is_calm { local_links() } else { links(family) },
         clients,
         lasting,
         faults,
@@ -104,6 +106,7 @@ pub(super) fn draw(seed: u64, has_groups: bool, share: f64) -> Option<Scenario> 
         orphan,
         orphan,
         cut_stream,
+        lost_reply,
         stall,
         last,
         last,
@@ -113,7 +116,7 @@ pub(super) fn draw(seed: u64, has_groups: bool, share: f64) -> Option<Scenario> 
         aim.at = Span::from_millis(CALM_MS + number * EPISODE_MS);
         scenario.aims.push(unspanned(aim));
     }
-    if !has_backups && chance(variant, 0.25) {
+    if !has_backups && !is_calm && chance(variant, 0.25) {
         exhaust_memory(seed, &mut scenario);
     }
     if has_groups {
@@ -299,6 +302,13 @@ fn orphan(rng: &mut ChaCha8Rng) -> Aim {
         faults.push(step(5 + below(rng, 30), 1_200, outage(rng, victim)));
     }
     aim(*pick(rng, &[Moment::Stored, Moment::Stored, Moment::PrepareRound, Moment::Decided]), faults)
+}
+
+/// The home decides, and the proxy loses the link on which that reply is still on its way.
+fn lost_reply(rng: &mut ChaCha8Rng) -> Aim {
+    let delay = slow_link(rng, names(Party::Home), names(Party::Proxy));
+    let reset = Fault::Reset { from: names(Party::Proxy), to: names(Party::Home) };
+    aim(Moment::Stored, vec![step(0, 300, delay), step(10 + below(rng, 10), 1, reset)])
 }
 
 /// Holds and parts last long enough for other requests to meet them, without anybody being given up.
