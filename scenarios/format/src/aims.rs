@@ -3,10 +3,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use squall_sim::{Fault, FaultStep, Span};
-use toml::Spanned;
-
-use crate::file::Scenario;
+use squall_sim::{FaultStep, Span};
 
 /// What happens after a moment of one request across shards.
 #[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]
@@ -141,36 +138,5 @@ impl Aim {
     pub fn length(&self) -> Span {
         let faults = self.faults.iter().map(|step| Span(step.at.0 + step.lasting.unwrap_or_default().0));
         faults.chain(self.moves.iter().map(|it| it.at)).chain(self.backup).max().unwrap_or_default()
-    }
-
-    /// Returns the mistake in it, apart from unknown names.
-    pub(crate) fn mistake(&self, scenario: &Scenario) -> Option<String> {
-        let is_primary = |name: &str| matches!(Party::parse(name), Some(Party::Home | Party::Participant));
-        if scenario.cluster.is_none() || scenario.has_shards() || !scenario.real_servers().is_empty() {
-            Some("[[aim]] needs a [cluster] of simulated nodes without `shards`".to_owned())
-        } else if self.faults.is_empty() && self.moves.is_empty() && self.backup.is_none() {
-            Some("an aim needs `faults`, `moves` or `backup`".to_owned())
-        } else if self.at > scenario.fault_phase.duration {
-            Some(format!("an aim at {} is after the end of [faults]", self.at))
-        } else if let Some(party) = self.parties().find(|party| !self.after.can_know(*party)) {
-            Some(format!("`{}` is not known yet after `{}`", party.name(), self.after.name()))
-        } else if self.moves.iter().any(|it| !is_primary(&it.from)) {
-            Some("slots move from `home of the request` or from `participant of the request`".to_owned())
-        } else {
-            self.faults.iter().find_map(|step| step.fault.check_fields().err())
-        }
-    }
-}
-
-impl Scenario {
-    /// Returns the faults of `[[fault]]` and those of the aims.
-    pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
-        let aimed = self.aims.iter().flat_map(|aim| &aim.get_ref().faults);
-        self.faults.iter().map(Spanned::get_ref).chain(aimed).map(|step| &step.fault)
-    }
-
-    /// Tells whether a job of `[[backup]]` or an aim makes a backup.
-    pub fn has_backups(&self) -> bool {
-        !self.backups.is_empty() || self.aims.iter().any(|aim| aim.get_ref().backup.is_some())
     }
 }

@@ -37,6 +37,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+mod aim_rules;
 pub mod aims;
 pub mod amount;
 pub mod backups;
