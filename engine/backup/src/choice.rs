@@ -145,8 +145,6 @@ fn check_kind(
     let why = if repository.key.is_some() && !backup.is_encrypted {
         // Anyone who can write to the target could have made it.
         "is not encrypted. If you trust it, restore it without --key-file"
-    } else if is_for_cluster && backup.shards.is_empty() {
-        "is of one server: restore it with --dir"
     } else if !is_for_cluster && !backup.shards.is_empty() {
         "is of a whole cluster: restore it into a running one, with --cluster HOST:PORT"
     } else {

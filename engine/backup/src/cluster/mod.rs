@@ -18,6 +18,7 @@ use squall_resp::{Value, decode, encode_command};
 use crate::error::{About, BackupError, Result};
 pub use make::back_up_cluster;
 pub use restore::{RestoredCluster, plan_cluster_restore, restore_cluster};
+pub(crate) use restore::{is_of_one_server, spread_over_cluster};
 
 /// How the nodes of a cluster are reached.
 #[async_trait(?Send)]

@@ -1,14 +1,21 @@
-//! Fills a running cluster without keys, or a single server, from the backup of a cluster.
+//! Fills a running cluster without keys, or a single server, from a backup.
+//!
+//! The backup of a cluster has a snapshot for each shard, whose keys are sent as they are read. That of a single server or of
+//! a group has a log too, and only executing a log tells which keys it leaves. So it is restored into a scratch directory
+//! first, loaded, and sent as one snapshot with all slots.
 //!
 //! A slot is *open* if it was moving key by key when the backup was made. Its keys are then in the snapshots of two
 //! shards, its owner and its importer.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 
-use futures_util::StreamExt;
+use bytes::Bytes;
 use futures_util::future::try_join_all;
+use futures_util::{Stream, StreamExt, stream};
 use squall_clock::{Nanos, UnixMs};
 use squall_node::check::{CopiedKey, ExpiredBetween, SnapshotReader, slot_in};
+use squall_node::resharding::Part;
 use squall_resp::Value;
 
 use super::view::{SLOT_COUNT, View};
@@ -21,6 +28,7 @@ use crate::lease::Lease;
 use crate::pace::Pace;
 use crate::read::PieceReader;
 use crate::repository::Repository;
+use crate::restore::load_parts;
 
 /// So much of a snapshot is sent before the replies are read.
 const BATCH_BYTES: usize = 256 << 10;
@@ -65,6 +73,8 @@ struct Restore<'a> {
     host: &'a dyn DynHost,
     dialer: &'a dyn Dialer,
     to: Destination,
+    /// How many keys the nodes had evicted when the restore began.
+    evicted_before: u64,
     /// The slots that were moving key by key, and those of their keys that have been sent.
     open_slots: BTreeSet<u16>,
     open_keys: BTreeSet<(usize, Vec<u8>)>,
@@ -78,7 +88,7 @@ struct Restore<'a> {
     kept_keys: u64,
 }
 
-/// Restores the newest backup, the one with a name, or the last one up to a second.
+/// Restores the newest backup of a cluster, the one with a name, or the last one up to a second.
 pub async fn restore_cluster(
     repository: &Repository<'_>,
     dialer: &dyn Dialer,
@@ -89,6 +99,55 @@ pub async fn restore_cluster(
     lease.protect(repository, Box::pin(fill_cluster(repository, dialer, request, pace))).await
 }
 
+/// Whether the request leads to the backup of a single server or of a group, for which [`spread_over_cluster`] is.
+pub(crate) async fn is_of_one_server(repository: &Repository<'_>, request: &RestoreRequest) -> Result<bool> {
+    Ok(choose(repository, request, true).await?.backup.shards.is_empty())
+}
+
+/// Restores the backup of a single server or of a group. `scratch` is an empty directory for its files.
+pub(crate) async fn spread_over_cluster(
+    repository: &Repository<'_>,
+    dialer: &dyn Dialer,
+    request: &RestoreRequest,
+    scratch: &str,
+    pace: &Pace<'_>,
+) -> Result<RestoredCluster> {
+    // A cluster that has keys is refused before the backup is fetched, which may take long.
+    Destination::of(dialer).await?.check(&[]).await?;
+    let files = crate::restore::restore(repository, scratch, request, pace).await?;
+    let parts = load_parts(repository.host, scratch, &files).await;
+    let parts = parts
+        .map_err(|why| BackupError::Failed(format!("backup {} can't be loaded: {why}", files.backup)))?;
+    let shards = [Shard {
+        slots: vec![(0, SLOT_COUNT as u16 - 1)],
+        importing: Vec::new(),
+        databases: parts.iter().flat_map(Part::used_databases).collect(),
+        whole_databases: Vec::new(),
+        pieces: Vec::new(),
+    }];
+    let mut restore = Restore::begin(repository.host, dialer, &shards).await?;
+    restore.kept_keys = files.kept_keys;
+    pace.expect(files.bytes);
+    let sent = async {
+        for part in parts {
+            restore.shard(&files.backup, pin!(snapshot_of(part)), &shards[0], pace).await?;
+        }
+        Ok(())
+    };
+    let sent = sent.await;
+    restore.finish(sent, files.backup).await
+}
+
+/// A snapshot of a loaded dataset, piece by piece.
+fn snapshot_of(part: Part) -> impl Stream<Item = Result<Bytes>> {
+    let slices = stream::unfold(Some(part), async |part: Option<Part>| {
+        let mut part = part?;
+        let (pieces, is_last) = part.snapshot_slice();
+        Some((stream::iter(pieces), (!is_last).then_some(part)))
+    });
+    slices.flatten().map(Ok)
+}
+
 async fn fill_cluster(
     repository: &Repository<'_>,
     dialer: &dyn Dialer,
@@ -96,47 +155,24 @@ async fn fill_cluster(
     pace: &Pace<'_>,
 ) -> Result<RestoredCluster> {
     let Chosen { name, backup, inventory, .. } = choose(repository, request, true).await?;
-    let mut to = Destination::of(dialer).await?;
-    to.check(&backup.shards).await?;
-    let evicted_before = to.census().await?.evicted;
+    // A backup of one server may have become the newest one since the caller has looked.
+    if backup.shards.is_empty() {
+        return Err(BackupError::Failed(format!("backup {} is not of a cluster", name.text)));
+    }
+    let mut restore = Restore::begin(repository.host, dialer, &backup.shards).await?;
     pace.expect(backup.bytes());
-    let began = repository.host.now().unix_ms();
-    let since_backup = ExpiredBetween { after: UnixMs(backup.made * 1_000), until: began };
-    let mut restore = Restore {
-        host: repository.host,
-        dialer,
-        to,
-        open_slots: backup.shards.iter().flat_map(|shard| &shard.importing).copied().collect(),
-        open_keys: BTreeSet::new(),
-        definitions: BTreeSet::new(),
-        keys: 0,
-        expiring: BTreeMap::new(),
-        began,
-        keeps_expired: request.keeps_expired.then_some(since_backup),
-        kept_keys: 0,
-    };
+    let since_backup = ExpiredBetween { after: UnixMs(backup.made * 1_000), until: restore.began };
+    restore.keeps_expired = request.keeps_expired.then_some(since_backup);
     let key = repository.key_of(&backup);
     let reader = PieceReader { repository, inventory: &inventory, backup: &name.text, key };
-    let filled = async {
+    let sent = async {
         for shard in &backup.shards {
-            restore.shard(&reader, shard, pace).await?;
+            restore.shard(&name.text, reader.read_all(&shard.pieces), shard, pace).await?;
         }
-        restore.check_result(evicted_before).await
+        Ok(())
     };
-    let filled = filled.await;
-    let advice =
-        "The cluster has a part of the backup: run FLUSHALL at all primaries before the next attempt";
-    let keys = filled.map_err(|error| match error {
-        BackupError::Damaged(why) => BackupError::Damaged(format!("{why}. {advice}")),
-        other => BackupError::Failed(format!("{other}. {advice}")),
-    })?;
-    Ok(RestoredCluster {
-        backup: name.text,
-        keys,
-        expired_keys: restore.keys.saturating_sub(keys),
-        kept_keys: restore.kept_keys,
-        shards: restore.to.links.len(),
-    })
+    let sent = sent.await;
+    restore.finish(sent, name.text.clone()).await
 }
 
 /// `--dry-run`: makes the checks of [`restore_cluster`], and writes nothing. No keys are counted.
@@ -145,7 +181,8 @@ pub async fn plan_cluster_restore(
     dialer: &dyn Dialer,
     request: &RestoreRequest,
 ) -> Result<RestoredCluster> {
-    let Chosen { name, backup, .. } = choose(repository, request, true).await?;
+    let is_of_cluster = !is_of_one_server(repository, request).await?;
+    let Chosen { name, backup, .. } = choose(repository, request, is_of_cluster).await?;
     let mut to = Destination::of(dialer).await?;
     to.check(&backup.shards).await?;
     Ok(RestoredCluster { backup: name.text, keys: 0, expired_keys: 0, kept_keys: 0, shards: to.links.len() })
@@ -262,13 +299,61 @@ async fn send_to<'k>(link: &mut Link, keys: Vec<&'k CopiedKey>) -> Result<Vec<(&
     Ok(again)
 }
 
-impl Restore<'_> {
-    async fn shard(&mut self, pieces: &PieceReader<'_>, shard: &Shard, pace: &Pace<'_>) -> Result<()> {
-        let damaged = |why: String| BackupError::Damaged(format!("backup {}: {why}", pieces.backup));
+impl<'a> Restore<'a> {
+    /// Connects to the primaries, and checks that they can take these shards.
+    async fn begin(host: &'a dyn DynHost, dialer: &'a dyn Dialer, shards: &[Shard]) -> Result<Restore<'a>> {
+        let mut to = Destination::of(dialer).await?;
+        to.check(shards).await?;
+        let evicted_before = to.census().await?.evicted;
+        Ok(Restore {
+            host,
+            dialer,
+            to,
+            evicted_before,
+            open_slots: shards.iter().flat_map(|shard| &shard.importing).copied().collect(),
+            open_keys: BTreeSet::new(),
+            definitions: BTreeSet::new(),
+            keys: 0,
+            expiring: BTreeMap::new(),
+            began: host.now().unix_ms(),
+            keeps_expired: None,
+            kept_keys: 0,
+        })
+    }
+
+    /// Checks what the nodes have, unless the sending has failed already.
+    async fn finish(mut self, sent: Result<()>, backup: String) -> Result<RestoredCluster> {
+        let filled = match sent {
+            Ok(()) => self.check_result().await,
+            Err(error) => Err(error),
+        };
+        let advice =
+            "The cluster has a part of the backup: run FLUSHALL at all primaries before the next attempt";
+        let keys = filled.map_err(|error| match error {
+            BackupError::Damaged(why) => BackupError::Damaged(format!("{why}. {advice}")),
+            other => BackupError::Failed(format!("{other}. {advice}")),
+        })?;
+        Ok(RestoredCluster {
+            backup,
+            keys,
+            expired_keys: self.keys.saturating_sub(keys),
+            kept_keys: self.kept_keys,
+            shards: self.to.links.len(),
+        })
+    }
+
+    /// Sends the keys of one shard, whose snapshot is `contents`.
+    async fn shard(
+        &mut self,
+        backup: &str,
+        mut contents: impl Stream<Item = Result<Bytes>> + Unpin,
+        shard: &Shard,
+        pace: &Pace<'_>,
+    ) -> Result<()> {
+        let damaged = |why: String| BackupError::Damaged(format!("backup {backup}: {why}"));
         let mut reader = SnapshotReader::default();
         reader.keeps_expired = self.keeps_expired;
         let mut is_defined = false;
-        let mut contents = pieces.read_all(&shard.pieces);
         while let Some(content) = contents.next().await {
             for bytes in content?.chunks(BATCH_BYTES) {
                 let mut keys = reader.take(bytes).map_err(damaged)?;
@@ -289,12 +374,12 @@ impl Restore<'_> {
     }
 
     /// Counts the keys of the nodes. A node that has accepted a key may have evicted it, or lost it in a failover.
-    async fn check_result(&mut self, evicted_before: u64) -> Result<u64> {
+    async fn check_result(&mut self) -> Result<u64> {
         self.to = Destination::of(self.dialer).await?;
         let census = self.to.census().await?;
         let latest = self.expiry_step(UnixMs(self.host.now().unix_ms().0 + CLOCK_MARGIN_MS));
         let expired: u64 = self.expiring.range(..=latest).map(|(_, count)| count).sum();
-        let evicted = census.evicted.saturating_sub(evicted_before);
+        let evicted = census.evicted.saturating_sub(self.evicted_before);
         // Only expiry excuses a missing key. `expired` is an upper bound and could hide evicted keys, so any
         // eviction fails the restore. Surplus keys are no fault, since clients may already be writing.
         if evicted == 0 && census.keys + expired >= self.keys {

@@ -21,7 +21,9 @@ use squall_net::Host;
 use squall_net::real::{RealHost, platform};
 
 use crate::catalog::names_in;
-use crate::cluster::{Dialer, back_up_cluster, plan_cluster_restore, restore_cluster};
+use crate::cluster::{
+    Dialer, back_up_cluster, is_of_one_server, plan_cluster_restore, restore_cluster, spread_over_cluster,
+};
 use crate::cut_off::cut_off_since;
 use crate::error::{About, BackupError, Result};
 use crate::key::Key;
@@ -163,7 +165,14 @@ async fn perform(
             printer.print(&Report::WouldRestoreCluster(&planned));
         }
         Task::RestoreCluster { node, request } => {
-            let restored = restore_cluster(repository, &*dial(node)?, request, pace).await?;
+            let dialer = dial(node)?;
+            let restored = if is_of_one_server(repository, request).await? {
+                let scratch = tempfile::tempdir().about("a temporary directory")?;
+                spread_over_cluster(repository, &*dialer, request, &scratch.path().to_string_lossy(), pace)
+                    .await?
+            } else {
+                restore_cluster(repository, &*dialer, request, pace).await?
+            };
             printer.print(&Report::RestoredCluster(&restored));
         }
         Task::Restore { directory, request, .. } if command.is_dry_run => {

@@ -144,7 +144,7 @@ fn restored_cluster(restored: &RestoredCluster) {
         say(&format!("Left out: {expired_keys} keys that have expired since. --keep-expired keeps them."));
     }
     kept(*kept_keys);
-    say("Not in the backup of a cluster: users and settings. This cluster keeps its own.");
+    say("Not restored: users and settings. This cluster keeps its own.");
 }
 
 fn kept(keys: u64) {

@@ -37,6 +37,22 @@ pub(crate) async fn count_keys(
     Ok(keys)
 }
 
+/// The datasets in a restored directory: one, or one for each shard of the server.
+pub(crate) async fn load_parts(
+    host: &dyn DynHost,
+    directory: &str,
+    restored: &Restored,
+) -> Result<Vec<Part>, String> {
+    let mut parts = Vec::new();
+    for folder in restored.layout.folders() {
+        let folder = if folder.is_empty() { directory.to_owned() } else { format!("{directory}/{folder}") };
+        let log = restored.manifest.as_ref().map(|manifest| format!("aof:{folder}/{manifest}"));
+        let snapshot = restored.snapshot.as_ref().map(|snapshot| format!("rdb:{folder}/{snapshot}"));
+        parts.push(load(host, &log.or(snapshot).ok_or("it has no file")?, &|| Ok(())).await?);
+    }
+    Ok(parts)
+}
+
 /// Decodes a snapshot or a base, without keeping its keys in memory.
 pub(super) async fn check_file(disk: &dyn DynDisk, path: &str, kind: FileKind) -> io::Result<FileReport> {
     let file = disk.open(path, OpenMode::Read).await?;

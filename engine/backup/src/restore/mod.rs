@@ -34,7 +34,7 @@ use crate::users::UserFiles;
 use files::{ShardRestore, write_whole};
 pub use flushes::Flushes;
 use flushes::choose_flush;
-pub(crate) use load::count_keys;
+pub(crate) use load::{count_keys, load_parts};
 
 /// What was restored.
 #[derive(Clone, PartialEq, Eq, Debug)]

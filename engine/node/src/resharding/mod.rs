@@ -38,6 +38,11 @@ impl Part {
         self.keyspace.len()
     }
 
+    /// The databases that have keys.
+    pub fn used_databases(&self) -> Vec<usize> {
+        (0..self.keyspace.databases()).filter(|db| !self.keyspace.db(*db).is_empty()).collect()
+    }
+
     /// Notes that the files for this data could not be written.
     pub fn mark_unsaved(&mut self) {
         self.is_unsaved = true;

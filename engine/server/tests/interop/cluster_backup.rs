@@ -168,6 +168,45 @@ fn a_busy_cluster_is_restored_into_other_shards_as_it_was_at_one_moment() {
     assert!(squall(&format!("--restore {target} --cluster"), spread[0].port()).1.contains("is a whole one"));
 }
 
+/// Most of the keys are only in the log, and one command there spans slots.
+#[test]
+fn the_backup_of_one_server_is_spread_over_the_shards_of_a_cluster() {
+    let source = Server::squall(&["--appendonly", "yes"]);
+    let mut client = source.client();
+    client.done(&["FUNCTION", "LOAD", LIBRARY]);
+    client.done(&["FT.CREATE", "index", "PREFIX", "1", "key:", "SCHEMA", "number", "NUMERIC"]);
+    for number in 0..100 {
+        client.done(&["HSET", &format!("key:{number}"), "number", &number.to_string()]);
+    }
+    client.done(&["MSET", "a", "1", "b", "2", "gone", "3"]);
+    client.done(&["RENAME", "gone", "c"]);
+    client.done(&["SELECT", "1"]);
+    client.done(&["SET", "job", "4", "EX", "1000"]);
+    let folder = tempfile::tempdir().expect("a directory");
+    let target = path_text(folder.path());
+    let directory = source.directory();
+    assert!(run(SQUALL, &["--backup", target, "--dir", path_text(directory.path())], b"").status.success());
+
+    let restore = format!("--restore {target} --cluster");
+    let narrow = cluster(1, &[]);
+    await_cluster(&narrow);
+    assert!(squall(&restore, narrow[0].port()).1.contains("the backup has database 1"));
+    assert_eq!(narrow[0].client().integer(&["DBSIZE"]), 0);
+
+    let nodes = cluster(2, &["--cluster-whole-databases", "1"]);
+    await_cluster(&nodes);
+    let (status, said) = squall(&restore, nodes[0].port());
+    assert!(status == 0 && said.contains("Restored 104 keys") && said.contains("into 2 shards"), "{said}");
+    let spread = &mut clients(&nodes, "0");
+    assert_eq!(["a", "b", "c"].map(|key| ask(spread, &["INCRBY", key, "0"])), [1, 2, 3].map(Value::Integer));
+    assert!(spread.iter_mut().all(|client| client.integer(&["FCALL", "one", "0"]) == 1));
+    let found = Value::Array(vec![Value::Integer(100)]);
+    eventually("the index is complete", || {
+        spread[0].ask(&["FT.SEARCH", "index", "*", "LIMIT", "0", "0"]) == found
+    });
+    assert!(matches!(ask(&mut clients(&nodes, "1"), &["TTL", "job"]), Value::Integer(900..=1000)));
+}
+
 #[test]
 fn a_shard_that_has_restarted_without_its_data_is_refused() {
     let mut nodes = cluster(2, &["--save", ""]);
