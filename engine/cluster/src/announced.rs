@@ -66,6 +66,8 @@ impl Announced {
             Extension::Forgotten { .. }
             | Extension::Shard(_)
             | Extension::Secret(_)
+            | Extension::Pass(_)
+            | Extension::TakenPass(_)
             | Extension::Unknown(_) => {}
         }
     }

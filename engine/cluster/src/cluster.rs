@@ -129,6 +129,7 @@ impl Cluster {
         // possible.
         cluster.current_epoch = saved.current_epoch.if_possible().unwrap_or_default();
         cluster.last_vote_epoch = saved.last_vote_epoch.if_possible().unwrap_or_default();
+        cluster.logins = Logins::restored(saved.passwords);
         cluster.membership = saved.management;
         cluster.membership.is_managed = cluster.is_managed();
         cluster.migrating = saved.migrating;

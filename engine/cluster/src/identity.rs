@@ -28,7 +28,8 @@ pub struct ClusterId(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobId([u8; ID_TEXT_BYTES / 2]);
 
-/// What a node of Redis 8 tells its peers over the bus, so that they can log in there.
+/// What a node tells its peers over the bus, so that they can log in there. A node of Redis 8 always has one, and a node of
+/// Squall while the password changes.
 #[derive(Clone, Copy, Eq)]
 pub struct BusSecret([u8; ID_TEXT_BYTES / 2]);
 
@@ -174,6 +175,10 @@ impl JobId {
 }
 
 impl BusSecret {
+    pub(crate) fn random(rng: &mut impl Rng) -> BusSecret {
+        BusSecret(NodeId::random(rng).0)
+    }
+
     pub fn parse(text: &[u8]) -> Option<BusSecret> {
         parse_id(text).map(BusSecret)
     }

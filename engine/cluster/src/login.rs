@@ -10,7 +10,12 @@
 //! A link that has been admitted stays so, like the connection of a client. Its later messages are not signed.
 //!
 //! Nodes get a new release or a new password one after the other, and must hear each other meanwhile. So a member
-//! keeps its [`Standing`] until it has proved a current password, and can never go back to it.
+//! keeps its [`Standing`] until it has proved a current password, and can never go back to it. nodes.conf has the hashes, so
+//! a node that restarts with another password notices the change, and still knows the one that the others have.
+//!
+//! Replication, groups and the proxy log in at the clients' port, where two nodes with different passwords would refuse each
+//! other. So the node with the new password tells those that are behind a **pass**, which is random and ends with the change.
+//! Both then use it in place of `masterauth`. The former password itself admits no client at that node.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +23,12 @@ use rand_core::Rng;
 use ring::hmac;
 use squall_clock::{Mono, Nanos};
 
-use crate::NodeId;
 use crate::cluster::Cluster;
 use crate::event::{BusLink, Event};
 use crate::links::Direction;
 use crate::member::Member;
-use crate::wire::{LoginMessage, Message, Nonce, Proof};
+use crate::wire::{Extension, GossipKind, LoginMessage, Message, Nonce, Proof};
+use crate::{BusSecret, NodeId};
 
 /// How many current passwords count, and how many former ones. Each costs an HMAC in every login.
 pub const BUS_PASSWORDS_MAX: usize = 8;
@@ -62,6 +67,10 @@ pub(crate) struct Logins {
     passwords: Option<BusPasswords>,
     /// The hashes of this node's former passwords, newest first, for as long as a member may have no other.
     former: Vec<String>,
+    /// The hashes that nodes.conf had at the start, until the server has told the passwords.
+    stored: Vec<String>,
+    /// The pass that this node offers to the members that have only a former password.
+    pass: Option<BusSecret>,
     /// When the log has named each refused host.
     logged: BTreeMap<String, Mono>,
 }
@@ -115,6 +124,27 @@ fn prove(hash: &str, statement: &[u8]) -> Proof {
 }
 
 impl Logins {
+    /// The state of a node whose nodes.conf has these hashes.
+    pub fn restored(stored: Vec<String>) -> Logins {
+        Logins { stored, ..Logins::default() }
+    }
+
+    /// Appends the field of this node's line in nodes.conf, after a comma.
+    pub fn write_field(&self, line: &mut String) {
+        let hashes = self.hashes().filter(|_| self.are_required()).chain(&self.stored);
+        for (place, hash) in hashes.enumerate() {
+            line.push_str(if place == 0 { ",passwords=" } else { "/" });
+            line.push_str(hash);
+        }
+    }
+
+    /// Reads that field from the fields behind an address.
+    pub fn parse_field(address: &str) -> Vec<String> {
+        let value = address.split(',').find_map(|field| field.strip_prefix("passwords="));
+        let is_hash = |text: &&str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        value.into_iter().flat_map(|value| value.split('/')).filter(is_hash).map(str::to_owned).collect()
+    }
+
     pub fn are_required(&self) -> bool {
         self.passwords.as_ref().is_some_and(|passwords| passwords.are_required)
     }
@@ -145,8 +175,13 @@ impl Cluster {
     /// changed.
     pub fn set_passwords(&mut self, mut passwords: BusPasswords) {
         passwords.hashes.truncate(BUS_PASSWORDS_MAX);
-        // At the start, nodes.conf has told the standings.
-        let before = self.logins.passwords.replace(passwords.clone());
+        let mut before = self.logins.passwords.replace(passwords.clone());
+        // At the start, nodes.conf has told the standings, and the passwords to which they refer.
+        let is_start = before.is_none();
+        if is_start && passwords.are_required {
+            before = Some(BusPasswords { are_required: true, hashes: self.logins.stored.clone() });
+        }
+        self.logins.stored.clear();
         let Some(before) = before.filter(|before| *before != passwords) else { return };
         let has_lost_one = before.hashes.iter().any(|hash| !passwords.hashes.contains(hash));
         let former = before.hashes.into_iter().chain(std::mem::take(&mut self.logins.former));
@@ -160,7 +195,63 @@ impl Cluster {
                 node.standing = Standing::Former;
             }
         }
+        if is_start && has_lost_one {
+            self.notice(
+                "The password has changed since the last start. Nodes with the former one stay members",
+            );
+        }
+        self.logins.pass = (passwords.are_required && !self.logins.former.is_empty())
+            .then(|| self.logins.pass.unwrap_or_else(|| BusSecret::random(&mut self.rng)));
         self.durability.save_soon();
+    }
+
+    /// The passes with which other nodes may log in at this one's port for clients.
+    pub fn accepted_passes(&self) -> impl Iterator<Item = BusSecret> {
+        self.logins.pass.into_iter().chain(self.passes_to_send().map(|(_, pass)| pass))
+    }
+
+    /// The members at which this node logs in with a pass, because they have another password.
+    pub fn passes_to_send(&self) -> impl Iterator<Item = (&Member, BusSecret)> {
+        // A large cluster without passwords is spared the look at each member.
+        let members = self.logins.are_required().then(|| self.members.peers()).into_iter().flatten();
+        members.filter_map(|node| {
+            let own = self.pass_for(node).filter(|pass| node.taken_pass.as_deref() == Some(pass));
+            Some((node, node.offered_pass.as_deref().copied().or(own)?))
+        })
+    }
+
+    /// This node's pass, if it offers that to the member.
+    fn pass_for(&self, node: &Member) -> Option<BusSecret> {
+        self.logins.pass.filter(|_| self.logins.are_required() && node.standing == Standing::Former)
+    }
+
+    /// What gossip that is only for this member says about passes. A pass is used only once it has been returned, because the
+    /// previous release ignores the offer, and may know the new password.
+    pub(crate) fn pass_extensions(&self, to: NodeId) -> impl Iterator<Item = Extension> {
+        let node = self.members.joined(to);
+        let offer = node.and_then(|node| self.pass_for(node)).map(Extension::Pass);
+        let taken = node.and_then(|node| node.offered_pass.as_deref().copied()).map(Extension::TakenPass);
+        offer.into_iter().chain(taken)
+    }
+
+    /// Notes the passes in a member's gossip. A PONG may have been made for all nodes, so only a PING withdraws them.
+    pub(crate) fn note_passes(&mut self, sender: NodeId, kind: GossipKind, extensions: &[Extension]) {
+        // Without a proof, anybody who reaches the bus could offer a pass, and then log in with it.
+        let is_proven =
+            self.logins.are_required() && self.members.known(sender).standing != Standing::Unproven;
+        let (mut offered, mut taken) = (None, None);
+        for extension in extensions.iter().filter(|_| is_proven) {
+            match extension {
+                Extension::Pass(pass) => offered = Some(Box::new(*pass)),
+                Extension::TakenPass(pass) => taken = Some(Box::new(*pass)),
+                _ => {}
+            }
+        }
+        if kind == GossipKind::Ping || offered.is_some() || taken.is_some() {
+            let node = self.members.known_mut(sender);
+            node.offered_pass = offered;
+            node.taken_pass = taken;
+        }
     }
 
     /// Whether the other end of a link may learn anything about this node.
@@ -292,8 +383,10 @@ impl Cluster {
         }
         let behind: Vec<&Member> =
             self.members.peers().filter(|node| node.standing != Standing::Current).collect();
-        if behind.iter().all(|node| node.standing != Standing::Former) {
+        if behind.iter().all(|node| node.standing != Standing::Former) && !self.logins.former.is_empty() {
             self.logins.former.clear();
+            self.logins.pass = None;
+            self.durability.save_soon();
         }
         let (linked, unlinked): (Vec<&Member>, Vec<&Member>) =
             behind.iter().partition(|node| node.outbound_is_open);

@@ -162,6 +162,10 @@ pub struct Member {
     pub is_left_behind: bool,
     /// Which password the member has to prove, if this node requires one.
     pub standing: Standing,
+    /// The pass that the member offers, because it has a newer password than this node.
+    pub offered_pass: Option<Box<BusSecret>>,
+    /// The pass of this node that the member has returned, and so accepts.
+    pub taken_pass: Option<Box<BusSecret>>,
 }
 
 impl Member {

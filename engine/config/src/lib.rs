@@ -3,6 +3,7 @@
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`, `server_release`: types of values;
 //! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
+//! - `passes`: what stands in for `masterauth` while a cluster's password changes;
 //! - `implied`, `buffers`: defaults that follow from other parameters;
 //! - `imitation`: what changes while the server imitates Redis or Valkey;
 //! - `tls`: groups of parameters that are applied together;
@@ -26,6 +27,7 @@ pub mod kinds;
 mod memory_limit;
 pub mod modules;
 mod parameters;
+pub mod passes;
 mod password_files;
 pub mod rewrite;
 mod series;

@@ -61,6 +61,7 @@ macro_rules! parameters {
             pub has_entered_group: bool,
             /// The last list of a group that this server has left because it ended, as `group.ended` has it.
             pub ended_group: Option<String>,
+            pub passes: crate::passes::Passes,
         }
 
         impl Default for Config {
@@ -77,6 +78,7 @@ macro_rules! parameters {
                     shard: None,
                     has_entered_group: false,
                     ended_group: None,
+                    passes: crate::passes::Passes::default(),
                     has_automatic_threads: false,
                     cores: 1,
                     maxmemory_percent: None,

@@ -1,7 +1,7 @@
 //! What a stranger gets from the bytes of a login: it can neither read the password, nor use a proof again.
 
 use bytes::{Bytes, BytesMut};
-use squall_clock::{Mono, Now};
+use squall_clock::{Mono, Nanos, Now};
 use squall_cluster::wire::LoginMessage;
 use squall_cluster::{BusLink, BusPasswords, Cluster, Event, NodeId, Options};
 
@@ -69,6 +69,46 @@ fn a_recorded_login_has_no_password_and_opens_no_other_link() {
     assert_eq!(deliver(&mut acceptor, again, &proofs), Some(LoginMessage::Mismatch.encode()));
     assert_eq!(deliver(&mut acceptor, again, &ping), Some(LoginMessage::Required.encode()));
     assert!(!acceptor.is_admitted(again));
+}
+
+/// Otherwise anybody who reaches an open bus could choose a password for the clients' port.
+#[test]
+fn a_pass_is_taken_only_where_the_bus_demands_a_proof() {
+    let [first, second] = [1, 2].map(|byte| NodeId::from_bytes([byte; 20]));
+    let restored = |mine: NodeId, theirs: NodeId, passwords: BusPasswords| {
+        let text = format!(
+            "{mine} 10.0.0.1:6379@16379,,passwords={HASH} myself,master - 0 0 1 connected\n\
+             {theirs} 10.0.0.2:6379@16379,,proven=1 master - 0 0 1 connected\nvars currentEpoch 1 lastVoteEpoch 0\n"
+        );
+        let mut node = Cluster::restore(Options::default(), [1; 32], &text, NOW).expect("the file is right");
+        node.set_passwords(passwords);
+        node
+    };
+    for are_required in [true, false] {
+        let newer = BusPasswords { are_required: true, hashes: vec![HASH.replace('2', "3")] };
+        let mut changed = restored(first, second, newer);
+        let mut behind = restored(second, first, BusPasswords { are_required, ..passwords() });
+        changed.timeout(NOW);
+        let dialled = |event| if let Event::Connect { link, .. } = event { Some(link) } else { None };
+        let outbound = std::iter::from_fn(|| changed.poll_event()).find_map(dialled).expect("it dials");
+        changed.link_opened(outbound, NOW);
+        let inbound = accept(&mut behind);
+        // The login takes two round trips, and the first PONG tells that the member reads extensions.
+        for round in 0..6 {
+            if round == 4 {
+                changed.timeout(Now { mono: NOW.mono + Nanos::from_secs(10), ..NOW });
+            }
+            for message in sent(&mut changed) {
+                behind.data(inbound, &mut BytesMut::from(&message[..]), NOW);
+            }
+            for message in sent(&mut behind) {
+                changed.data(outbound, &mut BytesMut::from(&message[..]), NOW);
+            }
+        }
+        assert!(changed.accepted_passes().next().is_some());
+        assert_eq!(behind.accepted_passes().count(), usize::from(are_required));
+        assert_eq!(changed.passes_to_send().count(), usize::from(are_required));
+    }
 }
 
 #[test]

@@ -73,11 +73,34 @@ fn a_password_is_set_and_changed_node_by_node() {
     // A member's id is not enough any more, even with the former password and after a restart of the others.
     mesh.restart(B, &["--requirepass", "second"]);
     ask(&mut mesh, B, "AUTH second");
+    // The first of these starts takes the hash of the current password out of nodes.conf.
     for settings in [&[][..], &["--requirepass", "first"]] {
         mesh.restart(C, settings);
         mesh.run(seconds(4));
         assert_eq!([A, B].map(|at| peers(&mut mesh, at)), [1; 2], "{}", logs(&mesh));
     }
+}
+
+#[test]
+fn a_password_is_changed_by_restarts_and_the_former_one_ends_with_the_last() {
+    let mut mesh = nodes(&["--requirepass", "first"]);
+    [A, B, C].into_iter().for_each(|at| assert_eq!(ask(&mut mesh, at, "AUTH first"), "OK"));
+    meet(&mut mesh, A, B);
+    meet(&mut mesh, A, C);
+    let old_disk = mesh.servers[C].disk.clone();
+    // A restarts twice before the others have the new password.
+    for at in [A, A, B, C] {
+        mesh.restart(at, &["--requirepass", "second"]);
+        mesh.run(seconds(3));
+        assert!(ask(&mut mesh, at, "AUTH first").contains("WRONGPASS"));
+        assert_eq!(ask(&mut mesh, at, "AUTH second"), "OK");
+        assert_eq!([A, B, C].map(|at| peers(&mut mesh, at)), [2; 3], "{}", logs(&mesh));
+    }
+    assert!(mesh.servers.iter().all(|server| server.node.config().passes.accepted.is_empty()));
+    mesh.servers[C].disk = old_disk;
+    mesh.restart(C, &[]);
+    mesh.run(seconds(4));
+    assert_eq!([A, B].map(|at| peers(&mut mesh, at)), [1; 2], "{}", logs(&mesh));
 }
 
 #[test]

@@ -215,6 +215,7 @@ impl Cluster {
         if kind == GossipKind::Pong {
             self.handle_pong(link, header.sender);
         }
+        self.note_passes(header.sender, kind, extensions);
         self.apply_extensions(header.sender, extensions);
         self.apply_role(header);
         self.follow_primary_of_primary();

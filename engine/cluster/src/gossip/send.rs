@@ -147,7 +147,9 @@ impl Cluster {
         } else {
             dialect
         };
-        Body::Gossip { kind, entries, extensions: self.extensions_for(dialect) }
+        let mut extensions = self.extensions_for(dialect);
+        extensions.extend(self.pass_extensions(to).filter(|_| dialect == Dialect::Valkey));
+        Body::Gossip { kind, entries, extensions }
     }
 
     fn extensions_for(&self, dialect: Dialect) -> Vec<Extension> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use squall_clock::Now;
 
 use super::NodesConfError;
-use crate::login::Standing;
+use crate::login::{Logins, Standing};
 use crate::management::Membership;
 use crate::member::{Health, JoinState, Member};
 use crate::members::Members;
@@ -23,6 +23,8 @@ pub struct ParsedConf {
     pub migrating: BTreeMap<Slot, NodeId>,
     pub importing: BTreeMap<Slot, NodeId>,
     pub(crate) management: Membership,
+    /// The hashes of the passwords that the node had.
+    pub(crate) passwords: Vec<String>,
 }
 
 pub fn parse(text: &str, now: Now) -> Result<ParsedConf, NodesConfError> {
@@ -53,6 +55,7 @@ pub fn parse(text: &str, now: Now) -> Result<ParsedConf, NodesConfError> {
         migrating: BTreeMap::new(),
         importing: BTreeMap::new(),
         management: Membership::default(),
+        passwords: Vec::new(),
     };
     for (number, line) in &lines {
         if !line.is_myself && saved.nodes.get(line.node.id).is_some() {
@@ -90,6 +93,7 @@ impl ParsedConf {
         }
         if let Some(management) = line.management {
             self.management = management;
+            self.passwords = line.passwords;
         }
         let slots: SlotSet = line.ranges.into_iter().collect();
         if self.nodes.owner_ranges(&slots).any(|(_, owner)| owner.is_some()) {
@@ -105,6 +109,7 @@ struct Line {
     is_myself: bool,
     /// The fields of a managed cluster, which only this node's own line has.
     management: Option<Membership>,
+    passwords: Vec<String>,
     ranges: Vec<SlotRange>,
     /// The slot, the node at the other end, and whether the slot is migrating (else importing).
     open_slots: Vec<(Slot, NodeId, bool)>,
@@ -162,7 +167,7 @@ fn parse_line(line: &str, now: Now) -> Result<Line, &'static str> {
     } else {
         None
     };
-    Ok(Line { node, is_myself, management, ranges, open_slots })
+    Ok(Line { node, is_myself, management, passwords: Logins::parse_field(address), ranges, open_slots })
 }
 
 /// `host:port@bus,hostname,key=value,...`; the host may be an IPv6 address.

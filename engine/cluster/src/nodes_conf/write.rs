@@ -65,6 +65,7 @@ fn write_line(text: &mut String, cluster: &Cluster, node: &Member, client_addres
         }
         if is_me {
             cluster.membership.write_fields(text);
+            cluster.logins.write_field(text);
         }
     }
     write_flags(text, node, is_me);

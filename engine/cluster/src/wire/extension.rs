@@ -10,6 +10,7 @@
 //! type 6  client port; type 7 the one with TLS (Valkey): | port 2 | 0 6 |
 //! type 0x5351 `availability-zone` of a node with `cluster-seeds` (Squall): text as above
 //! type 0x5352 the port of the first shard in the same process (Squall): as type 6
+//! type 0x5353 a pass that the sender offers; type 0x5354 one that it has taken (Squall): 40 hexadecimal digits
 //! ```
 //!
 //! Unknown extensions are skipped, because newer servers may send more of them, and because Redis and Valkey
@@ -36,10 +37,14 @@ pub enum Extension {
     ClientTlsPort(u16),
     Zone(String),
     FirstShardPort(u16),
+    Pass(BusSecret),
+    TakenPass(BusSecret),
     Unknown(u16),
 }
 
 const FIRST_SHARD_PORT_TYPE: u16 = SQUALL_TYPE + 1;
+const PASS_TYPE: u16 = SQUALL_TYPE + 2;
+const TAKEN_PASS_TYPE: u16 = SQUALL_TYPE + 3;
 /// Length of an extension's own header.
 const EXTENSION_HEADER_BYTES: usize = 8;
 /// Longest text; other servers limit hostnames to it.
@@ -58,13 +63,15 @@ impl Extension {
             Extension::ClientTlsPort(_) => 7,
             Extension::Zone(_) => SQUALL_TYPE,
             Extension::FirstShardPort(_) => FIRST_SHARD_PORT_TYPE,
+            Extension::Pass(_) => PASS_TYPE,
+            Extension::TakenPass(_) => TAKEN_PASS_TYPE,
             Extension::Unknown(number) => *number,
         }
     }
 
     /// Whether only Valkey and Squall nodes give this number this meaning.
     pub(crate) fn is_valkey_only(&self) -> bool {
-        matches!(self.number(), 4..=7 | SQUALL_TYPE | FIRST_SHARD_PORT_TYPE)
+        matches!(self.number(), 4..=7 | SQUALL_TYPE..=TAKEN_PASS_TYPE)
     }
 
     pub(crate) fn encode(&self, output: &mut BytesMut) {
@@ -85,7 +92,9 @@ impl Extension {
                 output.put_slice(&node.text());
                 output.put_u64(*seconds);
             }
-            Extension::Secret(secret) => output.put_slice(&secret.text()),
+            Extension::Secret(secret) | Extension::Pass(secret) | Extension::TakenPass(secret) => {
+                output.put_slice(&secret.text())
+            }
             Extension::Shard(shard) => output.put_slice(&shard.text()),
             Extension::ClientPort(port)
             | Extension::ClientTlsPort(port)
@@ -128,6 +137,8 @@ impl Extension {
             7 => Extension::ClientTlsPort(port(content)?),
             SQUALL_TYPE => Extension::Zone(text(content)?),
             FIRST_SHARD_PORT_TYPE => Extension::FirstShardPort(port(content)?),
+            PASS_TYPE => Extension::Pass(BusSecret::parse(content)?),
+            TAKEN_PASS_TYPE => Extension::TakenPass(BusSecret::parse(content)?),
             _ => return None,
         })
     }

@@ -58,7 +58,9 @@ impl Engine {
         name: &[u8],
         password: &[u8],
     ) -> CommandResult {
-        if !self.acl.credentials_match(name, password) {
+        if !self.acl.credentials_match(name, password)
+            && !self.acl.is_pass_of_node(&self.config, name, password)
+        {
             self.stats.auth_denied += 1;
             self.log_denial(session, "auth", DenialContext::TopLevel, [command, name]);
             return Err(CommandError::line("WRONGPASS invalid username-password pair or user is disabled."));

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use squall_base::host_of;
-use squall_cluster::{BUS_PASSWORDS_MAX, BusLink, BusPasswords};
+use squall_cluster::{BUS_PASSWORDS_MAX, BusLink, BusPasswords, BusSecret, Cluster};
+use squall_commands::config::passes::Passes;
 use squall_commands::{Config, Engine};
 
 use super::ClusterPart;
@@ -24,6 +25,20 @@ pub(crate) fn passwords(engine: &Engine) -> BusPasswords {
         false => !acl.may_anybody_add_nodes(),
     };
     BusPasswords { are_required: is_closed && config.cluster_bus_auth, hashes }
+}
+
+/// The passes that the bus has brought, as logins use them. A group may know a node by its hostname.
+pub(crate) fn passes(cluster: &Cluster) -> Passes {
+    let text = |pass: BusSecret| String::from_utf8_lossy(&pass.text()).into_owned();
+    let mut passes = Passes { accepted: cluster.accepted_passes().map(text).collect(), ..Passes::default() };
+    passes.accepted.sort();
+    passes.accepted.dedup();
+    for (node, pass) in cluster.passes_to_send() {
+        for host in [&node.host, &node.announced.hostname].into_iter().filter(|host| !host.is_empty()) {
+            passes.to_send.insert((host.clone(), node.ports.client), text(pass));
+        }
+    }
+    passes
 }
 
 impl ClusterPart {

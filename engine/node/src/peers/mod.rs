@@ -145,7 +145,7 @@ impl PeerLink {
         }
         let login = effects.links.output_mut(id).expect("the link was just added").tail();
         let mut put = |args: &[&[u8]]| encode_command(login, args.iter().copied());
-        match (purpose, config.masteruser.as_bytes(), config.masterauth.as_bytes()) {
+        match (purpose, config.masteruser.as_bytes(), config.password_at(&to.host, to.port).as_bytes()) {
             _ if shard.is_some() => {}
             // MIGRATE brings its own credentials, which must not be this server's.
             (Purpose::Migrate | Purpose::Replica { may_log_in: false }, ..) => {}

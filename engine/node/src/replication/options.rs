@@ -62,11 +62,12 @@ pub(super) fn replica_options(config: &Config, host: String, port: u16) -> Repli
     let in_group = !config.group_members.is_empty();
     let group_timeout = Nanos::from_millis(config.group_timeout_ms);
     let within_group = |in_groups: Nanos, otherwise: Nanos| if in_group { in_groups } else { otherwise };
+    let password = config.password_at(&host, port).to_owned();
     ReplicaOptions {
         host,
         port,
         user: non_empty(&config.masteruser),
-        password: non_empty(&config.masterauth),
+        password: non_empty(&password),
         listening_port: listening_port(config),
         announced_host: non_empty(&config.replica_announce_ip),
         version: VALKEY_RELEASE.to_owned(),

@@ -27,6 +27,16 @@ impl Acl {
         operators.flat_map(|user| &user.passwords).take(count_max).cloned().collect()
     }
 
+    /// Whether this is the user as which nodes log in, with a pass that stands in for its password while that changes.
+    pub(crate) fn is_pass_of_node(&self, config: &Config, name: &[u8], password: &[u8]) -> bool {
+        let of_nodes = if config.masteruser.is_empty() { DEFAULT_USER } else { config.masteruser.as_bytes() };
+        // Comparing hashes keeps the duration from revealing a pass.
+        let matches = |pass: &String| password_hash(pass.as_bytes()) == password_hash(password);
+        name == of_nodes
+            && self.user(name).is_some_and(|user| user.enabled)
+            && config.passes.accepted.iter().any(matches)
+    }
+
     /// Whether a client needs no password for CLUSTER MEET.
     pub fn may_anybody_add_nodes(&self) -> bool {
         self.user(DEFAULT_USER).is_some_and(|user| user.nopass && self.may_add_nodes(user))

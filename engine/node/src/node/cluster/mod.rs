@@ -141,10 +141,20 @@ impl Subsystems {
             cluster.set_passwords(bus::passwords(engine));
             cluster.timeout(engine.data.now);
             self.introduce_members(engine);
+            self.review_passes(engine);
         }
         self.due.mark(Phase::Cluster);
         self.cluster_state.close_stranded_clients(engine, &mut self.effects);
         self.cluster_state.check_whole_databases(engine, &mut self.effects);
+    }
+
+    /// Lets logins use the passes that the nodes have agreed on for a change of their password.
+    fn review_passes(&mut self, engine: &mut Engine) {
+        let passes = self.cluster_state.protocol().map(bus::passes);
+        if let Some(passes) = passes.filter(|passes| *passes != engine.config.passes) {
+            engine.configure(|config| config.passes = passes);
+            self.replication.config_changed(engine);
+        }
     }
 
     /// When `cluster_timeout` has to run next. `Mono(0)` means at once, because a step has finished waiting.
