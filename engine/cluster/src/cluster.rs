@@ -132,6 +132,8 @@ impl Cluster {
         cluster.logins = Logins::restored(saved.passwords);
         cluster.membership = saved.management;
         cluster.membership.is_managed = cluster.is_managed();
+        let had_groups = cluster.membership.has_groups();
+        cluster.apply_group_choice();
         cluster.migrating = saved.migrating;
         cluster.restore_grants();
         cluster.importing = saved.importing;
@@ -151,6 +153,9 @@ impl Cluster {
         let highest = cluster.members.iter().map(|node| node.config_epoch).max().unwrap_or_default();
         cluster.current_epoch = cluster.current_epoch.max(highest);
         cluster.durability = Durability::new(cluster.state_to_save());
+        if cluster.membership.has_groups() != had_groups {
+            cluster.durability.save_soon();
+        }
         cluster.is_restarted_primary = cluster.members.me().is_voter();
         cluster.replication.is_loading = true;
         cluster.restore_offset_limit();
@@ -419,6 +424,7 @@ impl Cluster {
         if !options.announced_host.is_empty() {
             me.host = options.announced_host;
         }
+        self.apply_group_choice();
     }
 
     pub(crate) fn my_id(&self) -> NodeId {

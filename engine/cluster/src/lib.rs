@@ -98,7 +98,7 @@ pub use identity::{BusSecret, ClusterId, Epoch, JobId, NodeId, ShardId};
 pub use invariants::Observed;
 pub use links::{CloseReason, Direction, Link};
 pub use login::{BUS_PASSWORDS_MAX, BusPasswords, Standing};
-pub use management::{GroupFacts, ManagementOptions, ManagementOrder, Membership, ServerFacts};
+pub use management::{GroupChoice, GroupFacts, ManagementOptions, ManagementOrder, Membership, ServerFacts};
 pub use member::{Health, JoinState, Member};
 pub use members::Members;
 pub use nodes_conf::NodesConfError;

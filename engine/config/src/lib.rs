@@ -304,7 +304,7 @@ impl Config {
     fn seeds_conflict(&self) -> Option<&'static str> {
         if !self.has_cluster_bus() && (self.cluster_groups || !self.cluster_seeds.is_empty()) {
             Some("'cluster-seeds' and 'cluster-groups' need 'cluster-enabled yes'")
-        } else if self.cluster_groups && ![2, 4, 6].contains(&self.cluster_replicas) {
+        } else if self.cluster_groups && !implied::GROUP_REPLICAS.contains(&self.cluster_replicas) {
             Some(
                 "'cluster-groups yes' needs 'cluster-replicas' 2, 4 or 6: a group has three, five or seven members",
             )

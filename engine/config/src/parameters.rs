@@ -498,9 +498,9 @@ parameters! {
     cluster_seeds: Vec<(String, u16)> = Vec::new(), "cluster-seeds", Addresses;
     /// Number of nodes that found the cluster of `cluster-seeds`; with 0 the node only joins one. Squall only.
     cluster_expect: u32 = 0, "cluster-expect", Integer::within(0, 16_384);
-    /// Replicas of each shard in a cluster that runs itself. Squall only.
+    /// Replicas of each shard in a cluster that runs itself; with groups the default is 2. Squall only.
     cluster_replicas: u32 = 1, "cluster-replicas", Integer::within(0, 8);
-    /// Make each shard of such a cluster a group, which loses no write; needs 2, 4 or 6 replicas. Squall only.
+    /// Make each shard of such a cluster a group, which loses no write. Unless it is set, the cluster decides, and a new one has groups. Squall only.
     cluster_groups: bool = false, "cluster-groups", YesNo, Immutable;
     /// How long a failed node keeps its place, as in `30s`, `10m` or `2h`. Squall only.
     cluster_replace_after_seconds: u64 = 600, "cluster-replace-after", Duration;

@@ -131,6 +131,8 @@ pub struct Group {
     /// it.
     pub(crate) reported_membership: Option<Membership>,
     pub(crate) search: Search,
+    /// Whether the line comes from this member's cluster, and not from an operator.
+    pub(crate) is_line_supplied: bool,
     /// For the address of each other member that has moved, the address of the seat that it claims.
     pub(crate) claims: BTreeMap<Address, Address>,
     pub(crate) replies: BTreeMap<Address, LastReply>,
@@ -229,6 +231,7 @@ impl Group {
             sender: None,
             reported_membership: None,
             search: Search::default(),
+            is_line_supplied: false,
             claims: BTreeMap::new(),
             replies: BTreeMap::new(),
             second_group: None,

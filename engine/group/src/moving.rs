@@ -6,6 +6,9 @@
 //! - If the group has a primary, `GROUP ADD` names the new address, and one record replaces the seat (`readmission`).
 //! - If most members have moved, a recovery decides, in which each accepted claim stands for its seat.
 //!
+//! In a cluster that runs itself, no operator writes a line. The cluster **supplies** it: the addresses at which its bus
+//! finds the nodes of this shard. The primary then takes a moved member back without `GROUP ADD`.
+//!
 //! A moved member cannot stay whole, because nothing tells it from a clone:
 //!
 //! 1. B's volume is copied by a snapshot. Later A and B commit a write that C lacks.
@@ -16,7 +19,7 @@ use std::collections::BTreeSet;
 use squall_clock::{Mono, Nanos};
 
 use crate::group::Group;
-use crate::{Address, Hello, MemberList, Message};
+use crate::{Address, Hello, JOINING_MAX, MemberList, Message};
 
 /// The claim of the member at `to` to the seat at `from`.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
@@ -52,6 +55,29 @@ impl Group {
                 || self.now < self.started + self.options.timeout)
     }
 
+    /// Makes a member that has just started wait for its own hello, although its line has no other address. Its cluster has
+    /// yet to supply the line, and another member may have got the stored address.
+    pub fn doubt_own_address(&mut self) {
+        if self.stored.is_some() {
+            self.search = Search::default();
+        }
+    }
+
+    /// Replaces the line by the one that this member's cluster supplies. `own` is the address in it that the cluster has for
+    /// this member.
+    pub fn supply_line(&mut self, line: Vec<Address>, own: &Address, now: Mono) {
+        // A server that looks for its group keeps the line with which the manager has sent it there.
+        let Some(stored) = self.own_address() else { return };
+        let has_other_address = stored != own && !self.options.configured.contains(own);
+        self.now = now;
+        self.is_line_supplied = true;
+        self.options.configured = line;
+        if has_other_address {
+            self.search.is_done = false;
+            self.search.next_hello = now;
+        }
+    }
+
     /// When [`Self::search_own_address`] has work. A moved member goes on with its hellos, which bring the others its claim.
     pub(crate) fn next_search(&self) -> Option<Mono> {
         let is_wanted = self.stored.is_some() && (!self.search.is_done || self.moved_from().is_some());
@@ -67,6 +93,7 @@ impl Group {
         if let Some((address, _)) = self.search.found.take_if(|(_, since)| now.since(*since) >= timeout) {
             self.move_to(address);
         }
+        self.claim_vacant_seat();
         let is_urgent = self.is_searching() || self.moved_from().is_some();
         self.search.next_hello = now + if is_urgent { Nanos(timeout.0 / 4) } else { self.listening_time() };
         for to in self.possible_addresses() {
@@ -137,12 +164,48 @@ impl Group {
         self.start_store();
     }
 
+    /// Makes a moved member claim another seat if its former one is taken. Machines that get their addresses anew often get
+    /// each other's, and a supplied line has one address for each node of the shard. Otherwise:
+    ///
+    /// 1. A starts at the address of B, and takes that seat. B starts at a new address.
+    /// 2. Nobody accepts B's claim, and nobody claims A's seat. All members are running, but no recovery is complete.
+    fn claim_vacant_seat(&mut self) {
+        let (Some(own), Some(seat), Some(list)) = (self.own_address(), self.moved_from(), self.newest_list())
+        else {
+            return;
+        };
+        // Of two members that claim one seat, the one with the smaller address keeps it.
+        let is_vacant = |seat: &Address| {
+            !self.options.configured.contains(seat)
+                && self.claims.iter().all(|(other, claimed)| claimed != seat || other > own)
+        };
+        // A server whose seat has left the list is no member, and must not stand in for one.
+        if !self.is_line_supplied || list.at(seat).is_none() || list.at(own).is_some() || is_vacant(seat) {
+            return;
+        }
+        let vacant = list.members.iter().map(|member| &member.address).find(|seat| is_vacant(seat)).cloned();
+        if vacant.is_some() {
+            self.update_stored(|stored| stored.moved_from = vacant);
+            self.start_store();
+        }
+    }
+
     /// Notes which seat the member at `address` claims in its latest message.
     pub(crate) fn note_claim(&mut self, address: &Address, seat: Option<Address>) {
         match seat {
             Some(seat) => self.claims.insert(address.clone(), seat),
             None => self.claims.remove(address),
         };
+        if self.is_line_supplied
+            && self.claims.contains_key(address)
+            && self.is_primary()
+            && !self.joining.contains(address)
+            && self.joining.len() < JOINING_MAX
+            && self.moves().iter().any(|claim| claim.to == *address)
+        {
+            self.notice(format!("The group waits for {address}, to which a member has moved"));
+            self.await_server(address.clone());
+        }
     }
 
     /// Whether this member lets `to` stand for the seat at `from` in a recovery. Only an operator knows that the original is

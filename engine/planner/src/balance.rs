@@ -95,6 +95,12 @@ impl Layout<'_> {
             staying.iter().copied().filter(|load| self.is_available(load.shard)).collect();
         let mut givers: Vec<(Load, bool)> = leaving.iter().map(|load| (*load, true)).collect();
         givers.extend(takers.iter().rev().filter(|load| load.weight > mean).map(|load| (*load, false)));
+        // Shards that left side by side could each count on the other's vote.
+        if self.view.is_converting() {
+            givers.truncate(1);
+            let needs_vote = self.needs_vote_of(leaving[0].shard);
+            takers.retain(|taker| !(needs_vote && self.has_slots(taker.shard)));
+        }
         let (mut moves, mut lacks_room) = (Vec::new(), None);
         for (load, is_leaving) in givers.into_iter().filter(|(load, _)| self.is_available(load.shard)) {
             let (shard, policy) = (&self.view.shards[load.shard], &self.view.policy);

@@ -96,7 +96,8 @@ impl Layout<'_> {
     /// one cannot. A cache does not wait for that.
     fn has_single_copy(&self, shard: usize) -> bool {
         let policy = &self.view.policy;
-        let wants_replica = policy.copies > 1 && !policy.has_groups && !policy.discards_lost_slots;
+        let wants_replica =
+            policy.copies > 1 && !self.view.counts_as_group(shard) && !policy.discards_lost_slots;
         wants_replica && self.has_slots(shard) && self.copies(shard) < 2
     }
 
@@ -115,7 +116,7 @@ impl Layout<'_> {
             {
                 true => lost.extend(shard.slots.iter().map(|(slot, _)| *slot)),
                 false => {
-                    let remedy = match self.view.policy.has_groups {
+                    let remedy = match self.view.counts_as_group(number) {
                         true => "If most of its group is gone for good, GROUP RECOVER",
                         false => "CLUSTER FAILOVER TAKEOVER",
                     };

@@ -58,7 +58,14 @@ fn check_step(step: &Step, view: &View, layout: &Layout<'_>) -> Checked {
             ensure(view.founder.is_some() || policy.discards_lost_slots, "lost slots stay unserved")
         }
         Step::Move { from, to, slots, bytes } => {
-            let is_surplus = shards.len() > layout.separable_shards() && layout.leaving.contains(from);
+            let is_surplus = shards.len() > layout.separable_shards() && layout.leaving.contains(from)
+                || shards[*from].is_being_replaced;
+            ensure(!shards[*to].is_being_replaced, "a cluster of groups moves slots only to groups")?;
+            let takes_last_slots = slots.len() == shards[*from].slots.len();
+            ensure(
+                !(takes_last_slots && layout.needs_vote_of(*from) && layout.has_slots(*to)),
+                "a conversion keeps the votes that asynchronous shards need",
+            )?;
             let (from, to) = (&shards[*from], &shards[*to]);
             let has_drain = nodes.iter().any(|node| node.is_draining);
             let has_room = |node: &usize| {
@@ -78,7 +85,7 @@ fn check_step(step: &Step, view: &View, layout: &Layout<'_>) -> Checked {
         Step::Forget { node } if nodes[*node].presence == Presence::Overdue => {
             let shard =
                 shards.iter().find(|shard| shard.members.contains(node)).ok_or("each node has a shard")?;
-            if policy.has_groups {
+            if policy.has_groups && !shard.is_being_replaced {
                 return ensure(
                     !shard.is_group || nodes[*node].is_unlisted,
                     "no voter of a group is forgotten",
@@ -107,6 +114,7 @@ fn can_drain_shard(view: &View) -> bool {
         policy.evicts && shards.iter().flat_map(|shard| &shard.slots).all(|(_, bytes)| *bytes < max / 2)
     };
     view.founder.is_none()
+        && !view.is_converting()
         && shards.iter().any(drains)
         && !shards.iter().all(drains)
         && shards.iter().all(is_ready)

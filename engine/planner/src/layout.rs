@@ -73,7 +73,10 @@ impl<'v> Layout<'v> {
         let mut shards = Vec::new();
         for (number, shard) in view.shards.iter().enumerate() {
             let node = &view.nodes[shard.primary];
-            if !is_without_work(shard) {
+            if shard.is_being_replaced && !is_without_work(shard) {
+                usable_soon += self.staying_members(number).count();
+                shards.push(number);
+            } else if !is_without_work(shard) {
                 usable += self.staying_members(number).count();
                 if self.has_slots(number) {
                     usable_soon += self.members(number).filter(|(_, node)| node.is_becoming_free()).count();
@@ -85,6 +88,11 @@ impl<'v> Layout<'v> {
             } else if node.has_keys && shard.activity.is_none() {
                 self.warn(format!(
                     "{} has keys of its own, and gets no work until FLUSHALL empties it",
+                    node.name
+                ));
+            } else if node.lacks_groups && view.policy.has_groups {
+                self.warn(format!(
+                    "{} gets no work until it is restarted with cluster-groups yes",
                     node.name
                 ));
             } else {
@@ -113,7 +121,10 @@ impl<'v> Layout<'v> {
         });
         // A shard without slots is not worth repairing, and a group that is down to one member cannot grow.
         let is_sound = |shard: &&usize| {
-            let Shard { is_group, members, primary, .. } = &view.shards[**shard];
+            let Shard { is_group, is_being_replaced, members, primary, .. } = &view.shards[**shard];
+            if *is_being_replaced {
+                return false;
+            }
             // Outside a group, an election needs slots. As a replica, the founder could never take the first ones.
             let traps_founder = !is_group
                 && view.founder.is_some_and(|founder| founder != *primary && members.contains(&founder));
@@ -165,7 +176,9 @@ impl<'v> Layout<'v> {
 
     /// A shard that would leave in place of another one, if its silent nodes never returned.
     pub fn doubtful_shard(&self) -> Option<usize> {
-        let leaving = self.leaving.iter().filter(|shard| self.has_slots(**shard));
+        let could_stay =
+            |shard: &&usize| self.has_slots(**shard) && !self.view.shards[**shard].is_being_replaced;
+        let leaving = self.leaving.iter().filter(could_stay);
         let best = leaving.map(|shard| self.rank(*shard, |node| !node.is_gone())).max()?;
         self.staying.iter().copied().find(|shard| self.rank(*shard, Node::is_present) < best)
     }

@@ -7,7 +7,8 @@
 //! - `failures`: silent nodes, and slots without a copy;
 //! - `placement`: which node belongs to which shard; `zones`: how well a shard is spread; `processes`: nodes that
 //!   fail together;
-//! - `primaries`: which member leads; `balance`: which shard has which slots.
+//! - `primaries`: which member leads; `balance`: which shard has which slots;
+//! - `conversion`: in which order groups replace the shards of an asynchronous cluster.
 //!
 //! Invariants:
 //! - **Copies are added before copies are removed**, and slots move only to a shard with as many copies.
@@ -16,6 +17,7 @@
 #![forbid(unsafe_code)]
 
 mod balance;
+mod conversion;
 mod failures;
 mod invariants;
 mod layout;
@@ -43,6 +45,7 @@ pub fn plan(view: &View) -> Plan {
     layout.place_nodes();
     layout.claim_first_slots();
     layout.move_slots();
+    layout.explain_stalled_conversion();
     layout.spread_primaries();
     layout.warn_of_process_with_half_the_votes();
     layout.plan

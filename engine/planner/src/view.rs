@@ -29,7 +29,7 @@ pub struct Policy {
     pub founding_nodes: usize,
     /// The primary and `cluster-replicas`.
     pub copies: usize,
-    /// `cluster-groups`.
+    /// New shards are groups, and take the place of those that are none.
     pub has_groups: bool,
     /// `maxmemory-policy` evicts keys, so the shards may always be full.
     pub evicts: bool,
@@ -69,6 +69,8 @@ pub struct Node {
     pub has_keys: bool,
     /// It has been running for a while, so that it may be made a primary for no urgent reason.
     pub is_steady: bool,
+    /// Its configuration lets it join no group.
+    pub lacks_groups: bool,
     /// It counts as a member of its shard's group, which does not list it.
     pub is_unlisted: bool,
     /// A shard whose group lists this node's address, though the node knows nothing of it.
@@ -86,6 +88,8 @@ pub struct Shard {
     /// Its slots in ascending order, each with the bytes of its keys.
     pub slots: Vec<(u16, u64)>,
     pub is_group: bool,
+    /// It is known to be no group, although the policy asks for groups.
+    pub is_being_replaced: bool,
     /// Addresses that its group lists, and at which there is no node.
     pub vacant_addresses: Vec<String>,
     /// What the shard is doing, if it can take no step now.
@@ -95,6 +99,16 @@ pub struct Shard {
 }
 
 impl View {
+    /// Whether the rules of groups apply to the shard. Unlike `is_group`, that holds while all its members are silent too.
+    pub fn counts_as_group(&self, shard: usize) -> bool {
+        self.policy.has_groups && !self.shards[shard].is_being_replaced
+    }
+
+    /// Whether slots have yet to move from asynchronous shards to groups.
+    pub(crate) fn is_converting(&self) -> bool {
+        self.shards.iter().any(|shard| shard.is_being_replaced && !shard.slots.is_empty())
+    }
+
     /// The failure domain of each node, as a number. That is its zone. If there are fewer than `wanted`, and nodes share
     /// processes, it is its process.
     pub(crate) fn domains(&self, wanted: usize) -> Vec<usize> {

@@ -1,7 +1,9 @@
 //! Clusters that run themselves: machines in three zones, with the first one as their seed.
 
 use squall_clock::Nanos;
-use squall_cluster::{Address, Cluster, ManagementOptions, ManagementOrder, Options, ServerFacts};
+use squall_cluster::{
+    Address, Cluster, GroupChoice, ManagementOptions, ManagementOrder, Options, ServerFacts,
+};
 
 use crate::bootstrap::{BUS_OFFSET, FIRST_PORT, HOST};
 use crate::world::World;
@@ -19,7 +21,8 @@ impl World {
             seeds: vec![Address::new(HOST, FIRST_PORT + BUS_OFFSET)],
             founding_nodes: machines,
             replicas: 1,
-            has_groups: false,
+            groups: GroupChoice::Never,
+            warns_of_losses: false,
             replace_after: Nanos::from_secs(600),
             bytes_per_second: u64::MAX,
             discards_lost_slots: false,

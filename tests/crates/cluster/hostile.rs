@@ -55,6 +55,7 @@ fn bytes_of(world: &World, forged: &Forged) -> BytesMut {
             force_vote: forged.flags & 1 == 0,
             extensions: true,
             recent_copy: true,
+            has_groups: true,
         },
         is_squall: forged.flags & 2 == 0,
         view_digest: u64::from(forged.flags),

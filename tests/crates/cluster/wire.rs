@@ -140,12 +140,14 @@ prop_compose! {
     fn header()(
         sender in node(), primary in prop::option::of(node().prop_filter("bytes that mean no id", |id| id.text()[0] != 0)),
         epochs in (0..=EPOCH_MAX.0, 0..=EPOCH_MAX.0, any::<u64>()), slots in slots(), host in host(), ports in ports(),
-        flags in any::<u16>(), bits in any::<[bool; 6]>(),
+        flags in any::<u16>(), bits in any::<[bool; 7]>(),
     ) -> Header {
         Header {
             sender, primary, current_epoch: Epoch(epochs.0), config_epoch: Epoch(epochs.1),
             repl_offset: epochs.2, slots, host, ports, flags: NodeFlags(flags), cluster_ok: bits[0],
-            message_flags: MessageFlags { paused: bits[1], force_vote: bits[2], extensions: bits[3], recent_copy: bits[5] },
+            message_flags: MessageFlags {
+                paused: bits[1], force_vote: bits[2], extensions: bits[3], recent_copy: bits[5], has_groups: bits[6],
+            },
             is_squall: bits[4], view_digest: if bits[4] { epochs.2 } else { 0 },
             cluster_id: squall_cluster::ClusterId(if bits[4] { !epochs.2 } else { 0 }),
         }

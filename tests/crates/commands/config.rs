@@ -195,6 +195,27 @@ fn shown(config: &Config, names: &str) -> String {
 }
 
 #[test]
+fn what_a_cluster_has_decided_about_groups_implies_defaults_and_is_not_rewritten() {
+    let read = |lines: &str| {
+        let text = format!("cluster-enabled yes\ncluster-seeds a:1\n{lines}");
+        CONFIG_READER.text("redis.conf", text.as_bytes()).expect("the lines are valid")
+    };
+    for lines in ["", "cluster-replicas 4", "appendfsync everysec"] {
+        assert!(read(lines).leaves_groups_to_cluster(), "{lines}");
+    }
+    for lines in ["cluster-groups no", "cluster-replicas 1", "appendonly no", "save \"\"", "shards 2"] {
+        assert!(!read(lines).leaves_groups_to_cluster(), "{lines}");
+    }
+    let mut config = read("");
+    let before = rewrite(b"", &config);
+    assert_eq!(config.resume_groups(), Ok(()));
+    assert_eq!(shown(&config, "cluster-groups cluster-replicas appendfsync"), "yes 2 always");
+    assert_eq!(rewrite(b"", &config), before);
+    assert!(String::from_utf8_lossy(&rewrite(b"", &read("cluster-groups no"))).contains("cluster-groups no"));
+    assert!(read("cluster-replicas 1").resume_groups().is_err_and(|error| error.contains("2, 4 or 6")));
+}
+
+#[test]
 fn a_server_keeps_a_log_unless_its_user_has_chosen_otherwise() {
     let group = "group-members a:1 b:1 c:1";
     let cluster = "cluster-enabled yes\ncluster-seeds a:1\ncluster-groups yes\ncluster-replicas 2";

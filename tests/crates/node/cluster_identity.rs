@@ -176,7 +176,7 @@ fn a_replica_that_is_late_takes_over_from_a_primary_that_has_returned_empty() {
 fn shard_with_late_replica(is_kept: fn(&str) -> bool) -> (Mesh, usize, usize) {
     let seeds = format!("10.0.0.1:{}", port(A));
     let options = ["--cluster-enabled", "yes", "--cluster-seeds", &seeds, "--cluster-expect", "6"];
-    let more = ["--appendonly", "yes", "--cluster-node-timeout", "2000"];
+    let more = ["--appendonly", "yes", "--cluster-groups", "no", "--cluster-node-timeout", "2000"];
     let mut mesh = Mesh::of(6, &[&options[..], &more].concat());
     mesh.run(seconds(15));
     let primary = (0..6).find(|at| ask(&mut mesh, *at, "SET a 1") == "OK").expect("the slot has an owner");

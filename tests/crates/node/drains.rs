@@ -18,11 +18,12 @@ fn ask(mesh: &mut Mesh, at: usize, request: &str) -> String {
     }
 }
 
-/// Also returns the nodes of the shard with the key `a`, its primary first.
+/// A cluster whose shards are no groups, unless `more` says so. Also returns the nodes of the shard with the key `a`, its
+/// primary first.
 fn cluster(nodes: usize, more: &[&str]) -> (Mesh, Vec<usize>) {
     let (seeds, count) = (format!("10.0.0.1:{}", port(A)), nodes.to_string());
     let options = ["--cluster-enabled", "yes", "--cluster-seeds", &seeds, "--cluster-expect", &count];
-    let times = ["--appendonly", "yes", "--cluster-node-timeout", "2000"];
+    let times = ["--appendonly", "yes", "--cluster-groups", "no", "--cluster-node-timeout", "2000"];
     let mut mesh = Mesh::of(nodes, &[&options[..], &times, more].concat());
     mesh.run(seconds(15));
     let primary =

@@ -6,6 +6,7 @@ mod bus_passwords;
 mod caches;
 mod catch_up;
 mod clients;
+mod cluster_groups;
 mod cluster_identity;
 mod common;
 mod copies;

@@ -60,6 +60,7 @@ fn message(world: &World, fields: [u8; 11], data: &[u8]) -> BytesMut {
             force_vote: flags & 4 == 0,
             extensions: true,
             recent_copy: true,
+            has_groups: true,
         },
         is_squall: flags & 8 == 0,
         view_digest: 0,

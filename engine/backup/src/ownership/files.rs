@@ -108,8 +108,7 @@ pub(super) fn keeps_data(config: &Config) -> bool {
 }
 
 /// The files of this server whose names no parameter changes.
-pub(super) fn with_fixed_names(config: &Config) -> Vec<String> {
-    let is_member = !config.group_members.is_empty() || config.cluster_groups;
+pub(super) fn with_fixed_names(config: &Config, is_member: bool) -> Vec<String> {
     // The record of a role is named after the port, which servers on different addresses can share.
     let has_port = config.port != 0 || config.tls_port != 0;
     let files = [

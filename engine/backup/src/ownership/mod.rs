@@ -20,7 +20,9 @@ use std::path::{Component, Path};
 
 use squall_clock::Nanos;
 use squall_net::{FileLock, LockFile, OpenMode};
-use squall_node::check::{GROUP_CONF, GROUP_ENDED, resume_membership, stay_out_of_group};
+use squall_node::check::{
+    GROUP_CONF, GROUP_ENDED, resume_cluster_groups, resume_membership, stay_out_of_group,
+};
 use squall_node::resharding::Layout;
 use squall_node::{Config, NOT_LOADED_PREFIX};
 
@@ -104,15 +106,15 @@ pub async fn claim_files(
     }
     claim.check_name_of_log(config).await?;
     claim.follow_group_files(config).await;
+    let is_member = claim.follow_nodes_conf(config).await? || !config.group_members.is_empty();
     // The group would discard what a member has written alone. A server with other file names is not that member.
-    let is_member = !config.group_members.is_empty() || config.cluster_groups;
     if !is_member && claim.has(GROUP_CONF) && Named::Snapshot.has_default_name(config) {
         return Err(format!(
             "The directory has {GROUP_CONF}, so its data belongs to a member of a group. Set 'group-members' or \
              'cluster-groups' again, or delete that file to use the data without the group"
         ));
     }
-    for name in with_fixed_names(config) {
+    for name in with_fixed_names(config, is_member) {
         claim.lock(&lock_file_of(&name), LockFile::IsRemoved).await.map_err(|reason| {
             format!("{name} {reason}. Give this server a directory of its own, with 'dir'")
         })?;
@@ -191,6 +193,20 @@ impl Claim<'_> {
         {
             self.ownership.notices.extend(apply(config, &String::from_utf8_lossy(&text)));
         }
+    }
+
+    /// Applies what the server's cluster has decided about groups, and returns whether the server may need `group.conf`.
+    async fn follow_nodes_conf(&self, config: &mut Config) -> std::result::Result<bool, String> {
+        if config.cluster_seeds.is_empty() {
+            return Ok(config.cluster_groups);
+        }
+        let path = config.cluster_config_file.clone();
+        let text = read_small_file(self.host.disk(), &path).await.map_err(|error| error.to_string())?;
+        resume_cluster_groups(
+            config,
+            &String::from_utf8_lossy(&text.unwrap_or_default()),
+            self.has(GROUP_CONF),
+        )
     }
 
     fn has(&self, name: &str) -> bool {

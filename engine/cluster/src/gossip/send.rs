@@ -63,6 +63,7 @@ impl Cluster {
                 force_vote: self.manual_failover.is_some() || self.leads_group(),
                 extensions: true,
                 recent_copy: !me.is_primary() && self.has_recent_stream(),
+                has_groups: self.membership.has_groups() == Some(true),
             },
             is_squall: true,
             view_digest: self.sparse_gossip.view(),

@@ -34,6 +34,8 @@ const PATIENCE: Nanos = Nanos::from_secs(1);
 const MEMBER_PING_AGE_MAX: Nanos = Nanos::from_secs(3);
 /// How long a founder counts a promise that is not repeated.
 const PROMISE_AGE_MAX: Nanos = Nanos::from_secs(1);
+/// From this `cluster-expect` on, a new cluster is made of groups, unless the founder's configuration rules that out.
+const GROUP_NODES_MIN: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Founding {
@@ -155,8 +157,8 @@ impl Management {
         // The cluster would make this node a replica or give it other slots, and its keys would be deleted.
         if self.has_own_data(cluster) {
             return Err(
-                "it has data of its own. To join, empty it with FLUSHALL and CLUSTER RESET. To make it the \
-                        beginning of the cluster, give it all slots with CLUSTER ADDSLOTSRANGE"
+                "it has data of its own. To join, empty it with FLUSHALL and CLUSTER RESET. To keep the \
+                data, back it up first, and restore it into the new cluster with --restore and --cluster"
                     .to_owned(),
             );
         }
@@ -248,7 +250,7 @@ impl Management {
             return Err(format!("{found} of the {expected} nodes of cluster-expect are there"));
         }
         cluster.notice(format!("This node founds the cluster {} with {found} nodes", promise.cluster));
-        self.belong_to(cluster, promise.cluster);
+        self.belong_to(cluster, promise.cluster, expected >= GROUP_NODES_MIN);
         Ok(())
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! - Nodes with different cluster ids never meet. A cluster that is older than its `cluster-seeds` has no id:
 //!   each of its nodes makes one up, and takes any smaller one from a node that it knows.
+//! - The founder chooses whether the shards are groups. A node learns that together with the id, and keeps both in one
+//!   line of nodes.conf. So a release with another default changes no cluster that exists.
 //! - A forgotten node leaves a tombstone, which all members keep. When it returns it is told, and begins
 //!   again under another id. A tombstone waits while its node owns slots, so a wrong one loses nothing.
 
@@ -25,9 +27,14 @@ const TICKS_PER_HANDOVER_REQUEST: u64 = 10;
 
 impl Management {
     /// Makes this node a member of the cluster `id`. Only its founder keeps the promise, which marks it as
-    /// the one to take the first slots.
-    pub(super) fn belong_to(&mut self, cluster: &mut Cluster, id: ClusterId) {
+    /// the one to take the first slots. `has_groups` is the cluster's choice.
+    pub(super) fn belong_to(&mut self, cluster: &mut Cluster, id: ClusterId, has_groups: bool) {
         let myself = cluster.my_id();
+        // A made-up id can give way to another one, while the cluster stays the same.
+        if cluster.membership.cluster_id.is_none() {
+            cluster.membership.has_groups = has_groups;
+            cluster.apply_group_choice();
+        }
         let stored = &mut cluster.membership;
         stored.cluster_id = Some(id);
         stored.promise.take_if(|promise| promise.founder != myself || promise.cluster != id);
@@ -44,7 +51,7 @@ impl Management {
                 || cluster.members.peers().any(Member::has_joined)
             {
                 let id = ClusterId::made_up(&mut cluster.rng);
-                self.belong_to(cluster, id);
+                self.belong_to(cluster, id, false);
             }
             return;
         }
@@ -83,7 +90,7 @@ impl Management {
         match cluster.membership.cluster_id() {
             Some(own) if own == theirs || own < theirs && theirs.is_made_up() => {}
             Some(own) if !own.is_made_up() => return false,
-            _ => self.belong_to(cluster, theirs),
+            _ => self.belong_to(cluster, theirs, header.message_flags.has_groups),
         }
         true
     }
@@ -114,6 +121,7 @@ impl Management {
         let Membership { is_managed, is_draining, is_drained, cluster_id, .. } = cluster.membership;
         let is_drained = is_drained || is_draining && cluster_id.is_some();
         cluster.membership = Membership { is_managed, is_draining, is_drained, ..Membership::default() };
+        cluster.apply_group_choice();
         let seeds = std::mem::take(&mut self.seeds);
         *self = Management { seeds, ..Management::default() };
         self.seeds.foreign = None;

@@ -102,6 +102,8 @@ pub(crate) struct Report {
     pub activity: Option<String>,
     /// Why the last slots did not arrive.
     pub failure: Option<String>,
+    /// Whether the node would refuse to join a group. Release 0.6 does not say that.
+    pub lacks_groups: bool,
 }
 
 /// A step of the plan, for one node.
@@ -163,6 +165,7 @@ impl Message {
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Message> {
-        postcard::from_bytes(bytes).ok()
+        // The previous release lacks the last field of a report, which then reads as false.
+        postcard::from_bytes(bytes).or_else(|_| postcard::from_bytes(&[bytes, &[0u8][..]].concat())).ok()
     }
 }

@@ -12,7 +12,8 @@
 //! **tombstone**, by which it is recognised if it returns.
 //!
 //! - `seeds`: which addresses a node asks; `founding`: how it founds a cluster or joins one;
-//! - `membership`: the cluster's id, and forgotten nodes; `stored`: what nodes.conf keeps of that;
+//! - `membership`: the cluster's id, whether its shards are groups, and forgotten nodes;
+//! - `stored`: what nodes.conf keeps of that;
 //! - `survey`: the manager's rounds; `view`: reports in the planner's terms; `table`: what it tells a partial
 //!   mesh;
 //! - `report`: what a node says of itself; `orders`: how it checks and takes a step;
@@ -45,10 +46,14 @@ use self::seeds::PROBES_OF_MEMBER;
 pub use self::stored::Membership;
 pub(crate) use self::survey::rest_period;
 use self::table::take_rows;
+use self::view::address_of;
 use crate::cluster::Cluster;
 use crate::event::{BusLink, Event};
 use crate::wire::Header;
 use crate::{NodeId, OrderResult, Slot};
+
+const ASYNCHRONOUS: &str = "the shards are no groups, so a failover can lose acknowledged writes. cluster-groups yes \
+    converts them, and cluster-groups no accepts that";
 
 /// The parameters of a cluster that runs itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,7 +65,9 @@ pub struct ManagementOptions {
     /// `cluster-replicas`.
     pub replicas: usize,
     /// `cluster-groups`.
-    pub has_groups: bool,
+    pub groups: GroupChoice,
+    /// Whether CLUSTER PLAN warns if the shards are no groups, because nothing says that the operator accepts lost writes.
+    pub warns_of_losses: bool,
     /// `cluster-replace-after`.
     pub replace_after: Nanos,
     /// `cluster-rebalance-rate`.
@@ -71,6 +78,26 @@ pub struct ManagementOptions {
     pub is_paused: bool,
     /// Whether `maxmemory-policy` evicts keys.
     pub evicts: bool,
+}
+
+/// What a node's configuration says about groups as shards.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GroupChoice {
+    Always,
+    Never,
+    /// The founder chooses, and a node that joins learns the choice from a member.
+    AsTheCluster,
+}
+
+impl GroupChoice {
+    /// Whether the node has groups, in a cluster that has chosen so.
+    pub(crate) fn applied_to(self, cluster_has_groups: bool) -> bool {
+        match self {
+            GroupChoice::Always => true,
+            GroupChoice::Never => false,
+            GroupChoice::AsTheCluster => cluster_has_groups,
+        }
+    }
 }
 
 /// What only the server knows of this node.
@@ -100,6 +127,9 @@ pub struct GroupFacts {
     pub joining: Vec<String>,
     /// The group goes on without this member.
     pub is_removed: bool,
+    /// This member has another address than the list says, and returns to its seat. A report has that as its activity.
+    #[serde(skip)]
+    pub has_moved: bool,
 }
 
 /// What the server has to do for the management of the cluster.
@@ -170,6 +200,10 @@ impl Management {
         lines.extend(
             seeds.foreign.iter().map(|seed| format!("warning: the seed {seed} belongs to another cluster")),
         );
+        let policy = cluster.options.management.as_ref();
+        if stored.has_groups() == Some(false) && policy.is_some_and(|policy| policy.warns_of_losses) {
+            lines.push(format!("warning: {ASYNCHRONOUS}"));
+        }
         lines
     }
 
@@ -300,6 +334,23 @@ impl Cluster {
     /// Whether this node has `cluster-seeds`.
     pub fn is_managed(&self) -> bool {
         self.options.management.is_some()
+    }
+
+    /// The address by which a group would know this node now, and those of all nodes of its group, including this one.
+    pub fn addresses_of_group(&self) -> Option<(Address, Vec<Address>)> {
+        let own = address_of(self.members.me())?;
+        let others = self.members.of_shard(self.group?.shard).filter(|node| node.has_joined());
+        let mut all: Vec<Address> = others.filter_map(address_of).chain([own.clone()]).collect();
+        all.sort();
+        all.dedup();
+        Some((own, all))
+    }
+
+    /// Lets this node's configuration overrule what it has stored or learned about groups.
+    pub(crate) fn apply_group_choice(&mut self) {
+        if let Some(policy) = &self.options.management {
+            self.membership.has_groups = policy.groups.applied_to(self.membership.has_groups);
+        }
     }
 
     /// Whether the cluster goes on without this node. It then changes none of its keys until they are set

@@ -78,9 +78,7 @@ impl Management {
     pub(super) fn poll_group_search(&mut self, cluster: &mut Cluster) {
         let group = self.facts.as_ref().and_then(|facts| facts.group.as_ref());
         let is_searching = group.is_some_and(|group| group.address.is_none()) && cluster.group.is_none();
-        if is_searching
-            && cluster.options.policy().has_groups
-            && cluster.now.mono >= self.orders.group_search_until
+        if is_searching && cluster.membership.has_groups && cluster.now.mono >= self.orders.group_search_until
         {
             cluster.ask_server(ManagementOrder::LeaveShard);
         }
@@ -175,7 +173,7 @@ impl Management {
             }
             Order::JoinGroup(addresses) => {
                 check_free(cluster, &facts)?;
-                assume(cluster.options.policy().has_groups, "this node lacks cluster-groups")?;
+                assume(cluster.membership.has_groups, "this node lacks cluster-groups")?;
                 assume(addresses.len() > 1, "it names no other member")?;
                 let addresses = addresses.iter().map(|text| parse_address(text)).collect::<Result<_, _>>()?;
                 self.orders.group_search_until =
@@ -282,8 +280,13 @@ fn is_dispensable(cluster: &Cluster, group: Option<&GroupFacts>) -> bool {
     let is_deserted = match group {
         Some(group) if group.is_removed => return me.slots.is_empty(),
         Some(group) => !group.knows_primary || group.listed.len() == 1,
-        // This node has left its group, and was stopped before nodes.conf said so.
-        None if cluster.options.policy().has_groups => return me.slots.is_empty(),
+        // This node has left its group, and was stopped before nodes.conf said so. The replica of an asynchronous shard
+        // has no group either, but its primary counts on it.
+        None if cluster.membership.has_groups
+            && cluster.members.my_primary().is_none_or(|primary| primary.leads_group) =>
+        {
+            return me.slots.is_empty();
+        }
         None => cluster.members.my_primary().is_none_or(|primary| !primary.is_healthy()),
     };
     is_deserted && !shard_has_slots(cluster) && !cluster.migrations.may_get_recorded_slots(&cluster.members)

@@ -142,6 +142,7 @@ impl Management {
                 || self.orders.is_resting(cluster),
             activity: self.activity(cluster),
             failure: failed.map(|job| job.message.clone()),
+            lacks_groups: !cluster.membership.has_groups,
             facts,
         })
     }
@@ -154,7 +155,9 @@ impl Management {
             let verb = if job.operation == Operation::Import { "takes" } else { "gives" };
             return Some(format!("{verb} {} slots{trouble}", job.slots.len()));
         }
+        let group = self.facts.as_ref().and_then(|facts| facts.group.as_ref());
         let activities = [
+            (group.is_some_and(|group| group.has_moved), "takes back a member that has a new address"),
             (cluster.manual_failover.is_some() || cluster.failover_pause.is_some(), "changes its primary"),
             // A new replica would copy the empty dataset, and the manager would then forget the one with the keys.
             (cluster.awaits_last_copy(), "has lost its data, and waits for a replica that is away"),

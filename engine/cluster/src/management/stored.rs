@@ -1,5 +1,5 @@
 //! [`Membership`]: the part of management that the rest of the protocol reads. It is kept as fields of its
-//! own line in nodes.conf: `cluster-id=ID`, `promise=FOUNDER/ID`, `draining=yes` or `done`,
+//! own line in nodes.conf: `cluster-id=ID`, `groups=yes`, `promise=FOUNDER/ID`, `draining=yes` or `done`,
 //! `forgotten=NODE/SECONDS/NODE/SECONDS...`.
 
 use std::collections::BTreeMap;
@@ -18,6 +18,8 @@ pub struct Membership {
     /// The manager whose table this node has taken last. It is not stored.
     pub(super) table_sender: Option<NodeId>,
     pub(super) cluster_id: Option<ClusterId>,
+    /// Whether the shards are groups, or are being replaced by groups.
+    pub(crate) has_groups: bool,
     /// This node's promise to a founder. A founder keeps its promise to itself until it has taken the slots.
     pub(super) promise: Option<Promise>,
     pub(super) is_draining: bool,
@@ -42,6 +44,7 @@ impl Membership {
             self.tombstones.iter().map(|(node, at)| format!("{node}/{at}")).collect();
         let fields = [
             self.cluster_id.map(|id| format!(",cluster-id={id}")),
+            (self.cluster_id.is_some() && self.has_groups).then(|| ",groups=yes".to_owned()),
             self.promise.map(|promise| format!(",promise={}/{}", promise.founder, promise.cluster)),
             self.is_draining.then(|| format!(",draining={}", if self.is_drained { "done" } else { "yes" })),
             (!tombstones.is_empty()).then(|| format!(",forgotten={}", tombstones.join("/"))),
@@ -56,6 +59,7 @@ impl Membership {
             let mut parts = value.split('/');
             match name {
                 "cluster-id" => stored.cluster_id = Some(ClusterId::parse(value)?),
+                "groups" => stored.has_groups = value == "yes",
                 "promise" => {
                     let founder = NodeId::parse(parts.next()?.as_bytes())?;
                     stored.promise = Some(Promise { founder, cluster: ClusterId::parse(parts.next()?)? });
@@ -75,6 +79,21 @@ impl Membership {
             }
         }
         Some(stored)
+    }
+
+    /// Reads the fields of a node from the text of its nodes.conf, as a node with `cluster-seeds` would.
+    pub fn in_file(text: &str) -> Option<Membership> {
+        let own = text.lines().find_map(|line| {
+            let mut words = line.split(' ').skip(1);
+            let address = words.next()?;
+            words.next()?.split(',').any(|flag| flag == "myself").then_some(address)
+        });
+        Some(Membership { is_managed: true, ..Membership::parse(own?)? })
+    }
+
+    /// Whether the shards are groups. `None` unless this node is managed and belongs to a cluster.
+    pub fn has_groups(&self) -> Option<bool> {
+        self.cluster_id().map(|_| self.has_groups)
     }
 
     /// The id of the cluster, if this node is managed and belongs to one.

@@ -288,7 +288,7 @@ impl Management {
             Step::Form { nodes } => {
                 nodes[1..].iter().map(|node| (*node, Order::Replicate(census.ids[nodes[0]]))).collect()
             }
-            Step::Add { node, shard } if view.policy.has_groups => {
+            Step::Add { node, shard } if view.counts_as_group(*shard) => {
                 let present = view.shards[*shard]
                     .members
                     .iter()
@@ -300,7 +300,7 @@ impl Management {
                 vec![(primary(shard), Order::AddMember(address(*node))), (*node, join)]
             }
             Step::Add { node, shard } => vec![(*node, Order::Replicate(census.ids[primary(shard)]))],
-            Step::Release { node, shard } if view.policy.has_groups => {
+            Step::Release { node, shard } if view.counts_as_group(*shard) => {
                 vec![(primary(shard), Order::RemoveMember(address(*node)))]
             }
             Step::Release { node, shard } => {

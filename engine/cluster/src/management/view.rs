@@ -1,7 +1,7 @@
 //! The manager's table of nodes and their reports, in the planner's terms. The table says who belongs where,
 //! also of nodes that are silent. A plan is made only if the reports confirm it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
@@ -40,17 +40,31 @@ enum ShardKey {
     Primary(NodeId),
 }
 
-/// The name of a node in plans and in groups. A hostname is preferred, because it outlasts a change of the
-/// address.
+/// The address of a node in groups. A hostname is preferred, because it outlasts a change of the IP address.
+pub(super) fn address_of(node: &Member) -> Option<Address> {
+    let host = [&node.announced.hostname, &node.host].into_iter().find(|host| !host.is_empty())?;
+    Some(Address::new(host, node.ports.client))
+}
+
+/// The name of a node in plans and in groups.
 pub(super) fn name_of(node: &Member) -> String {
-    match [&node.announced.hostname, &node.host].into_iter().find(|host| !host.is_empty()) {
-        Some(host) => Address::new(host, node.ports.client).to_string(),
-        None => node.id.to_string(),
-    }
+    address_of(node).map_or_else(|| node.id.to_string(), |address| address.to_string())
 }
 
 fn group_of(reports: &Reports, id: NodeId) -> Option<&GroupFacts> {
     reports.get(&id)?.facts.group.as_ref()
+}
+
+/// The shards that are known to be no groups: a node reports that it has slots or a primary there, and none reports a
+/// group. A cluster of groups has them while it is converted.
+fn asynchronous_shards(reports: &Reports) -> BTreeSet<ShardId> {
+    let with_work =
+        reports.values().filter(|report| report.slot_count > 0 || report.ticket.primary.is_some());
+    let mut shards: BTreeSet<ShardId> = with_work.filter_map(|report| report.shard).collect();
+    for shard in reports.values().filter(|report| report.facts.group.is_some()).filter_map(|it| it.shard) {
+        shards.remove(&shard);
+    }
+    shards
 }
 
 impl Survey {
@@ -67,7 +81,7 @@ impl Survey {
     /// Why no plan is made.
     pub(super) fn obstacle(&self, cluster: &Cluster, outdated: &[NodeId]) -> Option<String> {
         let reports = &self.reports;
-        let has_groups = cluster.options.policy().has_groups;
+        let has_groups = cluster.membership.has_groups;
         let named = |is_so: &dyn Fn(&Member, Option<&Report>) -> bool| {
             cluster
                 .members
@@ -90,10 +104,9 @@ impl Survey {
             // The manager would undo the operator's work. It waits for a node timeout, because no slot is
             // open between two of the operator's moves.
             Some("an operator moves slots with CLUSTER SETSLOT".to_owned())
-        } else if let Some(name) =
-            reporting(&|report| report.slot_count > 0 && report.facts.group.is_some() != has_groups)
-        {
-            Some(format!("the shard of {name} is not what cluster-groups says"))
+        } else if let Some(name) = reporting(&|report| report.facts.group.is_some() && !has_groups) {
+            // This manager would treat the members as plain replicas, and take them away from their group.
+            Some(format!("{name} belongs to a group, and the manager lacks cluster-groups yes"))
         } else if lacks_majority(cluster) {
             Some(super::takeover::ADVICE.to_owned())
         } else if cluster.members.assigned_slots() > 0 && voters < cluster.members.quorum() {
@@ -152,7 +165,7 @@ impl Survey {
             policy: Policy {
                 founding_nodes: if is_young { options.founding_nodes } else { 0 },
                 copies: options.replicas + 1,
-                has_groups: options.has_groups,
+                has_groups: cluster.membership.has_groups,
                 evicts: options.evicts,
                 discards_lost_slots: options.discards_lost_slots,
                 move_bytes_max: options.bytes_per_second.saturating_mul(SECONDS_PER_MOVE),
@@ -170,7 +183,7 @@ impl Survey {
         };
         let ids = members.iter().map(|node| node.id).collect();
         let mut census = Census { view, ids, addresses: members.iter().map(address).collect() };
-        if options.has_groups {
+        if cluster.membership.has_groups {
             census.compare_groups(reports);
         }
         census
@@ -192,6 +205,7 @@ impl Survey {
             has_copy: report.has_copy,
             has_keys: report.facts.has_keys,
             is_steady: report.is_steady,
+            lacks_groups: report.lacks_groups,
             memory_bytes: report.facts.memory_bytes,
             memory_bytes_max: report.facts.memory_bytes_max,
             ..known
@@ -234,10 +248,15 @@ impl Survey {
         let reports = &self.reports;
         let owners: BTreeMap<ShardId, NodeId> =
             cluster.members.owners().filter_map(|node| Some((node.shard?, node.id))).collect();
+        let asynchronous = asynchronous_shards(reports);
+        let is_asynchronous =
+            |shard: Option<ShardId>| shard.is_some_and(|shard| asynchronous.contains(&shard));
         let key = |node: &Member| {
             let head = cluster.members.primary_or_self(cluster.members.primary_or_self(node));
             match (node.shard, head.shard.and_then(|shard| owners.get(&shard))) {
-                (Some(shard), _) if cluster.options.policy().has_groups => ShardKey::Group(shard),
+                (Some(shard), _) if cluster.membership.has_groups && !is_asynchronous(node.shard) => {
+                    ShardKey::Group(shard)
+                }
                 // A primary that was replaced and has not returned yet keeps its place in its successor's
                 // shard.
                 (_, Some(owner)) if !head.is_voter() && !reports.contains_key(&head.id) => {
@@ -278,6 +297,7 @@ impl Survey {
                 primary,
                 slots: members[primary].slots.iter().map(with_bytes).collect(),
                 is_group: of_members().any(|report| report.facts.group.is_some()),
+                is_being_replaced: cluster.membership.has_groups && is_asynchronous(members[primary].shard),
                 vacant_addresses: Vec::new(),
                 activity: of_members().find_map(|report| report.activity.clone()).or_else(disorder),
                 delays_moves: report.is_some_and(|report| report.delays_moves),
@@ -302,7 +322,7 @@ impl Census {
             .filter(is_free)
             .map(|shard| (addresses[shard.primary].as_str(), shard.primary))
             .collect();
-        for (number, shard) in shards.iter_mut().enumerate() {
+        for (number, shard) in shards.iter_mut().enumerate().filter(|(_, shard)| !shard.is_being_replaced) {
             let group = |node: usize| group_of(reports, ids[node]);
             let known = group(shard.primary).or(shard.members.iter().find_map(|node| group(*node)));
             let leader = group(shard.primary).filter(|group| group.may_change);
@@ -320,7 +340,9 @@ impl Census {
                 let is_online = |group: &GroupFacts| group.listed.contains(&(address.clone(), true));
                 node.is_in_sync = reports.contains_key(&ids[place]) && known.is_some_and(is_online);
                 node.has_copy = group(place).is_some();
-                let is_dropped = leader.is_some() && !awaited().any(|listed| listed == address);
+                // A member that has moved is busy until the list has its new address, and keeps its copy meanwhile.
+                let is_busy = reports.get(&ids[place]).is_some_and(|report| report.activity.is_some());
+                let is_dropped = leader.is_some() && !is_busy && !awaited().any(|listed| listed == address);
                 node.is_unlisted =
                     is_dropped || node.presence == Presence::Present && (!node.has_copy || is_defunct);
             }

@@ -121,6 +121,7 @@ fn header(mut fields: FieldReader<'_>, client_port: u16) -> Result<(Header, u16)
             force_vote: message & 2 != 0,
             extensions: message & 4 != 0,
             recent_copy: message & 128 != 0,
+            has_groups: message & 64 != 0,
         },
         is_squall: mark == SQUALL_MARK,
         view_digest: if mark == SQUALL_MARK { view } else { 0 },

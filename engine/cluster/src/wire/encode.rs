@@ -84,9 +84,9 @@ fn put_header(output: &mut BytesMut, header: &Header, kind: u16, entries: u16, e
     output.put_u16(header.ports.bus);
     output.put_u16(header.flags.0);
     output.put_u8(u8::from(!header.cluster_ok));
-    let MessageFlags { paused, force_vote, extensions, recent_copy } = header.message_flags;
+    let MessageFlags { paused, force_vote, extensions, recent_copy, has_groups } = header.message_flags;
     let known_to_all = u8::from(paused) | u8::from(force_vote) << 1 | u8::from(extensions) << 2;
-    output.put_u8(known_to_all | u8::from(recent_copy) << 7);
+    output.put_u8(known_to_all | u8::from(has_groups) << 6 | u8::from(recent_copy) << 7);
     output.put_u16(0);
     assert_eq!(output.len(), HEADER_BYTES, "the header has one length");
 }

@@ -116,6 +116,8 @@ pub struct MessageFlags {
     /// The sender is a replica of Squall that has lately received its shard's stream. This is the highest bit, which
     /// Redis and Valkey do not read.
     pub recent_copy: bool,
+    /// The sender belongs to a cluster that runs itself and is made of groups. This is the bit below.
+    pub has_groups: bool,
 }
 
 /// What a node says of itself in every message.

@@ -3,7 +3,7 @@
 use squall_base::Address;
 use squall_clock::Nanos;
 use squall_cluster::wire::Ports;
-use squall_cluster::{Announced, ManagementOptions, Options};
+use squall_cluster::{Announced, GroupChoice, ManagementOptions, Options};
 use squall_commands::config::imitation::Imitated;
 use squall_commands::config::{Config, EvictionPolicy};
 
@@ -68,7 +68,16 @@ fn management(config: &Config) -> Option<ManagementOptions> {
         seeds: seeds.collect(),
         founding_nodes: config.cluster_expect as usize,
         replicas: config.cluster_replicas as usize,
-        has_groups: config.cluster_groups,
+        groups: match config.cluster_groups {
+            _ if config.leaves_groups_to_cluster() => GroupChoice::AsTheCluster,
+            true => GroupChoice::Always,
+            false => GroupChoice::Never,
+        },
+        // A cluster without logs or replicas is a cache, and a server with several shards can be in no group.
+        warns_of_losses: !config.names("cluster-groups")
+            && config.appendonly
+            && config.cluster_replicas > 0
+            && config.shards == 1,
         replace_after: Nanos::from_secs(config.cluster_replace_after_seconds),
         bytes_per_second: config.cluster_rebalance_rate,
         discards_lost_slots: config.cluster_discard_lost_slots,

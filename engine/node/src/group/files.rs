@@ -1,5 +1,5 @@
 //! What a server's files say about its group when its configuration is out of date, because the server has entered or
-//! left the group while it was running.
+//! left the group while it was running, or because its cluster has chosen groups.
 //!
 //! A server that has entered a group has `group.conf`, like any member. One whose group has ended replaces that file by
 //! `group.ended`, with the group's last list. Without that file, a restart would look for the group in `group-members`,
@@ -33,6 +33,27 @@ pub fn resume_membership(config: &mut Config, group_conf: &str) -> Option<String
     Some(format!(
         "This server starts as a member of the group in {FILE_NAME}, which it has entered while it was running"
     ))
+}
+
+/// Completes the configuration of a starting node with what its cluster has decided about groups, and returns whether the
+/// node may be or become a member of one. `nodes_conf` is the text of that file, or empty.
+///
+/// This has to precede the start of the node, whose files and defaults depend on it.
+pub fn resume_cluster_groups(
+    config: &mut Config,
+    nodes_conf: &str,
+    has_group_conf: bool,
+) -> Result<bool, String> {
+    if config.cluster_seeds.is_empty() || config.names("cluster-groups") {
+        return Ok(config.cluster_groups);
+    }
+    match squall_cluster::Membership::in_file(nodes_conf).and_then(|stored| stored.has_groups()) {
+        Some(true) => config.resume_groups().map(|()| true),
+        Some(false) => Ok(false),
+        // A crash can keep `group.conf`, and lose the first nodes.conf that names the cluster.
+        None if has_group_conf && config.leaves_groups_to_cluster() => config.resume_groups().map(|()| true),
+        None => Ok(config.leaves_groups_to_cluster()),
+    }
 }
 
 /// Keeps a starting server out of the group whose end `group_ended` records. Returns a line for the log.

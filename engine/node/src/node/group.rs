@@ -129,6 +129,9 @@ impl Subsystems {
         let kept = group::kept(engine);
         let mut group = Group::new(options, saved, end, has_data, kept, seed, engine.data.now.mono);
         group.remember_committed(committed);
+        if engine.config.cluster_groups {
+            group.doubt_own_address();
+        }
         let lacks_line = engine.config.has_entered_group && !engine.config.names("group-members");
         let line = if lacks_line { Line::Missing } else { Line::Present };
         self.group_state.begin(|reading| GroupState::new(group, reading.file, line, engine.data.now));

@@ -22,7 +22,7 @@ use super::aof::{Item, Scanned, Scanner};
 pub use super::backup_status::{BACKED_UP, LAST_BACKUP_NOTE};
 pub use super::expired_keys::ExpiredBetween;
 pub use super::snapshot_reader::{CopiedKey, SnapshotReader, slot_in};
-pub use crate::group::files::{GROUP_ENDED, resume_membership, stay_out_of_group};
+pub use crate::group::files::{GROUP_ENDED, resume_cluster_groups, resume_membership, stay_out_of_group};
 
 /// The highest number of databases that a configuration allows.
 pub const DATABASES_MAX: usize = 1 << 14;

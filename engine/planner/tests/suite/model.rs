@@ -47,6 +47,12 @@ impl Model {
         }
     }
 
+    /// The operator asks for groups of three in place of the shards that there are.
+    pub fn convert(&mut self) {
+        (self.view.policy.has_groups, self.view.policy.copies) = (true, 3);
+        self.view.shards.iter_mut().for_each(|shard| shard.is_being_replaced = !shard.slots.is_empty());
+    }
+
     /// The node is gone for good, and a replica has taken over.
     pub fn lose(&mut self, node: usize, presence: Presence) {
         self.view.nodes[node].presence = presence;
@@ -81,7 +87,14 @@ impl Model {
                 self.view.nodes[node].is_in_sync |= self.rng.next_u64() % 100 >= self.mishaps;
                 self.view.nodes[node].has_copy = self.view.nodes[node].is_in_sync;
             }
+            let votes_before = self.serving().count();
             self.take(&plan);
+            let is_converting = self.serving().any(|shard| shard.is_being_replaced);
+            assert!(
+                !is_converting || self.serving().count() >= votes_before.min(3),
+                "an asynchronous shard has lost its failover\n{}",
+                self.describe()
+            );
         }
         panic!("the plan does not end: {:#?}\n{}", plan(&self.view), self.describe());
     }
@@ -119,6 +132,7 @@ impl Model {
             match step.clone() {
                 Step::Form { nodes } => {
                     self.view.shards[shard_of[nodes[0]]].is_group = self.view.policy.has_groups;
+                    self.view.shards[shard_of[nodes[0]]].is_being_replaced = false;
                     nodes[1..].iter().for_each(|node| self.add(*node, shard_of[*node], shard_of[nodes[0]]));
                 }
                 Step::Add { node, shard } => self.add(node, shard_of[node], shard),

@@ -201,3 +201,21 @@ fn four_thousand_nodes_form_in_few_rounds() {
     assert_eq!(model.serving().count(), 2_000);
     assert!(model.rounds < 60, "{} rounds", model.rounds);
 }
+
+#[test]
+fn six_new_nodes_convert_any_asynchronous_cluster() {
+    for seed in (0..120).filter(|seed| seed % 6 < 4) {
+        let (mut model, zones) = random_cluster(seed, |model| model.below(2_000) as u64);
+        model.settle();
+        model.convert();
+        for _ in 0..6 {
+            let last = model.settle();
+            let is_converting = model.serving().any(|shard| !shard.is_group);
+            assert_eq!(last.is_settled(), !is_converting, "seed {seed}: {last:?}");
+            let zone = model.below(zones);
+            model.start_node(zone);
+        }
+        check_end(&mut model, seed);
+        assert!(model.serving().all(|shard| shard.is_group), "seed {seed}\n{}", model.describe());
+    }
+}

@@ -26,7 +26,7 @@ fn equal_nodes_form_a_cluster_that_grows_shrinks_and_takes_a_forgotten_node_back
     let first = port();
     let seeds = format!("localhost:{first}");
     let options = ["--cluster-enabled", "yes", "--cluster-seeds", &seeds, "--cluster-expect", "6"];
-    let start = |port: u16| Server::start_at(port, &options);
+    let start = |port: u16| Server::start_at(port, &[&options[..], &["--cluster-groups", "no"]].concat());
     let mut nodes: Vec<Server> = [first].into_iter().chain((1..6).map(|_| port())).map(start).collect();
     await_plan(&nodes[5], "settled: 3 shards on 6 nodes");
     let is_ready = |node: &Server| !matches!(node.client().ask(&["READY"]), Value::Error(_));

@@ -649,6 +649,9 @@ impl Server {
             (Some(text), _) => check::resume_membership(&mut config, &text),
             (None, ended) => ended.and_then(|text| check::stay_out_of_group(&mut config, &text)),
         };
+        let nodes_conf = text(&config.cluster_config_file).unwrap_or_default();
+        check::resume_cluster_groups(&mut config, &nodes_conf, text(check::GROUP_CONF).is_some())
+            .expect("the test's settings fit its cluster");
         let options = NodeOptions {
             config,
             seed: [seed; 32],

@@ -20,6 +20,7 @@ impl Subsystems {
         for recording in &mut self.slot_migrator.recording {
             recording.end.get_or_insert((self.replication.offset(), self.persistence.log.position()));
         }
+        self.adopt_group_choice(engine);
         while let Some(event) = self.cluster_state.running_mut().and_then(|it| it.cluster.poll_event()) {
             let may_write = matches!(event, Event::SlotMigration(_) | Event::Management(_));
             self.handle_cluster_event(engine, event);

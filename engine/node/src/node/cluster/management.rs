@@ -1,7 +1,7 @@
 //! The server's part in a cluster that runs itself (`cluster-seeds`). The server reports facts about its
 //! data, looks names up, and joins and leaves groups on the manager's orders.
 
-use squall_cluster::{GroupFacts, ManagementOrder, ServerFacts, Slot};
+use squall_cluster::{Cluster, GroupFacts, ManagementOrder, ServerFacts, Slot};
 use squall_commands::Engine;
 use squall_group::{Address, Group, MemberState};
 use squall_replication::ToSecure;
@@ -34,6 +34,29 @@ impl Subsystems {
         let facts = (self.is_up && !matches!(self.group_state, GroupPart::Reading(_))).then_some(facts);
         let is_empty = engine.data.keyspace.is_empty();
         cluster.set_server_facts(facts, |slot| if is_empty { (0, 0) } else { measure_slot(engine, slot) });
+    }
+
+    /// Tells the group where the bus finds the nodes of this shard, so that its members may change their addresses.
+    pub(super) fn supply_line(&mut self, engine: &Engine) {
+        let cluster = self.cluster_state.protocol().filter(|_| engine.config.cluster_groups);
+        if let Some(state) = self.group_state.running_mut()
+            && let Some((own, line)) = cluster.and_then(Cluster::addresses_of_group)
+        {
+            state.group.supply_line(line, &own, engine.data.now.mono);
+        }
+    }
+
+    /// Gives this node the settings of a member once it has founded or joined a cluster of groups. It takes them back if
+    /// it later joins another cluster that has none.
+    pub(super) fn adopt_group_choice(&mut self, engine: &mut Engine) {
+        let chosen = self.cluster_state.protocol().and_then(|cluster| cluster.membership().has_groups());
+        if let Some(has_groups) = chosen.filter(|chosen| *chosen != engine.config.cluster_groups)
+            && self.is_up
+            && !self.group_state.is_configured()
+        {
+            self.reconfigure(engine, |config| config.imply_groups(has_groups));
+            self.review_phases(engine);
+        }
     }
 
     pub(super) fn carry_out_management(&mut self, engine: &mut Engine, order: ManagementOrder) {
@@ -89,7 +112,9 @@ impl Subsystems {
             }
             None => {
                 self.set_group_members(engine, Vec::new());
-                self.replication.will_follow(engine, None);
+                // While its cluster is converted, the node may be the replica of an asynchronous shard.
+                let role = self.cluster_state.running().and_then(|state| state.assigned_role.as_ref());
+                self.replication.will_follow(engine, role.and_then(|role| role.primary()));
                 self.group_state = GroupPart::Absent;
             }
         }
@@ -206,12 +231,15 @@ fn group_facts(group: &Group) -> GroupFacts {
     let listed: Vec<_> =
         members.map(|it| (it.member.address.to_string(), it.state == MemberState::Online)).collect();
     let address = group.own_address().map(Address::to_string);
+    let is_listed = listed.iter().any(|(listed, _)| Some(listed) == address.as_ref());
+    let has_moved = group.moved_from().is_some() && !group.is_removed();
     GroupFacts {
         leads: group.is_primary(),
         knows_primary: group.primary().is_some(),
         may_change: group.may_change_members(),
         joining: group.joining().iter().map(Address::to_string).collect(),
-        is_removed: group.is_removed() || !listed.iter().any(|(listed, _)| Some(listed) == address.as_ref()),
+        is_removed: group.is_removed() || !is_listed && !has_moved,
+        has_moved,
         listed,
         address,
     }

@@ -136,6 +136,7 @@ impl Subsystems {
         self.report_replication(engine);
         let Some(cluster) = self.cluster_state.protocol() else { return };
         if cluster.poll_timeout() <= engine.data.now.mono {
+            self.supply_line(engine);
             self.inform_management(engine);
             let cluster = &mut self.cluster_state.running_mut().expect("looked at above").cluster;
             cluster.set_passwords(bus::passwords(engine));
