@@ -131,14 +131,28 @@ impl Scenario {
             self.zones.iter().map(|zone| zone.get_ref()).find(|zone| zone.machines.contains(&node.name));
         let seeds: Vec<String> =
             (1..=spec.primaries).map(|number| self.peer_address(&format!("a{number}"))).collect();
+        let has_groups = spec.groups && self.forms_by_itself();
+        let shape = match has_groups {
+            true if spec.replicas == 2 && self.has_groups_by_default(&node.name) => String::new(),
+            true => format!("cluster-replicas {}\ncluster-groups yes\n", spec.replicas),
+            false => format!("cluster-replicas {}\ncluster-groups no\n", spec.replicas),
+        };
         format!(
-            "cluster-seeds {}\ncluster-expect {}\ncluster-replicas {}\ncluster-groups {}\navailability-zone '{}'\n",
+            "cluster-seeds {}\ncluster-expect {}\n{shape}availability-zone '{}'\n",
             seeds.join(" "),
             spec.member_names().len(),
-            spec.replicas,
-            if spec.groups && self.forms_by_itself() { "yes" } else { "no" },
             zone.map_or("", |zone| &zone.name)
         )
+    }
+
+    /// Tells whether a node needs no `cluster-groups`, so that the run has the configuration that most users have.
+    fn has_groups_by_default(&self, node: &str) -> bool {
+        let keeps_log = match self.server.get("appendonly") {
+            Some(setting) => setting.config_lines("") == [" yes"],
+            None => !self.server.contains_key("save"),
+        };
+        let has_say = ["cluster-expect", "shards"].iter().any(|name| self.server.contains_key(*name));
+        self.has_squalls_defaults(node) && keeps_log && !has_say
     }
 }
 

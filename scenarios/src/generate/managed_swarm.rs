@@ -1,6 +1,6 @@
 //! Generates a cluster that runs itself from each seed. Its nodes start in any order and during partitions; some come
 //! late, and some are drained, for good or until that is cancelled. Some clusters are full caches. Each seed adds one kind
-//! of trouble.
+//! of trouble. Other seeds convert an asynchronous cluster to groups, under faults.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +26,9 @@ const ZONES: usize = 3;
 
 /// Generates the scenario of a seed.
 pub fn draw(seed: u64) -> Scenario {
+    if chance(&mut seeded_rng(seed, "managed swarm converts", 0), 0.15) {
+        return conversion(seed);
+    }
     match templates::of_cluster_with_past(seed, true) {
         Some(draft) => scenario_of(seed, draft),
         None => draw_without_past(seed),
@@ -103,6 +106,57 @@ pub(super) fn draw_without_past(seed: u64) -> Scenario {
     scenario
 }
 
+/// The nodes of an asynchronous cluster restart with `cluster-groups yes`, and six more come. Faults hit at any stage. The
+/// recovery awaits a settled plan, which needs all slots to be at groups.
+fn conversion(seed: u64) -> Scenario {
+    const BEGIN_MS: u64 = 6_000;
+    const FAULT_PERIOD_MS: u64 = 6_000;
+    let rng = &mut seeded_rng(seed, "managed swarm conversion", 0);
+    let replicas = *pick(rng, &[0, 1, 1, 1, 2]);
+    let spec =
+        ClusterSpec { primaries: 3, replicas, spares: 6, formed: ClusterFormation::ByItself, groups: false };
+    let spares: Vec<String> = (1..=spec.spares).map(|number| format!("x{number}")).collect();
+    let nodes = [spec.member_names(), spares.clone()].concat();
+    let mut clients = client_groups(rng, None);
+    clients.truncate(2);
+    clients.iter_mut().for_each(|group| (group.work.rate, group.work.value) = (5.0, Size(0)));
+    let mut server = server(rng, spec);
+    server.remove("cluster-expect");
+    server.insert("cluster-seeds".to_owned(), Setting::Text("a*:6379".to_owned()));
+    let mut links = links(rng);
+    links.window = links.window.max(Size(64 << 10));
+    let mut faults: Vec<FaultStep> = spares.iter().map(|node| open_step(0, crash(node))).collect();
+    let mut may_lose_disk = replicas > 0;
+    for period in 0..3 {
+        let at = BEGIN_MS + period * FAULT_PERIOD_MS + below(rng, 2_000);
+        let node = match chance(rng, 0.6) {
+            true => format!("primary of shard {}", 1 + below(rng, 3)),
+            false => pick(rng, &spec.member_names()).clone(),
+        };
+        let fault = match chance(rng, 0.2) && std::mem::take(&mut may_lose_disk) {
+            true => lost_disk(&node),
+            false => one_of(rng, &[FaultKind::Crash, FaultKind::Isolate, FaultKind::PowerLoss], &node),
+        };
+        faults.push(step(at, 1 + below(rng, 4_000), fault));
+    }
+    let lines = [("cluster-groups", Setting::Flag(true)), ("cluster-replicas", Setting::Number(2))];
+    let config = lines.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+    let draft = ClusterDraft {
+        spec,
+        server,
+        links,
+        clients,
+        lasting: Span::from_millis(BEGIN_MS + 3 * FAULT_PERIOD_MS),
+        faults,
+        operator: vec![order_at(BEGIN_MS, Order::RollingRestart { nodes: nodes.clone(), config })],
+        without: Vec::new(),
+        expectations: vec![expect_zero("unfinished-orders")],
+    };
+    let mut scenario = scenario_of(seed, draft);
+    scenario.zones = zones(rng, &nodes).into_iter().map(unspanned).collect();
+    scenario
+}
+
 fn server(rng: &mut ChaCha8Rng, spec: ClusterSpec) -> BTreeMap<String, Setting> {
     let mut server = configuration(rng);
     for name in ["min-replicas-to-write", "hz"] {
@@ -124,7 +178,7 @@ fn server(rng: &mut ChaCha8Rng, spec: ClusterSpec) -> BTreeMap<String, Setting> 
     if spec.groups {
         set("appendfsync", "always");
     }
-    if spec.groups || chance(rng, 0.3) {
+    if chance(rng, if spec.groups { 0.5 } else { 0.3 }) {
         set("cluster-announce-hostname", "{node}");
     }
     server

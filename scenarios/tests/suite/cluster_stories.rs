@@ -4,7 +4,9 @@
 use crate::told::plays;
 
 stories! {
+    managed_cluster_converts_to_groups: "managed-cluster-converts-to-groups",
     managed_cluster_grows_and_shrinks: "managed-cluster-grows-and-shrinks",
+    managed_groups_change_their_addresses: "managed-groups-change-their-addresses",
     managed_forgotten_primary_returns_first: "managed-forgotten-primary-returns-first",
     managed_target_loses_a_copy: "managed-target-loses-a-copy",
     shard_restarts_with_an_empty_log: "shard-restarts-with-an-empty-log",
