@@ -211,7 +211,7 @@ def restart_without_a_drain(release: Release) -> None:
 
 
 def cluster(release: Release) -> None:
-    release.install("tls-values.yaml", {"nodes": 8})
+    release.install("tls-values.yaml", {"nodes": 8, "groups": "false"})
     shrink(release, 6)
     with release.writing():
         upgrade(release)
@@ -224,7 +224,8 @@ def cluster(release: Release) -> None:
 
 
 def cluster_of_groups(release: Release) -> None:
-    release.install("options-values.yaml", {"nodes": 6})
+    release.install("options-values.yaml", {"nodes": 3})
+    grow(release, 6)
     shrink(release, 3)
     grow(release, 6)
     restart_without_a_drain(release)
@@ -282,6 +283,13 @@ def previous_chart(release: Release) -> None:
         check_untouched(release, pods[:3])
         release.settle()
         check_ended_in_order(pods)
+        # Without the values of the previous chart, nothing names the size, or says that the shards are no groups.
+        pods = release.pods()
+        release.apply({"config.maxmemory-samples": 6, "nodes": "null"}, "--reset-values")
+        release.settle()
+        check_ended_in_order(pods)
+    plan = release.settled_plan(release.connect_to(release.pods()[0].ip, 6379))
+    assert plan == "settled: 3 shards on 6 nodes", plan
 
 
 def plain_manifests(release: Release) -> None:

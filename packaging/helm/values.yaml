@@ -10,15 +10,17 @@ image:
 # Choose it before the first start.
 #   server:  one server with a disk.
 #   group:   three servers that elect their primary, and lose no acknowledged write.
-#   cluster: shards with replicas, for more data than one machine holds.
+#   cluster: several such groups as shards, for more data than one machine holds.
 mode: group
 
 # The values from here to `drainTimeoutSeconds` are for a cluster only.
-# Pods. Each shard takes `replicas` + 1 of them, and a failover needs three shards or `groups`. Lower it to shrink.
-nodes: 6
-replicas: 1
-# With 2, 4 or 6 replicas: each shard is a group, which loses no acknowledged write. Choose it before the first start.
-groups: false
+# Pods: three for one shard, six for two, and so on. Lower it to shrink. A new cluster needs it, and a running one keeps its size without it.
+nodes:
+# Whether each shard is a group, which loses no acknowledged write. Without it, a new cluster has groups, and a running one stays as it is.
+# `true` converts a running cluster, which then needs six more `nodes`.
+groups:
+# Replicas of each shard. Default: 2 with groups, and otherwise 1. A new cluster has groups only with 2, 4 or 6.
+replicas:
 # Databases that each lie in one slot, for job queues. Choose them before they have keys.
 wholeDatabases: []
 # How long a failed pod keeps its place. Longer than a restart takes.

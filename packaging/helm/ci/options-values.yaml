@@ -1,8 +1,6 @@
 image: { repository: example.com/squall, tag: latest, pullSecrets: [{ name: registry }] }
 auth: { disabled: true }
 nodes: 9
-replicas: 2
-groups: true
 wholeDatabases: [1, 2]
 failureDomain: zone
 storage: { className: fast }

@@ -48,25 +48,35 @@
 {{- end }}
 
 {{- define "squall.checkCluster" -}}
-{{- $nodes := int .Values.nodes }}
-{{- if le $nodes (int .Values.replicas) }}
+{{- $nodes := int (include "squall.nodes" .) }}
+{{- $hasReplicas := not (kindIs "invalid" .Values.replicas) }}
+{{- $suitsGroups := or (not $hasReplicas) (has (int .Values.replicas) (list 2 4 6)) }}
+{{- $hasLog := true }}
+{{- range $name, $value := .Values.config }}
+{{- if and (eq (lower $name) "appendonly") (has (toString $value | lower) (list "no" "false")) }}
+{{- $hasLog = false }}
+{{- end }}
+{{- end }}
+{{- $groups := kindIs "bool" .Values.groups | ternary .Values.groups (and $suitsGroups $hasLog (ge $nodes 3)) }}
+{{- $replicas := $hasReplicas | ternary (int .Values.replicas) (ternary 2 1 $groups) }}
+{{- if and $groups (not $suitsGroups) }}
+{{- fail "groups need 2, 4 or 6 replicas" }}
+{{- end }}
+{{- if le $nodes $replicas }}
 {{- fail "a shard needs more nodes than it has replicas" }}
 {{- end }}
-{{- if and (not .Values.groups) .Values.replicas (lt $nodes (mul 3 (add1 .Values.replicas))) }}
-{{- fail (printf "a failover needs three shards: raise nodes to %d, lower replicas, or choose groups" (mul 3 (add1 .Values.replicas))) }}
-{{- end }}
-{{- if and .Values.groups (not (has (int .Values.replicas) (list 2 4 6))) }}
-{{- fail "groups need 2, 4 or 6 replicas" }}
+{{- if and (not $groups) $replicas (lt $nodes (mul 3 (add1 $replicas))) }}
+{{- fail (printf "a failover needs three shards: raise nodes to %d, lower replicas, or choose groups" (mul 3 (add1 $replicas))) }}
 {{- end }}
 {{- end }}
 
-{{/* A template cannot tell a default from a value that was set, so the defaults of `nodes` and `replicas` pass. */}}
+{{/* `--reuse-values` brings the defaults of earlier charts, so 6 nodes and 1 replica pass. */}}
 {{- define "squall.checkNoClusterValues" -}}
 {{- $pods := int (include "squall.pods" .) }}
-{{- if not (has (int .Values.nodes) (list 6 $pods)) }}
+{{- if not (has (int .Values.nodes) (list 0 6 $pods)) }}
 {{- fail (printf "mode=%s has a fixed size of %d. Only mode=cluster takes other numbers of nodes" .Values.mode $pods) }}
 {{- end }}
-{{- if not (has (int .Values.replicas) (list 1 (int (sub $pods 1)))) }}
+{{- if not (or (kindIs "invalid" .Values.replicas) (has (int .Values.replicas) (list 1 (int (sub $pods 1))))) }}
 {{- fail "replicas needs mode=cluster" }}
 {{- end }}
 {{- range $name := list "groups" "wholeDatabases" }}

@@ -39,8 +39,13 @@ group-members {{- range until 3 }} {{ include "squall.fullname" $ }}-{{ . }}.{{ 
 {{- if eq $mode "cluster" }}
 cluster-enabled yes
 cluster-seeds {{ include "squall.host" . }}:6379
+{{- /* Without these two lines a cluster stays what it is, so an upgrade of the chart converts none. */}}
+{{- if not (kindIs "invalid" .Values.replicas) }}
 cluster-replicas {{ .Values.replicas }}
+{{- end }}
+{{- if kindIs "bool" .Values.groups }}
 cluster-groups {{ ternary "yes" "no" .Values.groups }}
+{{- end }}
 cluster-replace-after {{ .Values.replaceAfter }}
 {{- with .Values.wholeDatabases }}
 cluster-whole-databases {{ join " " . }}

@@ -5,7 +5,21 @@
 {{- end }}
 
 {{- define "squall.pods" -}}
-{{ get (dict "server" 1 "group" 3 "cluster" (int .Values.nodes)) (include "squall.mode" .) }}
+{{- if eq (include "squall.mode" .) "cluster" }}
+{{- include "squall.nodes" . }}
+{{- else }}
+{{- get (dict "server" 1 "group" 3) (include "squall.mode" .) }}
+{{- end }}
+{{- end }}
+
+{{/* A default would shrink the clusters of earlier charts, which had six pods by theirs. */}}
+{{- define "squall.nodes" -}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "squall.fullname" .) }}
+{{- $nodes := .Values.nodes | default (dig "spec" "replicas" 0 $running) | int }}
+{{- if not $nodes }}
+{{- fail "mode=cluster needs nodes: 3 to begin with, or the size of a cluster that runs already, which was 6 by default" }}
+{{- end }}
+{{- $nodes }}
 {{- end }}
 
 {{/* The default has to stay the name of the release: the volumes of installed releases are named after it. */}}

@@ -5,5 +5,5 @@ metadata: {{- include "squall.metadata" (dict "root" .) | nindent 2 }}
 data:
   founding.conf: |
     # Only the founding needs it, so a change restarts no pod.
-    cluster-expect {{ int .Values.nodes }}
+    cluster-expect {{ include "squall.nodes" . }}
 {{- end }}
