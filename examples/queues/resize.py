@@ -58,8 +58,7 @@ class Cluster:
         (self.folder / str(port)).mkdir()
         options = (
             f"--bind 127.0.0.1 --port {port} --cluster-port {port + 1} --proxy-port {port + 2} --dir {port} "
-            "--logfile log --appendonly yes --cluster-enabled yes --cluster-groups yes "
-            "--cluster-replicas 2 --cluster-expect 9 "
+            "--logfile log --cluster-enabled yes --cluster-expect 9 "
             "--cluster-whole-databases 1 2 --cluster-node-timeout 3000 --group-timeout 1500 --cluster-replace-after 5s"
         )
         seeds = [f"127.0.0.1:{seed}" for seed in self.seeds]
