@@ -3,6 +3,7 @@
 //!
 //! - `kinds`, `choices`, `values`, `series`, `sites`, `compression`, `server_release`: types of values;
 //! - `memory_limit`: `maxmemory` as a percentage; `password_files`: where passwords were read from;
+//! - `passes`: what stands in for `masterauth` while a cluster's password changes;
 //! - `implied`, `buffers`: defaults that follow from other parameters;
 //! - `imitation`: what changes while the server imitates Redis or Valkey;
 //! - `tls`: groups of parameters that are applied together;
@@ -26,6 +27,7 @@ pub mod kinds;
 mod memory_limit;
 pub mod modules;
 mod parameters;
+pub mod passes;
 mod password_files;
 pub mod rewrite;
 mod series;
@@ -302,7 +304,7 @@ impl Config {
     fn seeds_conflict(&self) -> Option<&'static str> {
         if !self.has_cluster_bus() && (self.cluster_groups || !self.cluster_seeds.is_empty()) {
             Some("'cluster-seeds' and 'cluster-groups' need 'cluster-enabled yes'")
-        } else if self.cluster_groups && ![2, 4, 6].contains(&self.cluster_replicas) {
+        } else if self.cluster_groups && !implied::GROUP_REPLICAS.contains(&self.cluster_replicas) {
             Some(
                 "'cluster-groups yes' needs 'cluster-replicas' 2, 4 or 6: a group has three, five or seven members",
             )
