@@ -39,7 +39,7 @@ const FOUNDING_SIZES: [usize; 3] = [3, 5, 7];
 const HELLO_AGE_MAX: Nanos = Nanos::from_secs(1);
 /// For how many `group-timeout`s a server listens. A member needs up to one to notice that its connection is dead, and about
 /// another one to miss its primary.
-const LISTENING_TIMEOUTS: u64 = 3;
+pub const LISTENING_TIMEOUTS: u64 = 3;
 /// How long the others may take to start before the log names them.
 const START_TIMEOUT: Nanos = Nanos::from_secs(2);
 

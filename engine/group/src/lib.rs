@@ -86,7 +86,7 @@ mod stored;
 
 pub use changes::Refusal;
 pub use forcing::Forced;
-pub use founding::MEMBERS_MIN;
+pub use founding::{LISTENING_TIMEOUTS, MEMBERS_MIN};
 pub use group::{Group, GroupEvent, GroupOptions, Service};
 pub use hindrances::Hindrances;
 pub use invariants::Observed;

@@ -23,6 +23,7 @@ impl World {
             replicas: 1,
             groups: GroupChoice::Never,
             warns_of_losses: false,
+            group_listening_time: Nanos(0),
             replace_after: Nanos::from_secs(600),
             bytes_per_second: u64::MAX,
             discards_lost_slots: false,

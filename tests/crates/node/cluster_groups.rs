@@ -67,6 +67,12 @@ fn three_nodes_become_a_group_and_those_that_join_later_learn_that() {
 }
 
 #[test]
+fn founders_with_a_long_group_timeout_have_the_time_to_listen() {
+    let mut mesh = cluster(3, 3, &["--group-timeout", "2000"]);
+    assert_plan(&mut mesh, A, "settled: 1 shards on 3 nodes");
+}
+
+#[test]
 fn a_line_or_too_few_nodes_rule_groups_out() {
     let cases: [(usize, &[&str], &str, bool); 5] = [
         (4, &["--cluster-groups", "no"], "settled: 2 shards", false),

@@ -68,6 +68,8 @@ pub struct ManagementOptions {
     pub groups: GroupChoice,
     /// Whether CLUSTER PLAN warns if the shards are no groups, because nothing says that the operator accepts lost writes.
     pub warns_of_losses: bool,
+    /// How long the founders of a group listen for an existing one before they begin.
+    pub group_listening_time: Nanos,
     /// `cluster-replace-after`.
     pub replace_after: Nanos,
     /// `cluster-rebalance-rate`.

@@ -20,7 +20,7 @@ use crate::slots::SlotSet;
 use crate::{Epoch, FailoverKind, NodeId};
 
 /// How long a node looks for the group that it was told to found or join, in addition to a quarter of the
-/// node timeout.
+/// node timeout and the time for which founders only listen. A shorter search would end before any group could begin.
 const GROUP_SEARCH_TIME: Nanos = Nanos::from_secs(2);
 
 /// What a node remembers of the orders that it has taken.
@@ -176,8 +176,9 @@ impl Management {
                 assume(cluster.membership.has_groups, "this node lacks cluster-groups")?;
                 assume(addresses.len() > 1, "it names no other member")?;
                 let addresses = addresses.iter().map(|text| parse_address(text)).collect::<Result<_, _>>()?;
+                let listening_ends = now.mono + cluster.options.policy().group_listening_time;
                 self.orders.group_search_until =
-                    now.mono + Nanos(cluster.options.node_timeout.0 / 4) + GROUP_SEARCH_TIME;
+                    listening_ends + Nanos(cluster.options.node_timeout.0 / 4) + GROUP_SEARCH_TIME;
                 self.facts = Some(ServerFacts { group: Some(GroupFacts::default()), ..facts });
                 cluster.ask_server(ManagementOrder::JoinGroup(addresses));
             }

@@ -6,6 +6,7 @@ use squall_cluster::wire::Ports;
 use squall_cluster::{Announced, GroupChoice, ManagementOptions, Options};
 use squall_commands::config::imitation::Imitated;
 use squall_commands::config::{Config, EvictionPolicy};
+use squall_group::LISTENING_TIMEOUTS;
 
 use crate::listeners::bus_port;
 
@@ -78,6 +79,7 @@ fn management(config: &Config) -> Option<ManagementOptions> {
             && config.appendonly
             && config.cluster_replicas > 0
             && config.shards == 1,
+        group_listening_time: Nanos::from_millis(config.group_timeout_ms * LISTENING_TIMEOUTS),
         replace_after: Nanos::from_secs(config.cluster_replace_after_seconds),
         bytes_per_second: config.cluster_rebalance_rate,
         discards_lost_slots: config.cluster_discard_lost_slots,
