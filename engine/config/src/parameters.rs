@@ -446,7 +446,7 @@ parameters! {
     proxy_timeout_ms: u64 = 30_000, "proxy-timeout", Integer::within(100, 3_600_000);
     /// Links of other servers' proxies that do not count against `maxclients`. Squall only.
     proxy_links_max: u32 = 100_000, "proxy-max-links", COUNT;
-    /// Whether `proxy-port` splits MSET, DEL, transactions of plain writes and pipelines by slot, which are then atomic and in order only within a slot. Squall only.
+    /// Whether `proxy-port` keeps a pipeline in order only within each slot, and splits writes by slot where requests across shards are not available. Squall only.
     proxy_split_transactions: bool = false, "proxy-split-transactions", YesNo;
     /// Name of this server's site. Setting it turns on active-active replication. Squall only.
     site_id: String = String::new(), "site-id", SiteName, Immutable;
