@@ -61,6 +61,7 @@ macro_rules! parameters {
             pub has_entered_group: bool,
             /// The last list of a group that this server has left because it ended, as `group.ended` has it.
             pub ended_group: Option<String>,
+            pub passes: crate::passes::Passes,
         }
 
         impl Default for Config {
@@ -77,6 +78,7 @@ macro_rules! parameters {
                     shard: None,
                     has_entered_group: false,
                     ended_group: None,
+                    passes: crate::passes::Passes::default(),
                     has_automatic_threads: false,
                     cores: 1,
                     maxmemory_percent: None,
@@ -444,7 +446,7 @@ parameters! {
     proxy_timeout_ms: u64 = 30_000, "proxy-timeout", Integer::within(100, 3_600_000);
     /// Links of other servers' proxies that do not count against `maxclients`. Squall only.
     proxy_links_max: u32 = 100_000, "proxy-max-links", COUNT;
-    /// Whether `proxy-port` splits MSET, DEL, transactions of plain writes and pipelines by slot, which are then atomic and in order only within a slot. Squall only.
+    /// Whether `proxy-port` keeps a pipeline in order only within each slot, and splits writes by slot where requests across shards are not available. Squall only.
     proxy_split_transactions: bool = false, "proxy-split-transactions", YesNo;
     /// Name of this server's site. Setting it turns on active-active replication. Squall only.
     site_id: String = String::new(), "site-id", SiteName, Immutable;
@@ -496,9 +498,9 @@ parameters! {
     cluster_seeds: Vec<(String, u16)> = Vec::new(), "cluster-seeds", Addresses;
     /// Number of nodes that found the cluster of `cluster-seeds`; with 0 the node only joins one. Squall only.
     cluster_expect: u32 = 0, "cluster-expect", Integer::within(0, 16_384);
-    /// Replicas of each shard in a cluster that runs itself. Squall only.
+    /// Replicas of each shard in a cluster that runs itself; with groups the default is 2. Squall only.
     cluster_replicas: u32 = 1, "cluster-replicas", Integer::within(0, 8);
-    /// Make each shard of such a cluster a group, which loses no write; needs 2, 4 or 6 replicas. Squall only.
+    /// Make each shard of such a cluster a group, which loses no write. Unless it is set, the cluster decides, and a new one has groups. Squall only.
     cluster_groups: bool = false, "cluster-groups", YesNo, Immutable;
     /// How long a failed node keeps its place, as in `30s`, `10m` or `2h`. Squall only.
     cluster_replace_after_seconds: u64 = 600, "cluster-replace-after", Duration;

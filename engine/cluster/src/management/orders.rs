@@ -20,7 +20,7 @@ use crate::slots::SlotSet;
 use crate::{Epoch, FailoverKind, NodeId};
 
 /// How long a node looks for the group that it was told to found or join, in addition to a quarter of the
-/// node timeout.
+/// node timeout and the time for which founders only listen. A shorter search would end before any group could begin.
 const GROUP_SEARCH_TIME: Nanos = Nanos::from_secs(2);
 
 /// What a node remembers of the orders that it has taken.
@@ -78,9 +78,7 @@ impl Management {
     pub(super) fn poll_group_search(&mut self, cluster: &mut Cluster) {
         let group = self.facts.as_ref().and_then(|facts| facts.group.as_ref());
         let is_searching = group.is_some_and(|group| group.address.is_none()) && cluster.group.is_none();
-        if is_searching
-            && cluster.options.policy().has_groups
-            && cluster.now.mono >= self.orders.group_search_until
+        if is_searching && cluster.membership.has_groups && cluster.now.mono >= self.orders.group_search_until
         {
             cluster.ask_server(ManagementOrder::LeaveShard);
         }
@@ -175,11 +173,12 @@ impl Management {
             }
             Order::JoinGroup(addresses) => {
                 check_free(cluster, &facts)?;
-                assume(cluster.options.policy().has_groups, "this node lacks cluster-groups")?;
+                assume(cluster.membership.has_groups, "this node lacks cluster-groups")?;
                 assume(addresses.len() > 1, "it names no other member")?;
                 let addresses = addresses.iter().map(|text| parse_address(text)).collect::<Result<_, _>>()?;
+                let listening_ends = now.mono + cluster.options.policy().group_listening_time;
                 self.orders.group_search_until =
-                    now.mono + Nanos(cluster.options.node_timeout.0 / 4) + GROUP_SEARCH_TIME;
+                    listening_ends + Nanos(cluster.options.node_timeout.0 / 4) + GROUP_SEARCH_TIME;
                 self.facts = Some(ServerFacts { group: Some(GroupFacts::default()), ..facts });
                 cluster.ask_server(ManagementOrder::JoinGroup(addresses));
             }
@@ -282,8 +281,13 @@ fn is_dispensable(cluster: &Cluster, group: Option<&GroupFacts>) -> bool {
     let is_deserted = match group {
         Some(group) if group.is_removed => return me.slots.is_empty(),
         Some(group) => !group.knows_primary || group.listed.len() == 1,
-        // This node has left its group, and was stopped before nodes.conf said so.
-        None if cluster.options.policy().has_groups => return me.slots.is_empty(),
+        // This node has left its group, and was stopped before nodes.conf said so. The replica of an asynchronous shard
+        // has no group either, but its primary counts on it.
+        None if cluster.membership.has_groups
+            && cluster.members.my_primary().is_none_or(|primary| primary.leads_group) =>
+        {
+            return me.slots.is_empty();
+        }
         None => cluster.members.my_primary().is_none_or(|primary| !primary.is_healthy()),
     };
     is_deserted && !shard_has_slots(cluster) && !cluster.migrations.may_get_recorded_slots(&cluster.members)
