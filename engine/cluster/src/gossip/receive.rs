@@ -194,6 +194,10 @@ impl Cluster {
         if !was_member && kind == GossipKind::Meet {
             self.handshake_back(link, header);
         }
+        // This comes before the answer, which returns the pass.
+        if was_member {
+            self.note_passes(header.sender, kind, extensions);
+        }
         // Unknown senders get an answer too, since their handshake needs it. Answering a PONG would never
         // end.
         if kind != GossipKind::Pong {
@@ -215,7 +219,6 @@ impl Cluster {
         if kind == GossipKind::Pong {
             self.handle_pong(link, header.sender);
         }
-        self.note_passes(header.sender, kind, extensions);
         self.apply_extensions(header.sender, extensions);
         self.apply_role(header);
         self.follow_primary_of_primary();
