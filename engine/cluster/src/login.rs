@@ -181,7 +181,10 @@ impl Cluster {
         if is_start && passwords.are_required {
             before = Some(BusPasswords { are_required: true, hashes: self.logins.stored.clone() });
         }
-        self.logins.stored.clear();
+        // A node that has no password any more must not keep the hash of its last one.
+        if !std::mem::take(&mut self.logins.stored).is_empty() && !passwords.are_required {
+            self.durability.save_soon();
+        }
         let Some(before) = before.filter(|before| *before != passwords) else { return };
         let has_lost_one = before.hashes.iter().any(|hash| !passwords.hashes.contains(hash));
         let former = before.hashes.into_iter().chain(std::mem::take(&mut self.logins.former));
