@@ -68,7 +68,10 @@ impl Group {
     pub fn supply_line(&mut self, line: Vec<Address>, own: &Address, now: Mono) {
         // A server that looks for its group keeps the line with which the manager has sent it there.
         let Some(stored) = self.own_address() else { return };
-        let has_other_address = stored != own && !self.options.configured.contains(own);
+        let has_other_address =
+            stored != own && (!self.options.configured.contains(own) || self.moved_from().is_some());
+        // An address that has left the line may still lead here, but nobody would accept a claim for it.
+        self.search.found.take_if(|(address, _)| !line.contains(address));
         self.now = now;
         self.is_line_supplied = true;
         self.options.configured = line;
@@ -117,7 +120,14 @@ impl Group {
     pub(crate) fn handle_own_hello(&mut self, address: Address) {
         let is_listed = self.newest_list().is_some_and(|list| list.at(&address).is_some());
         if self.own_address() == Some(&address) {
-            self.search = Search { is_done: true, found: None, ..self.search };
+            // Several addresses may lead to a moved member, and the others accept its claim only for the one that their
+            // cluster supplies. So it goes on to that one.
+            let is_unusable = self.is_line_supplied
+                && self.moved_from().is_some()
+                && !self.options.configured.contains(&address);
+            if !is_unusable {
+                self.search = Search { is_done: true, found: None, ..self.search };
+            }
         } else if self.moved_from() == Some(&address) && is_listed {
             // The former address was only out of reach for a while.
             self.move_to(address);
