@@ -64,6 +64,9 @@ impl Proxy {
             if let Some((since, _)) = client.failing {
                 observed.waiting_since = observed.waiting_since.min(since);
             }
+            if let Some(running) = client.crossing.as_ref().and_then(|crossing| crossing.running.as_ref()) {
+                observed.waiting_since = observed.waiting_since.min(running.began);
+            }
         }
         Ok(())
     }
