@@ -222,6 +222,18 @@ fn a_part_whose_home_is_down_blocks_its_keys_and_is_reported() {
 }
 
 #[test]
+fn a_slow_login_may_take_as_long_as_the_server_counts_as_healthy() {
+    let mesh = &mut cluster(&[]);
+    let mut client = Plain::at(mesh, C);
+    client.send(mesh, "MSET a new b new");
+    stall(mesh, C, B, true);
+    let opened = mesh.opened;
+    mesh.run(seconds(4));
+    assert_eq!(mesh.opened, opened, "the link was replaced");
+    assert_eq!(resume(mesh, &mut client), "OK");
+}
+
+#[test]
 fn a_member_of_an_earlier_release_keeps_parts_from_being_stored() {
     let mesh = &mut cluster(&[]);
     let mut writer = stop_before_decision(mesh, "MSET a 1 b 1");
