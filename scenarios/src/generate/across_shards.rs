@@ -116,7 +116,8 @@ pub(super) fn draw(seed: u64, has_groups: bool, share: f64) -> Option<Scenario> 
         aim.at = Span::from_millis(CALM_MS + number * EPISODE_MS);
         scenario.aims.push(unspanned(aim));
     }
-    if !has_backups && !is_calm && chance(variant, 0.25) {
+    // During a long partition, the order that sets the limit may time out, and still arrive after the one that lifts it.
+    if !has_backups && !is_calm && scenario.faults.is_empty() && chance(variant, 0.3) {
         exhaust_memory(seed, &mut scenario);
     }
     if has_groups {
