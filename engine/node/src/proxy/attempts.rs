@@ -110,6 +110,11 @@ impl ShardLink {
     fn takes_rounds(&self) -> bool {
         self.peer.has_capability(CAPABILITY)
     }
+
+    /// Whether the server has been silent for so long that its group may be replacing it.
+    fn seems_down(&self, engine: &Engine) -> bool {
+        self.silence(engine.data.now.mono) >= Nanos::from_millis(engine.config.group_timeout_ms)
+    }
 }
 
 impl Proxy {
@@ -130,7 +135,7 @@ impl Proxy {
             let link =
                 share.link.and_then(|id| self.links.get_mut(id)).ok_or(Obstacle::Refused(Refusal::NotNow))?;
             // No attempt begins towards a silent server, since it would hold keys at the other shards in vain.
-            let is_silent = link.silence(now) >= Nanos::from_millis(engine.config.group_timeout_ms);
+            let is_silent = link.seems_down(engine);
             if link.peer.holds_requests() || is_silent {
                 if !crossing.probed.contains(&link.peer.id) {
                     crossing.probed.push(link.peer.id);
@@ -155,6 +160,12 @@ impl Proxy {
             Attempt::begin(&Vec::from_iter(shares.iter().map(|share| (share.slot.number(), share.writes))));
         let (id, round) = (AttemptId { proxy, number: self.last_attempt }, attempt.round());
         Ok(Running { id, attempt, began: now, round, age: crossing.age, shares, share_of_piece })
+    }
+
+    /// Whether all servers of an attempt are answering, so that only other requests can be in its way.
+    pub(super) fn hears_from_all(&self, engine: &Engine, running: &Running) -> bool {
+        let link_of = |share: &Share| share.link.and_then(|id| self.links.get(id));
+        running.shares.iter().all(|share| link_of(share).is_some_and(|link| !link.seems_down(engine)))
     }
 
     fn divide(&self, client: &ProxyClient, plan: &Plan) -> Result<(Vec<Share>, Vec<usize>), Refusal> {

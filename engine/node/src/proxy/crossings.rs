@@ -132,7 +132,10 @@ impl Proxy {
             }
             return true;
         };
-        if running.attempt.round() == Round::Hold && now.since(running.began) >= crossing.patience {
+        let is_overdue = running.attempt.outcome().is_none()
+            && running.attempt.round() == Round::Hold
+            && now.since(running.began) >= crossing.patience;
+        if is_overdue {
             running.attempt.give_up();
             // On slow links or disks, every attempt could otherwise run out of time.
             crossing.patience = crossing.patience + crossing.patience;
@@ -160,7 +163,12 @@ impl Proxy {
             // The client learns of an unknown outcome as it would from a standalone server.
             Outcome::Unknown => client.must_close = true,
             Outcome::Refused { part, refusal } => {
-                let refusal = running.in_terms_of_request(part, refusal);
+                // A wait for other requests is no wait for a primary, which would cancel the request of a client that has
+                // closed its sending side.
+                let refusal = match is_overdue && self.hears_from_all(engine, &running) {
+                    true => Refusal::Broken,
+                    false => running.in_terms_of_request(part, refusal),
+                };
                 self.take_failure(engine, client, crossing, refusal, running.began);
             }
         }

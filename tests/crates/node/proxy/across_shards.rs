@@ -222,6 +222,21 @@ fn a_part_whose_home_is_down_blocks_its_keys_and_is_reported() {
 }
 
 #[test]
+fn a_client_that_has_closed_its_sending_side_waits_for_held_keys() {
+    let mesh = &mut cluster(&[]);
+    let mut client = Plain::at(mesh, A);
+    client.ask(mesh, "MGET a b");
+    let mut writer = stop_before_decision(mesh, "MSET a new b new");
+    client.send(mesh, "MSET b last {a}free last");
+    client.close(mesh);
+    mesh.run(seconds(2));
+    resume(mesh, &mut writer);
+    mesh.run(seconds(1));
+    assert_eq!(order(mesh, B, "GET {a}free"), "last");
+    assert_nothing_is_left(mesh);
+}
+
+#[test]
 fn a_slow_login_may_take_as_long_as_the_server_counts_as_healthy() {
     let mesh = &mut cluster(&[]);
     let mut client = Plain::at(mesh, C);
