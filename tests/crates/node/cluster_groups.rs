@@ -170,6 +170,19 @@ fn members_come_back_at_new_addresses_and_at_each_others() {
     }
 }
 
+#[test]
+fn requests_wait_until_a_node_with_a_new_password_has_a_pass() {
+    let login = |password| ["--requirepass", password, "--masterauth", password];
+    let mut mesh = cluster(6, 6, &login("first"));
+    mesh.restart(A, &login("second"));
+    mesh.proxy_client(A);
+    assert_eq!(await_reply(&mut mesh, A, &["AUTH", "second"]), "OK");
+    for number in 0..20 {
+        let reply = await_reply(&mut mesh, A, &["SET", &format!("key:{number}"), "1"]);
+        assert_eq!(reply, "OK", "{}", logs(&mesh));
+    }
+}
+
 /// With one member down, the other two are a majority only if they accept each other's logins.
 #[test]
 fn groups_and_proxies_keep_working_while_restarts_change_the_password() {

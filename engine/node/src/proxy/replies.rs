@@ -46,6 +46,11 @@ impl Proxy {
                     input.clear();
                     return self.lose(engine, effects, id, Loss::Broken(error));
                 }
+                // While the cluster's password changes, a node refuses this one until they have agreed on a pass.
+                Err(PeerError::Login(error)) if !engine.config.passes.accepted.is_empty() => {
+                    input.clear();
+                    return self.lose(engine, effects, id, Loss::Broken(error));
+                }
                 Err(PeerError::Login(error) | PeerError::Tls(error)) => {
                     input.clear();
                     return self.lose(engine, effects, id, Loss::Rejected(error));
