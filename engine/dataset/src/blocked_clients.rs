@@ -97,7 +97,8 @@ impl BlockedClients {
         self.by_client.is_empty()
     }
 
-    pub(crate) fn has_key(&self, db: usize, key: &[u8]) -> bool {
+    /// Whether a client is blocked on this key.
+    pub fn has_key(&self, db: usize, key: &[u8]) -> bool {
         self.by_key[db].contains_key(key)
     }
 

@@ -1,6 +1,8 @@
 //! Takes the messages about parts: decides whether this server may act, checks a part as a transaction would be checked,
 //! and runs its commands.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use squall_commit::{
     Action, AttemptId, Duty, Notice, Offer, Question, Refusal, Reply as Answer, SlotNumber, Verb,
@@ -17,7 +19,7 @@ use crate::state::frontend::is_about_routing;
 use crate::state::transaction_budget::TransactionBudget;
 use crate::table::Call;
 use crate::transactions::is_watch_broken;
-use crate::{ClientId, Dispatched, Engine, Hold, NodeControl, Session, Writer};
+use crate::{ClientId, Dispatched, Engine, Flag, Hold, NodeControl, Session, Writer};
 
 /// What has become of a message.
 enum Taken {
@@ -140,7 +142,13 @@ impl Engine {
         encoded: &[u8],
         terms: Terms,
     ) -> Taken {
-        let (mut claims, ends) = self.claims_of(&self.parse_part(encoded));
+        let commands = self.parse_part(encoded);
+        if !offer.may_wait
+            && let Some(index) = self.overtakes_blocked_client(&commands)
+        {
+            return Refusal::Conflict(index).into();
+        }
+        let (mut claims, ends) = self.claims_of(&commands);
         if terms.checks_watch {
             add_watched_claims(&self.data, session, &mut claims);
         }
@@ -164,6 +172,26 @@ impl Engine {
             }
             answer => Taken::Answered(answer),
         }
+    }
+
+    /// The first command of a run that could take or see what an earlier one has added for a blocked client. That client is
+    /// served only after the whole part, so `RPUSH queue job` and `DEL queue` in one run would leave it without the job.
+    /// Commands that add data may follow each other, or an idle worker would slow down each pipeline that fills its queue.
+    fn overtakes_blocked_client(&self, commands: &[(usize, OwnedArgs)]) -> Option<usize> {
+        if self.data.blocked_clients.is_empty() {
+            return None;
+        }
+        let mut filled = BTreeSet::new();
+        commands.iter().position(|(db, command)| {
+            let Some(call) = Call::find(self.table, command.as_args()) else { return false };
+            let has_waiter = |key: &&[u8]| self.data.blocked_clients.has_key(*db, key);
+            let mut keys = call.key_names().filter(has_waiter).map(|key| (*db, key.to_vec()));
+            if call.row.command.flags.has(Flag::DenyOom) {
+                filled.extend(keys);
+                return false;
+            }
+            keys.any(|key| filled.contains(&key))
+        })
     }
 
     fn act_on_part(&mut self, session: &mut Session, id: AttemptId, terms: Terms) -> Taken {

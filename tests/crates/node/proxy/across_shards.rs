@@ -286,6 +286,18 @@ fn a_pipeline_that_changes_shards_runs_as_one_request() {
     assert_eq!(other.receive(mesh, millis(20)), "2; 5; 5; 6; 6; 7; 7; 8; 8; PONG");
 }
 
+#[test]
+fn a_run_leaves_a_blocked_client_its_element() {
+    let mesh = &mut cluster(&[]);
+    let (worker, client) = (&mut Plain::at(mesh, A), &mut Plain::at(mesh, C));
+    client.ask(mesh, "MGET a b");
+    assert_eq!(worker.ask(mesh, "BLPOP queue 0"), "");
+    let sets = "SET a 1; SET b 1; ".repeat(6);
+    let replies = client.ask(mesh, &format!("{sets}RPUSH queue job; DEL queue; {sets}PING"));
+    assert_eq!(replies, format!("{0}1; 0; {0}PONG", "OK; ".repeat(12)));
+    assert_eq!(worker.receive(mesh, millis(10)), "[queue job]");
+}
+
 /// Six nodes in two groups, and the primaries that have `a` and `b`.
 fn groups() -> (Mesh, [usize; 2]) {
     let seeds = format!("10.0.0.1:{}", port(A));
