@@ -28,13 +28,15 @@ pub(super) fn origin_of(shards: &mut [ShardDataset]) -> Origin {
 /// Refuses a cluster in which a shard has lost its data since the backup with the origin `earlier`.
 pub(super) fn check_no_loss(shards: &[ShardDataset], earlier: &Origin, target: &str) -> Result<()> {
     let is_present = |id: &String| shards.iter().any(|shard| shard.header.dataset_ids.contains(id));
-    let is_one_missing = !earlier.dataset_ids.iter().all(is_present);
+    let is_known =
+        |shard: &&ShardDataset| shard.header.dataset_ids.iter().any(|id| earlier.dataset_ids.contains(id));
+    // A missing id alone proves nothing. Each member of a group also names the dataset that it had before, so a failover
+    // takes that id away.
+    let is_one_missing = !earlier.dataset_ids.iter().all(is_present)
+        && shards.iter().filter(is_known).count() < earlier.shards;
     let is_unknown = |shard: &&ShardDataset| {
-        let ids = &shard.header.dataset_ids;
         // Redis writes no ids. If either side has none, nothing can be compared, and the backup is allowed.
-        !ids.is_empty()
-            && !earlier.dataset_ids.is_empty()
-            && !ids.iter().any(|id| earlier.dataset_ids.contains(id))
+        !shard.header.dataset_ids.is_empty() && !earlier.dataset_ids.is_empty() && !is_known(shard)
     };
     let lost = shards.iter().filter(is_unknown).find(|shard| match shard.header.follows_loss {
         // The shard itself says that it has started without its former data.

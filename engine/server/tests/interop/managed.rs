@@ -3,7 +3,7 @@
 use squall_resp::Value;
 
 use crate::cluster::{check_fill, fill};
-use crate::harness::{Server, eventually, free_port, is_listening, require};
+use crate::harness::{Server, eventually, free_port, is_listening, path_text, require, run};
 
 /// A port whose bus port is free, too.
 fn port() -> u16 {
@@ -53,4 +53,28 @@ fn equal_nodes_form_a_cluster_that_grows_shrinks_and_takes_a_forgotten_node_back
     eventually("it has another id", || replica.client().text(&["CLUSTER", "MYID"]).as_ref() != Some(&id));
     assert!(replica.file(&format!("forgotten-{id}.rdb")).exists());
     await_plan(replica, "settled: 3 shards on 6 nodes");
+}
+
+#[test]
+fn a_failover_and_a_new_shard_are_no_loss_to_a_backup() {
+    let first = port();
+    let seeds = format!("127.0.0.1:{first}");
+    let options = ["--cluster-enabled", "yes", "--cluster-seeds", &seeds, "--cluster-expect", "3"];
+    let start = |port: u16| Server::start_at(port, &[&options[..], &["--appendonly", "yes"]].concat());
+    let mut nodes = Vec::from([first, port(), port()].map(start));
+    await_plan(&nodes[0], "settled: 1 shards on 3 nodes");
+    let folder = tempfile::tempdir().expect("a directory");
+    let back_up = || {
+        let arguments = ["--backup", path_text(folder.path()), "--cluster", &seeds];
+        let output = run(env!("CARGO_BIN_EXE_squall-server"), &arguments, b"");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    };
+    back_up();
+
+    let member = nodes.iter().find(|node| node.info("role") == "slave").expect("two are not the primary");
+    member.client().done(&["CLUSTER", "FAILOVER"]);
+    eventually("it is the primary", || member.info("role") == "master");
+    nodes.extend([port(), port(), port()].map(start));
+    await_plan(&nodes[0], "settled: 2 shards on 6 nodes");
+    back_up();
 }
