@@ -225,10 +225,12 @@ impl ShardLink {
             _ if self.server == Some(THIS_SERVER) => None,
             // This also limits blocking requests, which would otherwise stay at a dead primary for ever.
             _ if is_former => Some(SUCCESSION_GRACE),
-            _ if self.peer.holds_requests() && !self.peer.is_open() => Some(LOGIN_TIMEOUT),
             // A slow server that still counts as healthy would otherwise never get a link, and a stored part that has to ask
             // it for a decision would block its keys for ever.
-            _ if self.peer.holds_requests() => Some(LOGIN_TIMEOUT.max(listener_timeout(engine))),
+            _ if self.peer.holds_requests() && self.is_for_rounds && self.peer.is_open() => {
+                Some(LOGIN_TIMEOUT.max(listener_timeout(engine)))
+            }
+            _ if self.peer.holds_requests() => Some(LOGIN_TIMEOUT),
             Awaited::Part { may_block: true, .. } => None,
             Awaited::Heartbeat if self.is_listening => Some(listener_timeout(engine)),
             Awaited::Part { .. }

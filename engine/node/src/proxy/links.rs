@@ -88,6 +88,8 @@ pub(super) struct ShardLink {
     pub was_primary: bool,
     /// The link carries only reads that its server gets as a replica.
     pub is_for_replica_reads: bool,
+    /// The link carries only the messages of requests across shards.
+    pub is_for_rounds: bool,
     /// The server has been asked for its position, and has not answered yet.
     pub awaits_position: bool,
 }
@@ -245,6 +247,7 @@ impl ShardLinks {
             return Some(*id);
         }
         let id = self.borrow(engine, effects, routes, server, None)?;
+        self.links.get_mut(&id)?.is_for_rounds = true;
         self.for_rounds.insert(server, id);
         Some(id)
     }
@@ -355,6 +358,7 @@ impl ShardLinks {
             is_watching: false,
             was_primary: false,
             is_for_replica_reads: false,
+            is_for_rounds: false,
             awaits_position: false,
         };
         self.links.insert(id, link);
