@@ -126,6 +126,16 @@ pub(crate) async fn spread_over_cluster(
         pieces: Vec::new(),
     }];
     let mut restore = Restore::begin(repository.host, dialer, &shards).await?;
+    if let Some(whole) = &restore.to.whole_databases
+        && let Some((source, target)) = parts.iter().find_map(|part| part.rule_across_slots(whole))
+    {
+        return Err(BackupError::Failed(format!(
+            "the time series \"{}\" fills \"{}\", which is in another slot, so the cluster would lose that rule. Rename them \
+             to have one hash tag or delete the rule, and back up again. Or give the nodes cluster-whole-databases",
+            source.escape_ascii(),
+            target.escape_ascii()
+        )));
+    }
     restore.kept_keys = files.kept_keys;
     pace.expect(files.bytes);
     let sent = async {

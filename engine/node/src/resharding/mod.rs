@@ -11,9 +11,10 @@ use squall_clock::Now;
 use squall_commands::Engine;
 use squall_commands::config::{Config, Shard};
 use squall_store::rdb::{Attachments, Aux};
+use squall_store::time_series::TimeSeries;
 use squall_store::{Keyspace, LazyFreeQueue, Slot, SnapshotOptions, SnapshotState};
 
-use crate::check::ExpiredBetween;
+use crate::check::{ExpiredBetween, slot_in};
 pub use crate::persistence::first_log;
 pub use layout::Layout;
 
@@ -41,6 +42,20 @@ impl Part {
     /// The databases that have keys.
     pub fn used_databases(&self) -> Vec<usize> {
         (0..self.keyspace.databases()).filter(|db| !self.keyspace.db(*db).is_empty()).collect()
+    }
+
+    /// The source and the target of a compaction rule that a cluster would put into different slots.
+    pub fn rule_across_slots(&self, whole_databases: &[usize]) -> Option<(&[u8], &[u8])> {
+        (0..self.keyspace.databases()).find_map(|db| {
+            let (keys, slot) = (self.keyspace.db(db), |key| slot_in(whole_databases, db, key));
+            keys.iter().find_map(|target| {
+                let source = keys.lookup(target.collection::<TimeSeries>()?.source.as_deref()?)?;
+                let rules = source.collection::<TimeSeries>()?.rules();
+                let is_in_force = rules.iter().any(|rule| *rule.target == *target.key());
+                (is_in_force && slot(source.key()) != slot(target.key()))
+                    .then(|| (source.key(), target.key()))
+            })
+        })
     }
 
     /// Notes that the files for this data could not be written.

@@ -208,6 +208,25 @@ fn the_backup_of_one_server_is_spread_over_the_shards_of_a_cluster() {
 }
 
 #[test]
+fn a_restore_that_would_lose_a_compaction_rule_is_refused() {
+    let source = Server::squall(&["--appendonly", "yes"]);
+    let mut client = source.client();
+    client.done(&["TS.CREATE", "a"]);
+    client.done(&["TS.CREATE", "b"]);
+    client.done(&["TS.CREATERULE", "a", "b", "AGGREGATION", "sum", "10"]);
+    let folder = tempfile::tempdir().expect("a directory");
+    let target = path_text(folder.path());
+    let directory = source.directory();
+    assert!(run(SQUALL, &["--backup", target, "--dir", path_text(directory.path())], b"").status.success());
+
+    let nodes = cluster(1, &[]);
+    await_cluster(&nodes);
+    let (_, said) = squall(&format!("--restore {target} --cluster"), nodes[0].port());
+    assert!(said.contains("\"a\" fills \"b\""), "{said}");
+    assert_eq!(nodes[0].client().integer(&["DBSIZE"]), 0);
+}
+
+#[test]
 fn a_shard_that_has_restarted_without_its_data_is_refused() {
     let mut nodes = cluster(2, &["--save", ""]);
     await_cluster(&nodes);
