@@ -387,6 +387,12 @@ async fn pause_and_begin(
     if !is_stable(&after, nodes) {
         return unstable();
     }
+    // Another backup that has begun at the same time ends the pause when it is done. Writes could then have come between
+    // these snapshots. Redis does not report its pauses.
+    let infos = try_join_all(nodes.values_mut().map(|node| node.control.info())).await?;
+    if infos.iter().any(|info| !matches!(info.get("paused_reason"), "client_pause" | "")) {
+        return Ok(Err("another client has ended the pause".to_owned()));
+    }
     Ok(Ok(after.into_iter().zip(positions).map(|(view, position)| Begun { view, position }).collect()))
 }
 
