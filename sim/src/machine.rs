@@ -268,6 +268,11 @@ impl World {
         waiting.into_iter().for_each(Waker::wake);
     }
 
+    /// The faults that the machine's disk has now.
+    pub fn disk_fault(&self, id: MachineId) -> DiskFault {
+        self.state().machine(id).disk.borrow().faults.clone()
+    }
+
     /// Whether a fault so far may have changed or lost a part of what the machine's disk had synced.
     pub fn has_unfaithful_disk(&self, id: MachineId) -> bool {
         self.state().machine(id).has_unfaithful_disk

@@ -19,7 +19,7 @@ mod unsupported;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 
-use squall_sim::{ConnectionId, Nanos};
+use squall_sim::{ConnectionId, DiskFault, Nanos};
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub use linux::{Tracer, Watchdog, cpu_time, modelled_calls, refused_calls};
@@ -103,6 +103,12 @@ pub trait Surroundings {
     /// A program is starting, and gets these variables.
     fn variables(&self) -> Vec<Variable> {
         Vec::new()
+    }
+
+    /// The present faults of the guest's disk, whose syncs then take time even if it is healthy. `None` stands for a
+    /// disk that completes everything at once.
+    fn disk_fault(&self) -> Option<DiskFault> {
+        None
     }
 
     /// The guest has accepted a connection.

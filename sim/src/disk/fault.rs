@@ -90,8 +90,15 @@ pub enum TornTail {
 }
 
 impl DiskFault {
+    /// Whether the fault only makes writes and syncs wait or fail. The others damage data, or concern other operations.
+    pub fn only_hinders_writes(&self) -> bool {
+        let is_write = |op: &DiskOp| matches!(op, DiskOp::Append | DiskOp::Sync | DiskOp::SyncDir);
+        let damages = self.short_writes || self.lies_about_sync || self.loses_names || !self.rots.is_empty();
+        self.fails.iter().all(is_write) && !damages && self.torn_tail == TornTail::Any
+    }
+
     /// Fails if the operation must fail.
-    pub(crate) fn check_operation(&self, op: DiskOp, path: &str) -> io::Result<()> {
+    pub fn check_operation(&self, op: DiskOp, path: &str) -> io::Result<()> {
         if self.fails.contains(&op) && path.contains(&self.fails_on) {
             return Err(io::Error::other("Input/output error"));
         }
@@ -102,7 +109,8 @@ impl DiskFault {
         Ok(())
     }
 
-    pub(crate) fn completion_time(&self, op: DiskOp, bytes: usize, now: Mono) -> Mono {
+    /// When an operation that begins now is complete, unless the disk is stalled.
+    pub fn completion_time(&self, op: DiskOp, bytes: usize, now: Mono) -> Mono {
         let transfer = self.bandwidth.map_or(0, |rate| bytes as u64 * 1_000_000_000 / rate.bytes_per_second);
         let of_sync = self.sync_latency.filter(|_| matches!(op, DiskOp::Sync | DiskOp::SyncDir));
         let added = self.latency.unwrap_or_default().0 + of_sync.unwrap_or_default().0;
@@ -110,7 +118,7 @@ impl DiskFault {
     }
 
     /// How many of `bytes` fit on a disk that holds `used` bytes.
-    pub(crate) fn writable_len(&self, bytes: usize, used: u64) -> usize {
+    pub fn writable_len(&self, bytes: usize, used: u64) -> usize {
         let free = self.capacity.map_or(u64::MAX, |capacity| capacity.0.saturating_sub(used));
         bytes.min(usize::try_from(free).unwrap_or(usize::MAX))
     }

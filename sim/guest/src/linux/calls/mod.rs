@@ -3,6 +3,7 @@
 
 mod datagrams;
 mod descriptors;
+mod disk_faults;
 mod fifos;
 mod files;
 mod futex;

@@ -5,6 +5,8 @@ use std::path::Path;
 use std::rc::Rc;
 
 use rustix::fs::{FileType, OFlags, fcntl_getfl, tell};
+use rustix::io::Errno;
+use squall_sim::DiskOp;
 use syscalls::Sysno;
 
 use super::descriptors::Buffer;
@@ -27,6 +29,18 @@ impl Caller<'_> {
             _ if mode.contains(OFlags::APPEND) => inode.size(),
             Some(offset) => offset,
             None => tell(&inode.file).unwrap_or(0),
+        };
+        if let Some(waiting) = self.await_disk(DiskOp::Append, inode, len)? {
+            return Ok(waiting);
+        }
+        let len = match (self.fitting_length(inode, start, len), buffer) {
+            (fitting, _) if fitting == len => len,
+            // A disk that runs full takes a part, and only the next write fails.
+            (fitting @ 1.., Buffer::Plain(..)) => {
+                self.call.arguments[2] = fitting;
+                fitting
+            }
+            _ => return Err(Errno::NOSPC.into()),
         };
         self.note_modification(inode);
         // `O_SYNC` includes this bit.
@@ -85,7 +99,13 @@ impl Caller<'_> {
         match inode.kind() {
             _ if fcntl_getfl(&inode.file)?.contains(OFlags::PATH) => return Ok(Reply::Pass),
             _ if self.call.number == Sysno::syncfs => self.disk().sync_all(),
-            FileType::RegularFile | FileType::Directory => self.disk().sync(inode.identity()),
+            kind @ (FileType::RegularFile | FileType::Directory) => {
+                let op = if kind == FileType::Directory { DiskOp::SyncDir } else { DiskOp::Sync };
+                if let Some(waiting) = self.await_disk(op, &inode, 0)? {
+                    return Ok(waiting);
+                }
+                self.disk().sync(inode.identity());
+            }
             _ => return Ok(Reply::Pass),
         }
         OK

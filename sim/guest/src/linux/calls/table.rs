@@ -23,7 +23,8 @@ pub fn refused_calls() -> Vec<i32> {
 }
 
 /// The tracer only keeps its books for these. They take no time, switch no thread and leave no trace, like calls that
-/// are not trapped. So a call can move here from `filter.rs` without changing recorded runs.
+/// are not trapped. So a call can move here from `filter.rs` without changing recorded runs. Only the disk of a
+/// real server can make one of them wait.
 #[rustfmt::skip]
 pub(in crate::linux) fn is_instant(call: Sysno) -> bool {
     matches!(call,
