@@ -89,6 +89,8 @@ def compare(options: argparse.Namespace, name: str, folder: Path) -> tuple[str, 
     text = (CATALOGUE / f"{name}.toml").read_text()
     if "cpu_speed" in text or "change_cost" in text:
         raise NotCompared("needs CPU time, which real servers do not take")
+    if 'fault = "disk"' in text:
+        raise NotCompared("has faults of disks, under which the imitation behaves as Squall does")
     file = folder / f"{name}.toml"
     file.write_text(f'compatible = "{options.compatible}"\n{text}')
     real = [play_real(options, name, 1)]

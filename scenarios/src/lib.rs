@@ -31,6 +31,7 @@ pub mod study;
 
 pub use play::play;
 pub use report::seed_figures::SeedFigures;
+pub use report::signature::Signature;
 pub use report::{Failure, NothingTested, Report, WallTime};
 pub use squall_guest::{Halt, HaltKind};
 pub use squall_runner::measures::harm::Harm;

@@ -492,6 +492,7 @@ impl Checker<'_> {
                     // Sentinels take commands as nodes do.
                     Order::Send { .. }
                     | Order::SendOnce { .. }
+                    | Order::Pipeline { .. }
                     | Order::Upgrade { .. }
                     | Order::Interrupt { .. }
                     | Order::Stop { .. }

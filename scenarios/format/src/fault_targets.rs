@@ -24,7 +24,11 @@ const PROCESS: Row = Row("crash power-loss change-address pause cpu-stall", EVER
 const CLOCK: Row = Row("clock-jump clock-drift", EVERYONE);
 const BUS: Row = Row("bus", &[Target::Simulated, Target::RealServer]);
 const SUSPEND: Row = Row("suspend", &[Target::Simulated]);
-const DISK: Row = Row("disk flip-bit", &[Target::Simulated]);
+const DISK: Row = Row("disk", &[Target::Simulated, Target::RealServer]);
+const DAMAGE: Row = Row("flip-bit", &[Target::Simulated]);
+/// What a `disk` fault of a real server may have, in words.
+const DISKS_OF_REAL_SERVERS: &str = "`latency`, `sync_latency`, `bandwidth`, `stalled`, `capacity`, `read_only`, and \
+                                     `fails` with `append`, `sync` or `sync-dir`";
 
 /// Returns the row of a fault. The match is exhaustive, so every new fault needs a decision here.
 fn row_of(fault: &Fault) -> Row {
@@ -47,7 +51,8 @@ fn row_of(fault: &Fault) -> Row {
         Fault::ClockJump { .. } | Fault::ClockDrift { .. } => CLOCK,
         Fault::Suspend { .. } => SUSPEND,
         Fault::Bus { .. } => BUS,
-        Fault::Disk { .. } | Fault::FlipBit { .. } => DISK,
+        Fault::Disk { .. } => DISK,
+        Fault::FlipBit { .. } => DAMAGE,
     }
 }
 
@@ -55,16 +60,28 @@ fn row_of(fault: &Fault) -> Row {
 pub(crate) fn markdown() -> String {
     let mut text = "\n## Which fault applies to whom\n\nA run with any other pair is refused, and random faults draw none.\n\n\
         | fault | Squall's nodes and sentinels | real servers | programs |\n| --- | --- | --- | --- |\n".to_owned();
-    for Row(names, targets) in [NETWORK, PROCESS, CLOCK, BUS, SUSPEND, DISK] {
+    for Row(names, targets) in [NETWORK, PROCESS, CLOCK, BUS, SUSPEND, DISK, DAMAGE] {
         let cells = EVERYONE.iter().map(|target| if targets.contains(target) { " yes |" } else { " no |" });
         let _ = writeln!(text, "| `{}` |{}", names.replace(' ', "` `"), cells.collect::<String>());
     }
+    let _ = writeln!(
+        text,
+        "\nThe `disk` of a real server takes only {DISKS_OF_REAL_SERVERS}. They apply to its writes and syncs."
+    );
     text
 }
 
 impl Scenario {
     /// Tells why the fault cannot be played, if one of its sides has no machine that it applies to.
     pub fn misapplied(&self, fault: &Fault) -> Option<String> {
+        if let Fault::Disk { node, state } = fault
+            && !state.only_hinders_writes()
+            && self.target_on(node) == Target::RealServer
+        {
+            return Some(format!(
+                "`{node}` is a real server, whose disk takes only {DISKS_OF_REAL_SERVERS} ({fault})"
+            ));
+        }
         let Row(names, targets) = row_of(fault);
         let (left, right) = fault.sides();
         let is_spared = |name: &&str| !targets.contains(&self.target_on(name));

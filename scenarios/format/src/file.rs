@@ -382,6 +382,10 @@ pub struct RecoveryPhase {
     /// accepted. Servers that were removed, given up or overruled need not agree, and an overruled one must serve nobody.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub as_group: bool,
+    /// The nodes and sentinels only have to run and to answer in the end. Neither roles nor data are judged, so any orders
+    /// may be given, and only a crash or a refused start fails the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_alive: bool,
     /// What CONFIG GET must return at each of the other nodes in the end: `{ maxmemory = "1000000" }`. With a list of
     /// values, all these nodes must have the same one of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -401,6 +405,7 @@ impl Default for RecoveryPhase {
             within: sixty_seconds(),
             without: Vec::new(),
             as_group: false,
+            only_alive: false,
             parameters: BTreeMap::new(),
             like: None,
             unconditional: false,
@@ -419,13 +424,17 @@ pub struct Observe {
     pub lag_of: Option<String>,
     /// The time between two rows of that table.
     pub lag_step: Span,
+    /// Whether the run notes when each node reaches each replication offset. A real server is asked after all its traffic for
+    /// that, which is most of its work. Without it, the measures of lag are not judged.
+    #[serde(skip_serializing_if = "Clone::clone")]
+    pub exact_lag: bool,
 }
 
 impl Default for Observe {
     fn default() -> Observe {
         let every = Span::from_millis(500);
         let digest_every = Span::from_secs(2);
-        Observe { every, digest_every, lag_of: None, lag_step: Span::from_secs(5) }
+        Observe { every, digest_every, lag_of: None, lag_step: Span::from_secs(5), exact_lag: true }
     }
 }
 

@@ -52,7 +52,7 @@ pub mod file;
 pub mod format_reference;
 pub mod measure_table;
 pub mod model;
-mod names;
+pub mod names;
 mod order;
 mod order_text;
 mod procedures;

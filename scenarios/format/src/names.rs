@@ -217,7 +217,7 @@ impl Names {
 }
 
 /// Tells whether the text matches a pattern in which `*` stands for any letters.
-fn is_match(pattern: &str, text: &str) -> bool {
+pub fn is_match(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == text,
         Some((start, rest)) => text.strip_prefix(start).is_some_and(|text| {
@@ -235,6 +235,7 @@ impl Order {
             | Order::HandOver { node, .. }
             | Order::Send { node, .. }
             | Order::SendOnce { node, .. }
+            | Order::Pipeline { node, .. }
             | Order::SendInVain { node, .. }
             | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }

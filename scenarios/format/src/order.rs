@@ -36,7 +36,8 @@ pub enum Order {
     Send {
         /// The node.
         node: String,
-        /// The command. `{id a2}` stands for the node ID of `a2`, `{ip a2}` for its address.
+        /// The command. `{id a2}` stands for the node ID of `a2`, `{ip a2}` for its address, and `{bytes 100}` for a text
+        /// of that length.
         words: Vec<String>,
     },
     /// Sends any command once, whatever the reply. The next order does not wait for the reply to `GROUP`.
@@ -45,6 +46,14 @@ pub enum Order {
         node: String,
         /// The command, as for `send`.
         words: Vec<String>,
+    },
+    /// Sends several commands at once over a connection of their own, whatever the replies, and goes on at once. The
+    /// connection is closed if the replies take more than two seconds.
+    Pipeline {
+        /// A node or a sentinel.
+        node: String,
+        /// The commands, each as for `send`.
+        commands: Vec<Vec<String>>,
     },
     /// Sends a command once, and goes on at once. The run fails if it gets another reply than an error.
     SendInVain {
@@ -348,6 +357,7 @@ impl Order {
             Order::Promote { node }
             | Order::Send { node, .. }
             | Order::SendOnce { node, .. }
+            | Order::Pipeline { node, .. }
             | Order::SendInVain { node, .. }
             | Order::SendToProxy { node, .. }
             | Order::Restart { node, .. }

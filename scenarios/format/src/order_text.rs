@@ -4,6 +4,9 @@ use std::fmt;
 
 use crate::file::{Condition, FailoverMode, LogShortening, OperatorStep, Order, ServerFiles};
 
+/// Of a longer pipeline, only the length is told.
+const COMMANDS_SHOWN_MAX: usize = 4;
+
 impl fmt::Display for OperatorStep {
     /// Writes the step in the form `at 5s: promote b`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -22,6 +25,16 @@ impl fmt::Display for Order {
                 write!(f, "{} to the proxy port of {node}", words.join(" "))
             }
             Order::SendOnce { node, words } => write!(f, "{} to {node}, once", words.join(" ")),
+            Order::Pipeline { node, commands } if commands.len() <= COMMANDS_SHOWN_MAX => {
+                write!(
+                    f,
+                    "{} to {node}",
+                    Vec::from_iter(commands.iter().map(|words| words.join(" "))).join(", ")
+                )
+            }
+            Order::Pipeline { node, commands } => {
+                write!(f, "a pipeline of {} commands to {node}", commands.len())
+            }
             Order::SendInVain { node, words } => write!(f, "{} to {node}, in vain", words.join(" ")),
             Order::Restart { node, .. } => write!(f, "restart {node}"),
             Order::Upgrade { node, binary } => write!(f, "upgrade {node} to {binary}"),

@@ -11,7 +11,7 @@ pub const PROGRAM: &str = "program";
 /// The host names of `[endpoint]`: for the primary, and for the replicas.
 pub const ENDPOINT_NAMES: [&str; 2] = ["primary.endpoint", "replicas.endpoint"];
 /// The `binary` that stands for Squall's own code.
-pub(crate) const OWN_SERVER: &str = "squall";
+pub const OWN_SERVER: &str = "squall";
 
 /// Copies of one program.
 #[derive(Clone, PartialEq, Debug, JsonSchema, Deserialize, Serialize)]

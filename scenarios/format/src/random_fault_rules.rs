@@ -114,10 +114,17 @@ impl RandomFaults {
         let has_disk = |node: &String| {
             scenario.misapplied(&Fault::Disk { node: node.clone(), state: DiskFault::default() }).is_none()
         };
-        let needs_disk = kind == Kind::FlipBit || matches!(kind, Kind::Fault(kind) if kind.is_of_disk());
+        let takes_damage = |node: &String| {
+            scenario
+                .misapplied(&Fault::FlipBit { node: node.clone(), path: String::new(), offset: 0 })
+                .is_none()
+        };
         Some(match kind {
-            _ if needs_disk && !single_machines().any(has_disk) => {
-                "one of Squall's simulated servers, since real servers and programs take no faults of disks"
+            Kind::Fault(kind) if kind.is_of_disk() && !single_machines().any(has_disk) => {
+                "a server, since programs take no faults of disks".to_owned()
+            }
+            Kind::FlipBit if !single_machines().any(takes_damage) => {
+                "one of Squall's simulated servers, since the files of real servers and programs are not damaged"
                     .to_owned()
             }
             Kind::FlipBit if duration_ms(scenario) < FLIP_BIT_MS => {

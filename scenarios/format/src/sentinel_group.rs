@@ -15,6 +15,17 @@ pub const DEFAULT_GROUP: &str = "mymaster";
 /// The `down-after-milliseconds` of sentinels for which the scenario gives none.
 pub const DOWN_AFTER_MS: i64 = 5_000;
 
+/// The settings that concern a sentinel as a whole, so that their lines name no monitored primary.
+const SETTINGS_OF_THE_SENTINEL: [&str; 7] = [
+    "resolve-hostnames",
+    "announce-hostnames",
+    "announce-ip",
+    "announce-port",
+    "deny-scripts-reconfig",
+    "sentinel-user",
+    "sentinel-pass",
+];
+
 /// Sentinels with the same configuration.
 #[derive(Clone, Debug, JsonSchema, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, default)]
@@ -34,7 +45,8 @@ pub struct SentinelGroup {
     pub port: Option<u16>,
     /// A real server for them, in place of those of `binaries`.
     pub binary: Option<String>,
-    /// Settings as in sentinel.conf. Default: `down-after-milliseconds = 5000`, `failover-timeout = 60000`.
+    /// Settings as in sentinel.conf. With `resolve-hostnames`, they know the primary by the name of its machine. Default:
+    /// `down-after-milliseconds = 5000`, `failover-timeout = 60000`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, Setting>,
 }
@@ -64,22 +76,41 @@ impl SentinelGroup {
         self.monitor.as_deref().or(self.watch.as_deref()).unwrap_or(DEFAULT_GROUP)
     }
 
+    /// Tells whether the sentinels accept host names in place of addresses.
+    pub fn resolves_names(&self) -> bool {
+        self.is_on("resolve-hostnames")
+    }
+
+    /// Tells whether they also pass host names on, to clients and to the replicas that they reconfigure.
+    pub fn announces_names(&self) -> bool {
+        self.resolves_names() && self.is_on("announce-hostnames")
+    }
+
+    fn is_on(&self, name: &str) -> bool {
+        self.config.get(name).is_some_and(|value| value.config_lines(name) == [format!("{name} yes")])
+    }
+
     /// Returns the file with which a sentinel starts for the first time.
     pub fn file_text(&self, port: u16, primary: &Address) -> String {
         let quorum = self.quorum.unwrap_or(self.count / 2 + 1);
         let group = self.group();
         let Address { host, port: primary_port } = primary;
-        let mut text = format!("port {port}\nsentinel monitor {group} {host} {primary_port} {quorum}\n");
+        // A sentinel has to know that it may resolve names before it reads the name of its primary.
+        let mut own = format!("port {port}\n");
+        let mut of_primary = format!("sentinel monitor {group} {host} {primary_port} {quorum}\n");
         let defaults = [("down-after-milliseconds", DOWN_AFTER_MS), ("failover-timeout", 60_000)];
         let defaults = defaults.map(|(name, value)| (name.to_owned(), Setting::Number(value)));
         let settings = BTreeMap::from(defaults).into_iter().chain(self.config.clone());
         for (name, setting) in settings.collect::<BTreeMap<String, Setting>>() {
-            // `requirepass` protects the sentinel itself, so its line names no monitored primary.
-            let directive = if name == "requirepass" { name } else { format!("sentinel {name} {group}") };
+            let (text, directive) = match name.as_str() {
+                "requirepass" => (&mut own, name),
+                known if SETTINGS_OF_THE_SENTINEL.contains(&known) => (&mut own, format!("sentinel {name}")),
+                _ => (&mut of_primary, format!("sentinel {name} {group}")),
+            };
             for line in setting.config_lines(&directive) {
                 let _ = writeln!(text, "{line}");
             }
         }
-        text
+        own + &of_primary
     }
 }

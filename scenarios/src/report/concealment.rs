@@ -6,6 +6,7 @@ use squall_runner::run::replay::Replayed;
 use squall_scenario_format::file::Scenario;
 
 use super::Report;
+use super::signature::Signature;
 
 impl Report {
     pub(crate) fn without_secrets(mut self, scenario: &Scenario) -> Report {
@@ -14,7 +15,16 @@ impl Report {
             return self;
         }
         let mut texts = vec![&mut self.story];
-        texts.extend(self.failures.iter_mut().map(|failure| &mut failure.text));
+        for failure in &mut self.failures {
+            let hidden = secrets.hide(&failure.text);
+            // A signature may have only a part of a secret, which would not be recognised there.
+            let quoting = Signature::of_text(&failure.text);
+            for signature in failure.signatures.iter_mut().filter(|signature| **signature == quoting) {
+                *signature = Signature::of_text(&hidden);
+            }
+            failure.text = hidden;
+            texts.extend(failure.signatures.iter_mut().map(|signature| &mut signature.text));
+        }
         texts.extend(self.harm.iter_mut().map(|harm| &mut harm.text));
         texts.extend(self.halt.iter_mut().map(|halt| &mut halt.text));
         texts.extend(self.differences.iter_mut().map(|difference| &mut difference.text));

@@ -428,7 +428,9 @@ fn changes_role(order: &Order) -> bool {
         Order::Promote { .. } | Order::Replicate { .. } | Order::Demote { .. } | Order::HandOver { .. } => {
             true
         }
-        Order::Transaction { commands, .. } => commands.iter().any(|words| is_role_command(words)),
+        Order::Transaction { commands, .. } | Order::Pipeline { commands, .. } => {
+            commands.iter().any(|words| is_role_command(words))
+        }
         _ => command_of(order).is_some_and(|(_, words)| is_role_command(words)),
     }
 }

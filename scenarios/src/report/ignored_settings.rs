@@ -37,7 +37,7 @@ pub(super) fn set_by(order: &Order) -> Vec<&String> {
         Order::Send { words, .. } | Order::SendOnce { words, .. } | Order::SendToProxy { words, .. } => {
             set_by_command(words)
         }
-        Order::Transaction { commands, .. } => {
+        Order::Transaction { commands, .. } | Order::Pipeline { commands, .. } => {
             commands.iter().flat_map(|words| set_by_command(words)).collect()
         }
         _ => order.added_config().into_iter().flat_map(|config| config.keys()).collect(),

@@ -1,5 +1,7 @@
 //! The report as JSON.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 use squall_driver::Probe;
 use squall_guest::HaltKind;
@@ -52,6 +54,7 @@ impl Report {
             "harms": self.measures.harms(),
             "passed": self.passed(),
             "failures": self.failures.iter().map(|failure| failure.text.as_str()).collect::<Vec<_>>(),
+            "signatures": self.signatures().map(|signature| &signature.text).collect::<BTreeSet<_>>(),
             "proofs": self.failures.iter().map(Failure::first_of_proof).collect::<Vec<_>>(),
             "not_tested": self.untested,
             "measures": measures.collect::<Value>(),

@@ -5,7 +5,8 @@
 //!
 //! A run has passed if it has no failures. `Report::new` collects them in this order:
 //!
-//! 1. What kept the run from its course: a crashed server, an abort, or a program that failed or missed the faults.
+//! 1. What kept the run from its course: an abort, or a program that failed or missed the faults. A crashed server ends
+//!    the run, and is its only failure.
 //! 2. What the checkers have found: unserved or silent programs, violated invariants, and unmet expectations.
 //! 3. The *harm*: damage such as a doubled write, which no expectation bounds. By default only that to programs counts.
 //!
@@ -29,6 +30,7 @@ mod programs;
 pub mod recording;
 mod remarks;
 pub mod seed_figures;
+pub mod signature;
 mod story;
 mod summary;
 pub(crate) mod text_table;
@@ -44,7 +46,7 @@ use squall_clock::{Mono, Nanos};
 use squall_driver::Probes;
 use squall_guest::Halt;
 use squall_scenario_format::amount::{Amount, Seconds};
-use squall_scenario_format::file::{Compatible, Scenario};
+use squall_scenario_format::file::{Compatible, Order, Scenario};
 use squall_scenario_format::model::Scale;
 use squall_scenario_format::programs::shell_word;
 use squall_scenario_format::system::SystemSpec;
@@ -52,6 +54,7 @@ use squall_sim::checkers::{Divergence, ImpossibleOffset};
 use squall_sim::{Fault, OpId, Operation, Run, Span};
 
 use coverage::Coverage;
+use signature::Signature;
 use squall_runner::comparison::{Comparison, Difference, Remedy};
 use squall_runner::measures::harm::{Harm, list_harm};
 use squall_runner::measures::judged_share::why_inconclusive;
@@ -112,6 +115,8 @@ pub struct Report {
     pub untested: Vec<String>,
     /// The run was aborted before its faults, so it has a cause, but no results.
     pub(crate) never_began: bool,
+    /// A halt, a crash or `only_alive` has ended the run before its data was read, so most measures are unknown.
+    pub(crate) lacks_final_state: bool,
     /// Whether the measures say anything. Those of a run that was halted, never began, or lacked the work of its programs
     /// are only zeros or lower bounds.
     pub has_figures: bool,
@@ -138,6 +143,8 @@ pub struct Report {
     missed_fault: Option<String>,
     /// Orders that no node accepted, and those behind them.
     unfinished_orders: Vec<String>,
+    /// How many of them no node could have refused, because they are sent only once.
+    unsent_orders: usize,
     /// The interval of the samples.
     sampled_every: Span,
 }
@@ -147,6 +154,8 @@ pub struct Report {
 pub struct Failure {
     pub text: String,
     pub proof: Vec<OpId>,
+    /// A failure that only follows from an earlier one has none.
+    pub signatures: Vec<Signature>,
     /// The kinds of the faults during which it happened, or next to which.
     pub(crate) faults: Vec<FaultKind>,
     /// The kind of fault or order that it goes back to, in words.
@@ -167,7 +176,7 @@ impl Report {
         let missed_faults = missed_faults(scenario, record);
         let may_stay_unrecovered = may_stay_unrecovered(scenario, record);
         let abort_reason = record.abort_reason.as_ref().filter(|_| !may_stay_unrecovered);
-        let reasons = record.guests.crashes.iter().chain(abort_reason).chain(&missed_faults);
+        let reasons = abort_reason.into_iter().chain(&missed_faults);
         let mut failures: Vec<Failure> = reasons.cloned().map(Failure::without_proof).collect();
         failures.extend(program_failures(scenario, record));
         let possible_causes_of_no_start = failures.len();
@@ -186,10 +195,9 @@ impl Report {
         }
         failures.extend(invariant_violations(record, &measures, may_stay_unrecovered));
         failures.extend(record.replica_differences.iter().map(|found| {
-            Failure::without_proof(format!(
-                "{} differs from its primary {}: {}",
-                found.replica, found.primary, found.text
-            ))
+            let text =
+                format!("{} differs from its primary {}: {}", found.replica, found.primary, found.text);
+            Failure { signatures: Signature::of_difference(scenario, found), ..Failure::without_proof(text) }
         }));
         failures.extend(record.backups.violations.iter().cloned().map(Failure::without_proof));
         failures.extend(missed_aims(scenario, record).into_iter().map(Failure::without_proof));
@@ -204,11 +212,17 @@ impl Report {
         failures.extend(
             unmet_expectations(scenario, &measures)
                 .into_iter()
-                .map(|(text, proof)| Failure::new(text, proof)),
+                .map(|(text, proof)| Failure::of_expectation(scenario, record, text, proof)),
         );
-        if record.never_began() {
-            // The other failures only follow from the fact that the run never began.
+        if record.never_began() || scenario.recovery.only_alive {
+            // The other failures only follow from the fact that the run never began, or are not asked for.
             failures.truncate(possible_causes_of_no_start);
+        }
+        if abort_reason.is_some() {
+            // The measures that an abort leaves unknown fail too, but they are no further findings.
+            let unproven =
+                failures[possible_causes_of_no_start..].iter_mut().filter(|it| it.proof.is_empty());
+            unproven.for_each(|failure| failure.signatures.clear());
         }
         let mut harm = list_harm(scenario, &measures);
         // The outage of a service that was never served is among the failures already, with its cause.
@@ -218,10 +232,16 @@ impl Report {
             });
         }
         let halt = record.guests.halt.clone();
-        if let Some(halt) = &halt {
-            // A halted run was cut short, so the halt is its only finding.
+        let lacks_final_state = record.guests.is_cut_short() || scenario.recovery.only_alive;
+        if lacks_final_state {
             harm.clear();
+        }
+        // What has cut a run short is its only finding.
+        if let Some(halt) = &halt {
             failures = vec![Failure::without_proof(halt.text.clone())];
+        } else if let Some(crash) = &record.guests.crash {
+            let signatures = vec![Signature::exact(crash.signature.clone())];
+            failures = vec![Failure { signatures, ..Failure::without_proof(crash.text.clone()) }];
         }
         // An outage that is there from the start is no finding: it is the reason why nothing was tested.
         let has_findings = !failures.is_empty() || harm.iter().any(|it| it.measure != "unended-outages");
@@ -240,15 +260,33 @@ impl Report {
         }
         let failing_harm = harm.iter().filter(|harm| scenario.fails_on_harm(harm.program.is_some()));
         failures.extend(failing_harm.map(|harm| Failure::new(harm.text.clone(), harm.proof.clone())));
-        let mut unmet = UnmetFaults::of(scenario, record).filter(|_| halt.is_none());
+        for failure in &mut failures {
+            // The words for one kind of harm vary with its details, so its measure stands for it.
+            if let Some(harm) = harm.iter().find(|harm| harm.text == failure.text) {
+                failure.signatures = vec![Signature::of_text(harm.measure)];
+            }
+        }
+        let mut unmet = UnmetFaults::of(scenario, record).filter(|_| !record.guests.is_cut_short());
         let must_meet_faults = !scenario.allow_unjudged && scenario.min_judged_percent() > 0;
         if let Some(unmet) = unmet.take_if(|it| it.is_decisive && must_meet_faults && failures.is_empty()) {
             nothing_tested = Some(NothingTested::UnmetFault);
             let text = format!("{}; `allow_unjudged = true` accepts that", unmet.first);
             failures.push(Failure::without_proof(text));
         }
+        let unsent_orders = if record.guests.is_cut_short() { 0 } else { unsent_orders(scenario, record) };
+        if unsent_orders > 0
+            && must_meet_faults
+            && !scenario.expects("unfinished-orders")
+            && failures.is_empty()
+        {
+            nothing_tested = Some(NothingTested::UnsentOrders);
+            let text = format!(
+                "the run has ended before {unsent_orders} of its orders were sent; `allow_unjudged = true` accepts that"
+            );
+            failures.push(Failure::without_proof(text));
+        }
         let is_served = measures.findings.programs.iter().all(|program| program.never_served.is_none());
-        let has_figures = halt.is_none()
+        let has_figures = !lacks_final_state
             && !record.never_began()
             && nothing_tested.is_none()
             && missed_faults.is_empty()
@@ -256,6 +294,7 @@ impl Report {
             && !untested::has_false_start(scenario, record);
         // A failure stands whatever else could not be judged. A pass does not.
         if failures.is_empty()
+            && !lacks_final_state
             && let Some(text) = why_inconclusive(scenario, &measures)
         {
             nothing_tested = Some(NothingTested::TooLittleJudged);
@@ -274,7 +313,7 @@ impl Report {
         Report {
             name: name.to_owned(),
             title: scenario.title.clone(),
-            story: if detail == Detail::Full && halt.is_none() {
+            story: if detail == Detail::Full && !lacks_final_state {
                 story::tell(scenario, record, &measures)
             } else {
                 String::new()
@@ -286,7 +325,7 @@ impl Report {
                 .as_ref()
                 .and_then(|found| TransactionFindings::new(record, found)),
             history: None,
-            doubts: remarks::doubts(scenario, &measures),
+            doubts: remarks::doubts(scenario, record, &measures),
             measures,
             probes: record.probes,
             coverage: Coverage::of(record),
@@ -310,6 +349,7 @@ impl Report {
             nothing_tested,
             untested,
             never_began: record.never_began(),
+            lacks_final_state,
             has_figures,
             replayed: None,
             inputs: None,
@@ -318,12 +358,18 @@ impl Report {
             page_data: None,
             programs: record.programs.iter().map(|program| with_hint(program, scenario, record)).collect(),
             unfinished_orders: record.unfinished_orders.clone(),
+            unsent_orders,
             sampled_every: scenario.observe.every,
         }
     }
 
     pub fn passed(&self) -> bool {
         self.failures.is_empty()
+    }
+
+    /// The signatures of all failures, in their order.
+    pub fn signatures(&self) -> impl Iterator<Item = &Signature> {
+        self.failures.iter().filter(|_| !self.is_inconclusive()).flat_map(|failure| &failure.signatures)
     }
 
     /// Whether the run has neither passed nor failed: a guest has ended it, or it has tested too little.
@@ -396,10 +442,19 @@ impl Report {
 
 impl Failure {
     fn new(text: String, proof: Vec<OpId>) -> Failure {
-        Failure { text, proof, faults: Vec::new(), cause: None }
+        Failure { signatures: vec![Signature::of_text(&text)], text, proof, faults: Vec::new(), cause: None }
     }
 
-    fn without_proof(text: String) -> Failure {
+    fn of_expectation(scenario: &Scenario, record: &RunRecord, text: String, proof: Vec<OpId>) -> Failure {
+        let mut failure = Failure::new(text, proof);
+        let of_groups = Signature::of_lost_writes(scenario, record, &failure.proof);
+        if failure.text.starts_with("lost-writes is ") && !of_groups.is_empty() {
+            failure.signatures = of_groups;
+        }
+        failure
+    }
+
+    pub(crate) fn without_proof(text: String) -> Failure {
         Failure::new(text, Vec::new())
     }
 
@@ -487,6 +542,14 @@ fn missed_aims(scenario: &Scenario, record: &RunRecord) -> Vec<String> {
         .collect()
 }
 
+/// Counts the orders that are sent only once, and whose turn never came.
+fn unsent_orders(scenario: &Scenario, record: &RunRecord) -> usize {
+    let later = scenario.operator.iter().skip(record.completed_orders.len());
+    later
+        .filter(|step| matches!(step.get_ref().order, Order::SendOnce { .. } | Order::Pipeline { .. }))
+        .count()
+}
+
 /// Whether the nodes have not recovered, and the comparison with another server keeps that from failing the run.
 fn may_stay_unrecovered(scenario: &Scenario, record: &RunRecord) -> bool {
     scenario.has_conditional_recovery()
@@ -514,8 +577,12 @@ fn invariant_violations(record: &RunRecord, measures: &Measures, may_stay_unreco
             Seconds(later.at.since(measures.begin)),
         )
     });
-    let mut failures: Vec<Failure> =
-        divergences.chain(impossible_offsets).map(Failure::without_proof).collect();
+    let mut failures: Vec<Failure> = divergences.map(Failure::without_proof).collect();
+    if !record.replica_differences.is_empty() {
+        // The comparison of the keys tells what is behind the different digests.
+        failures.iter_mut().for_each(|failure| failure.signatures.clear());
+    }
+    failures.extend(impossible_offsets.map(Failure::without_proof));
     failures.extend(measures.cluster.violations().cloned().map(Failure::without_proof));
     for measure in MEASURES {
         let amount = measures.get(measure.name);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_runner::measures::{MEASURES, Measures};
+use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Amount;
 use squall_scenario_format::file::Scenario;
 
@@ -48,7 +49,9 @@ impl Report {
 
     /// Each row `not judged` of the summary, with the program that it is about.
     pub(crate) fn not_judged(&self) -> Vec<String> {
-        self.unjudged_traffic().chain(self.unjudged_expectations()).collect()
+        let unsent =
+            (self.unsent_orders > 0).then(|| format!("{} orders, whose turn never came", self.unsent_orders));
+        self.unjudged_traffic().chain(self.unjudged_expectations()).chain(unsent).collect()
     }
 
     fn unjudged_traffic(&self) -> impl Iterator<Item = String> + '_ {
@@ -82,7 +85,13 @@ impl Report {
 }
 
 /// The measures without a value, and the expected ones that have only a lower bound. Those with one reason share a row.
-pub(super) fn doubts(scenario: &Scenario, measures: &Measures) -> Vec<String> {
+pub(super) fn doubts(scenario: &Scenario, record: &RunRecord, measures: &Measures) -> Vec<String> {
+    if record.guests.crash.is_some() {
+        return vec!["what would have followed the crash".to_owned()];
+    }
+    if scenario.recovery.only_alive {
+        return vec!["roles and data, because the servers only have to stay alive".to_owned()];
+    }
     let mut names_by_reason: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for measure in MEASURES {
         let reading = measures.reading(measure.name);

@@ -240,6 +240,10 @@ impl Report {
         if self.never_began {
             return rows;
         }
+        if self.lacks_final_state {
+            rows.extend(self.doubts.iter().map(|text| ("not judged", text.clone())));
+            return rows;
+        }
         if self.operations > 0 || self.programs.is_empty() {
             rows.extend(self.workload_rows());
         }

@@ -8,7 +8,7 @@ use squall_runner::measures::{Measures, measure_by_name};
 use squall_runner::run::program::{ProgramEnd, ProgramRun};
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::amount::Amount;
-use squall_scenario_format::file::Scenario;
+use squall_scenario_format::file::{Order, Scenario};
 
 use super::ignored_settings::ignored_settings;
 use super::unmet_faults::UnmetFaults;
@@ -28,6 +28,8 @@ pub enum NothingTested {
     EveryRequestFailed,
     /// No operation has met a fault that the scenario is about.
     UnmetFault,
+    /// The run has ended before the turn of an order that is sent only once.
+    UnsentOrders,
     /// The checkers could not judge enough of what the verdict depends on.
     TooLittleJudged,
     /// The nodes have not recovered, and the server of `never_worse_than` could not show whether its own do.
@@ -41,6 +43,7 @@ impl NothingTested {
             NothingTested::NoTraffic => "no-traffic",
             NothingTested::EveryRequestFailed => "every-request-failed",
             NothingTested::UnmetFault => "unmet-fault",
+            NothingTested::UnsentOrders => "unsent-orders",
             NothingTested::TooLittleJudged => "too-little-judged",
             NothingTested::NotCompared => "not-compared",
         }
@@ -267,7 +270,9 @@ pub(super) fn untested_parts(
         );
     }
     if record.programs.is_empty() {
-        if scenario.clients.is_empty() && scenario.backups.is_empty() {
+        let has_pipelines =
+            scenario.operator.iter().any(|step| matches!(step.get_ref().order, Order::Pipeline { .. }));
+        if scenario.clients.is_empty() && scenario.backups.is_empty() && !has_pipelines {
             parts.push("traffic: the scenario has no clients and no programs".to_owned());
         }
         return parts;

@@ -1,13 +1,14 @@
-//! Real servers in the simulator: their lag, the comparison of their replicas, old releases, and failed starts.
+//! Real servers in the simulator: their lag, the comparison of their replicas, old releases, failed starts,
+//! crashes, disks, and sentinels that use names.
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![allow(clippy::disallowed_methods, reason = "guests are real processes with real files")]
 
 use std::os::unix::fs::PermissionsExt;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::determinism::server_binary;
-use crate::guests::{project, report, require};
+use crate::guests::{project, report, require, squall, text};
 
 const REDIS: &str = "redis-server --version";
 /// The replica `b` of the node `a`.
@@ -161,4 +162,69 @@ fn a_server_that_cannot_restart_shows_its_last_lines() {
         failure.contains("(exit status: 1) after these lines: corrupted cluster config file"),
         "{failure}"
     );
+}
+
+#[test]
+#[ignore = "needs ptrace and redis-server"]
+fn a_crash_ends_the_run_and_names_its_assertion_or_its_function() {
+    require(REDIS);
+    for (command, signature) in [
+        ("ASSERT", "assertion `1 == 2` in debug.c"),
+        ("PANIC", "panic `DEBUG PANIC called at Unix time ` in debug.c"),
+        ("SEGFAULT", "crash in debugCommand"),
+    ] {
+        let order = send(600, "a", &format!("DEBUG {command}"));
+        let report = run(&format!("{order}[faults]\nduration = '60s'"), &["redis-server"], "");
+        assert_eq!(report["signatures"], json!([signature]), "{}", report["failures"]);
+        assert_eq!(report["failures"].as_array().map(Vec::len), Some(1));
+        assert!(report["simulated_seconds"].as_f64() < Some(2.0));
+    }
+}
+
+#[test]
+#[ignore = "needs ptrace and redis-server"]
+fn a_real_server_waits_for_its_disk_and_notices_its_errors() {
+    require(REDIS);
+    let with_disk = |sync: &str, state: &str| {
+        let scenario = format!(
+            "[server]\nappendonly = true\nappendfsync = '{sync}'\n[faults]\nduration = '3s'\n\
+             [[clients]]\nwork = {{ rate = 5, timeout = '5s' }}\n\
+             [[fault]]\nat = '1s'\nfor = '1500ms'\nfault = 'disk'\nnode = 'a'\nstate = {{ {state} }}"
+        );
+        let report = run(&scenario, &["redis-server"], "");
+        assert_eq!(report["passed"], true, "{state}: {}", report["failures"]);
+        assert_eq!(report["measures"]["lost-writes"], 0, "{state}");
+        report["measures"].clone()
+    };
+    let seconds = |measures: &Value, name: &str| measures[name].as_f64().unwrap_or_default();
+    let slow = with_disk("always", "sync_latency = '100ms'");
+    assert!((0.100..0.105).contains(&seconds(&slow, "latency-p50-during")), "{slow}");
+    assert!((0.000_5..0.005).contains(&seconds(&slow, "latency-p50-before")), "{slow}");
+    let stalled = with_disk("always", "stalled = true");
+    assert!((1.3..1.8).contains(&seconds(&stalled, "longest-outage")), "{stalled}");
+    // After an error, Redis refuses writes until it can write its log again.
+    for state in ["capacity = '100'", "fails = ['append']", "read_only = true"] {
+        let failing = with_disk("everysec", state);
+        assert!((1.0..3.0).contains(&seconds(&failing, "longest-outage")), "{state}: {failing}");
+    }
+}
+
+#[test]
+#[ignore = "needs ptrace and redis-server"]
+fn sentinels_that_announce_names_replace_a_primary() {
+    require(REDIS);
+    let scenario = "[[node]]\nname = 'b'\nreplica_of = 'a'\n\
+        [server]\nrepl-diskless-sync-delay = 0\nreplica-announce-ip = '{node}'\n\
+        [[sentinel]]\ncount = 1\n\
+        config = { down-after-milliseconds = 500, resolve-hostnames = true, announce-hostnames = true }\n\
+        [[fault]]\nat = '100ms'\nfault = 'crash'\nnode = 'a'\n\
+        [faults]\nduration = '3s'\npermanent = true\n[recovery]\nwithout = ['a']";
+    for server in ["redis-server", "squall"] {
+        let folder = project(scenario);
+        let arguments = ["run", "scenario.toml", "--no-replay-check", "--server", server, "--trace", "trace"];
+        let output = squall(folder.path(), &arguments);
+        assert!(output.status.success(), "{}", text(&output));
+        let trace = std::fs::read_to_string(folder.path().join("trace")).expect("a trace");
+        assert!(trace.contains("+switch-master mymaster a 6379 b 6379"), "{server}");
+    }
 }

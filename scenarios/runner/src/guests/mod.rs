@@ -27,6 +27,7 @@ use squall_scenario_format::variables::secrets::Secrets;
 use squall_sim::{MachineId, SimHost, World};
 
 use crate::nodes::binary::{InstalledServers, ServerProgram, find_on_path};
+use crate::nodes::crash_report::Crash;
 use crate::run::run_record::GuestRecord;
 use crate::tls::TlsPorts;
 
@@ -62,7 +63,7 @@ struct Shared {
     tracer: Tracer,
     tls: TlsPorts,
     record: RefCell<GuestRecord>,
-    /// Waits for a halt.
+    /// Waits for a halt or a crash.
     waker: RefCell<Option<Waker>>,
 }
 
@@ -144,11 +145,11 @@ impl Guests {
         })))
     }
 
-    /// Completes when a guest has made it impossible to go on.
+    /// Completes when a guest has made it impossible to go on, or a server has crashed.
     pub async fn halted(&self) {
         poll_fn(|context| {
             self.0.waker.replace(Some(context.waker().clone()));
-            if self.0.record.borrow().halt.is_some() { Poll::Ready(()) } else { Poll::Pending }
+            if self.0.record.borrow().is_cut_short() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
     }
@@ -189,6 +190,12 @@ impl Guests {
 
     fn halt(&self, halt: Halt) {
         self.0.record.borrow_mut().halt.get_or_insert(halt);
+        self.0.waker.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Ends the run. A restarted server would mostly repeat its crash, and all else would follow from the first one.
+    fn end_with_crash(&self, crash: Crash) {
+        self.0.record.borrow_mut().crash.get_or_insert(crash);
         self.0.waker.take().into_iter().for_each(Waker::wake);
     }
 

@@ -11,21 +11,21 @@ use squall_scenario_format::access::config_words;
 use squall_scenario_format::file::{ConfigFile, NodeSpec, Scenario};
 use squall_scenario_format::programs::stuck_after;
 use squall_scenario_format::sentinel_group::SentinelGroup;
-use squall_sim::{Client, ConnectionId, Process, Program, SimHost, Testbed};
+use squall_sim::{Client, ConnectionId, DiskFault, Process, Program, SimHost, Testbed};
 
 use super::{Guests, cannot_run};
 use crate::nodes::binary::ServerProgram;
+use crate::nodes::crash_report::CrashReport;
 use crate::nodes::exits::{LastLines, ServerExits};
-use crate::nodes::node_client::{NodeClient, READ_TIMEOUT, TIMEOUT};
+use crate::nodes::node_client::READ_TIMEOUT;
 use crate::nodes::offset_probe::OffsetProbe;
-use crate::nodes::poller::poll_state;
-use crate::nodes::sampler::{Samples, sample_periodically};
+use crate::nodes::poller::poll_and_sample;
+use crate::nodes::sampler::Samples;
 use crate::run::bootstrap::{NodesConfFormat, first_files};
 use crate::run::config_file::{REAL_CONFIG_PATH, SENTINEL_CONFIG_PATH, first_spec_and_overrides};
 use crate::run::processes::restart_after_exit;
+use crate::run::sentinel_process::monitored_address;
 
-/// Each request to a guest costs as much as hundreds of simulated events.
-const POLL_INTERVAL: Nanos = Nanos::from_millis(250);
 /// The exit status of a Rust program that has panicked.
 const PANIC_STATUS: i32 = 101;
 /// A server that exits before this time has not accepted its configuration.
@@ -36,7 +36,8 @@ struct ServerProcess {
     guests: Guests,
     host: SimHost,
     last_lines: LastLines,
-    /// Only a node that can have a replica or a primary has one.
+    crash_report: CrashReport,
+    /// Only a node that can have a replica or a primary has one, and only with `exact_lag`.
     probe: Option<OffsetProbe>,
 }
 
@@ -45,10 +46,9 @@ impl Guests {
     pub(crate) fn node_program(&self, spec: &NodeSpec, samples: &Samples) -> Option<Program> {
         self.0.installed.on(&spec.name)?;
         let (guests, spec, samples) = (self.clone(), spec.clone(), samples.clone());
-        // Sentinels would correct a replica that knows its primary by name.
-        let by_address = |primary: String| {
-            if self.0.scenario.sentinels.is_empty() { primary } else { self.0.world.ip_of(&primary) }
-        };
+        // Sentinels that announce addresses would correct a replica that knows its primary by name.
+        let keeps_name = self.0.scenario.sentinels.iter().all(|group| group.get_ref().announces_names());
+        let by_address = |primary: String| if keeps_name { primary } else { self.0.world.ip_of(&primary) };
         let config_file = self.0.scenario.config_file;
         let (first, overrides) = match config_file {
             Some(_) => first_spec_and_overrides(&self.0.scenario, &spec),
@@ -77,17 +77,15 @@ impl Guests {
                     host: "localhost".to_owned(),
                     port: host.world().address_of(&host.name()).port,
                 };
-                let _registration =
-                    poll_state(&host, &guests.0.scenario, here.clone(), &samples.roles, POLL_INTERVAL);
-                let probe = (guests.0.scenario.nodes.len() > 1).then(OffsetProbe::default);
+                let scenario = &guests.0.scenario;
+                let _registration = poll_and_sample(&host, scenario, &here, &samples);
+                let probe =
+                    (scenario.nodes.len() > 1 && scenario.observe.exact_lag).then(OffsetProbe::default);
                 if let Some(probe) = probe.clone() {
                     let client = Client::logged_in(&host, vec![here.clone()], READ_TIMEOUT);
                     host.spawn(probe.run(host.clone(), client, samples.offsets.clone()));
                 }
-                let exits = samples.exits.clone();
-                let inspector = NodeClient::local(&host, &guests.0.scenario, here, TIMEOUT);
-                host.spawn(sample_periodically(host.clone(), inspector, samples));
-                guests.serve(host, server, command, probe, exits).await;
+                guests.serve(host, server, command, probe, samples.exits).await;
             }) as Process
         }))
     }
@@ -106,7 +104,7 @@ impl Guests {
         Some(Rc::new(move |host: SimHost| {
             let server = guests.server_to_start(&host.name());
             let (world, primary) = (host.world(), guests.0.scenario.watched_primary(&group));
-            let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
+            let address = monitored_address(world, &group, &primary);
             let own = group.file_text(world.address_of(&host.name()).port, &address);
             let text = guests.0.scenario.variables.fill_config(&own)
                 + "protected-mode no\n"
@@ -163,6 +161,7 @@ impl Guests {
             guests: self.clone(),
             host: host.clone(),
             last_lines: LastLines::default(),
+            crash_report: CrashReport::default(),
             probe,
         });
         exits.note_start(&host);
@@ -170,8 +169,9 @@ impl Guests {
         // A fault ends this task together with the process, so a signal here is the server's own crash, which fails the
         // run. A later exit with an error may be the right answer to a fault, and is only noted.
         if status.signal().is_some() || server.is_squall && status.code() == Some(PANIC_STATUS) {
-            self.0.record.borrow_mut().crashes.push(format!("{who} crashed ({status})"));
-        } else if !status.success() && host.now().mono < STARTED_BY {
+            return self.end_with_crash(process.crash_report.crash(&who, status));
+        }
+        if !status.success() && host.now().mono < STARTED_BY {
             let said = process.last_lines.text();
             return self.halt(cannot_run(format!("{who} does not start: {said}")));
         }
@@ -218,6 +218,11 @@ impl Surroundings for ServerProcess {
             _ => world.trace(&name, format_args!("log {line}")),
         }
         self.last_lines.push(line);
+        self.crash_report.read(line);
+    }
+
+    fn disk_fault(&self) -> Option<DiskFault> {
+        Some(self.host.world().disk_fault(self.host.machine()))
     }
 
     fn hosts(&self) -> Vec<(String, Ipv4Addr)> {

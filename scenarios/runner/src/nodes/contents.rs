@@ -19,7 +19,7 @@ use crate::nodes::node_state::reply_text;
 const BATCH: usize = 100;
 /// A longer value is shown, and compared, by its beginning and its hash.
 const SHOWN_MAX: usize = 120;
-/// The message about a replica names this many differences.
+/// The message about a replica names this many differences, or one of each kind if those are more.
 const DIFFERENCES_SHOWN: usize = 3;
 /// The name under which the functions of a server are compared, as if they were a key.
 const FUNCTIONS: &str = "FUNCTION LIST";
@@ -31,6 +31,16 @@ pub struct ReplicaDifference {
     pub replica: String,
     /// The first differences, in words.
     pub text: String,
+    /// All differences.
+    pub keys: Vec<DifferingKey>,
+}
+
+/// One way in which a key differs between a primary and its replica.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DifferingKey {
+    pub name: String,
+    /// What differs, in words that name no node, key or value.
+    pub kind: String,
 }
 
 /// All data of one node.
@@ -44,6 +54,7 @@ pub(crate) struct Contents {
 
 #[derive(Default)]
 struct Key {
+    name: String,
     properties: BTreeMap<String, String>,
     /// The key does not expire before this time, in milliseconds.
     lives_until: Option<i64>,
@@ -84,27 +95,44 @@ impl Contents {
 
     /// How `replica` differs from this primary, if it does.
     pub(crate) fn compare(&self, replica: &Contents) -> Option<ReplicaDifference> {
-        let mut differences: Vec<String> =
-            self.keys_missing_at(replica).chain(replica.keys_missing_at(self)).collect();
+        let mut differences = Vec::new();
+        for (one, other, role) in [(self, replica, "replica"), (replica, self, "primary")] {
+            differences.extend(one.keys_missing_at(other).map(|(name, key)| {
+                let kind = format!("a key of type {} is missing at the {role}", key.type_name());
+                (key.differing_in(kind), format!("{name} is missing at {}", other.node))
+            }));
+        }
         for (name, key) in &self.keys {
             let Some(copy) = replica.keys.get(name) else { continue };
             for (property, value) in &key.properties {
                 if let Some(other) = copy.properties.get(property).filter(|other| *other != value) {
-                    differences.push(format!(
+                    let general = property.split(" of group ").next().unwrap_or_default();
+                    let general = general.split(" of entry ").next().unwrap_or_default();
+                    let kind =
+                        format!("{general} of a key of type {} differs at the replica", key.type_name());
+                    let text = format!(
                         "{property} of {name} is {value} at {}, and {other} at {}",
                         self.node, replica.node
-                    ));
+                    );
+                    differences.push((key.differing_in(kind), text));
                 }
             }
         }
-        if differences.len() > DIFFERENCES_SHOWN {
-            let others = differences.split_off(DIFFERENCES_SHOWN).len();
-            differences.push(format!("and {others} more"));
+        // The text begins with one difference of each kind, so that a frequent kind hides no other.
+        let mut kinds = BTreeSet::new();
+        let (first, repeated): (Vec<_>, Vec<_>) =
+            differences.iter().partition(|(key, _)| kinds.insert(&key.kind));
+        let shown = first.len().max(DIFFERENCES_SHOWN);
+        let mut texts =
+            Vec::from_iter(first.into_iter().chain(repeated).take(shown).map(|(_, text)| text.clone()));
+        if differences.len() > shown {
+            texts.push(format!("and {} more", differences.len() - shown));
         }
         (!differences.is_empty()).then(|| ReplicaDifference {
             primary: self.node.clone(),
             replica: replica.node.clone(),
-            text: differences.join("; "),
+            text: texts.join("; "),
+            keys: differences.into_iter().map(|(key, _)| key).collect(),
         })
     }
 
@@ -117,15 +145,22 @@ impl Contents {
     }
 
     /// The keys that `other` lacks. A node hides a key that has expired by its own clock, even if it still holds it.
-    fn keys_missing_at<'a>(&'a self, other: &'a Contents) -> impl Iterator<Item = String> + 'a {
+    fn keys_missing_at<'a>(&'a self, other: &'a Contents) -> impl Iterator<Item = (&'a String, &'a Key)> {
         let is_alive = |key: &Key| key.lives_until.is_none_or(|time| time > other.read_at);
-        let missing =
-            self.keys.iter().filter(move |(name, key)| !other.keys.contains_key(*name) && is_alive(key));
-        missing.map(|(name, _)| format!("{name} is missing at {}", other.node))
+        self.keys.iter().filter(move |(name, key)| !other.keys.contains_key(*name) && is_alive(key))
     }
 }
 
 impl Key {
+    /// The functions of a server are the only "key" without a type.
+    fn type_name(&self) -> &str {
+        self.properties.get("the type").map_or("library", String::as_str)
+    }
+
+    fn differing_in(&self, kind: String) -> DifferingKey {
+        DifferingKey { name: self.name.clone(), kind }
+    }
+
     /// Notes a property, unless the server has refused to report it.
     fn set(&mut self, property: &str, value: &Value) {
         if !matches!(value, Value::Error(_)) {
@@ -196,8 +231,8 @@ async fn read_keys<'a>(
         // A replica of a cluster redirects requests for keys outside its slots, which another check counts.
         // PTTL is -1 for a key without a time to live, and -2 for one that is gone.
         let [Value::Simple(kind), Value::Integer(time_left @ -1..), expires_at] = replies else { continue };
-        let mut key =
-            Key { lives_until: (*time_left >= 0).then_some(began_at + time_left), ..Key::default() };
+        let lives_until = (*time_left >= 0).then_some(began_at + time_left);
+        let mut key = Key { name: String::from_utf8_lossy(name).into_owned(), lives_until, ..Key::default() };
         key.set("the type", &replies[0]);
         let expiry = if key.lives_until.is_some() { "set" } else { "not set" };
         key.set("the expiry", &Value::Simple(expiry.to_owned()));

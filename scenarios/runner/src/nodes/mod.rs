@@ -2,9 +2,10 @@
 
 pub mod binary;
 pub mod busy_log;
-pub(crate) mod contents;
+pub mod contents;
 pub mod convergence;
 pub(crate) mod cpu;
+pub mod crash_report;
 pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
 pub(crate) mod exits;

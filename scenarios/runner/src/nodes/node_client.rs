@@ -8,7 +8,7 @@ use squall_net::{Address, Host};
 use squall_resp::Value;
 use squall_scenario_format::file::Scenario;
 use squall_sim::checkers::{ClusterView, DatasetSample, MemorySample, info_fields};
-use squall_sim::{Client, Testbed, TestbedHost, slot_of};
+use squall_sim::{CallError, Client, Testbed, TestbedHost, slot_of};
 
 use crate::nodes::node_state::{NodeInspector, NodeState, reply_text};
 use crate::nodes::site_state::SiteState;
@@ -240,27 +240,46 @@ pub(crate) async fn send_to_until_accepted<W: AsRef<str>>(
     deadline: Mono,
 ) -> bool {
     let mut client = Client::logged_in(host, vec![address], timeout);
-    let words = |command: &&[W]| translate_addresses(host.world(), command.iter().map(AsRef::as_ref));
-    let commands: Vec<Vec<String>> = commands.iter().map(words).collect();
-    let requests: Vec<Vec<&[u8]>> =
-        commands.iter().map(|words| words.iter().map(|word| word.as_bytes()).collect()).collect();
-    let requests: Vec<&[&[u8]]> = requests.iter().map(Vec::as_slice).collect();
-    let order = commands.iter().map(|words| words.join(" ")).collect::<Vec<_>>().join(", ");
     while host.now().mono < deadline {
-        let answer = match client.pipeline(&requests).await {
-            Ok(replies) => match replies.iter().find_map(first_error) {
-                Some(message) => message,
-                None => {
-                    host.world().annotate("operator", format_args!("{node} obeys {order}"));
-                    return true;
-                }
-            },
-            Err(error) => error.to_string(),
-        };
-        host.world().annotate("operator", format_args!("{node} does not obey {order}: {answer}"));
+        if attempt(host, node, &mut client, commands).await {
+            return true;
+        }
         host.sleep_until(host.now().mono + RETRY_AFTER).await;
     }
     false
+}
+
+/// Sends commands in one batch, notes the outcome in the trace, and returns whether the node has accepted all of them.
+pub(crate) async fn attempt<H: TestbedHost, W: AsRef<str>>(
+    host: &H,
+    node: &str,
+    client: &mut Client<H>,
+    commands: &[&[W]],
+) -> bool {
+    let words = |command: &&[W]| translate_addresses(host.world(), command.iter().map(AsRef::as_ref));
+    let commands: Vec<Vec<String>> = commands.iter().map(words).collect();
+    let order = commands.iter().map(|words| words.join(" ")).collect::<Vec<_>>().join(", ");
+    let refusal = match pipeline_of_words(client, &commands).await {
+        Ok(replies) => replies.iter().find_map(first_error),
+        Err(error) => Some(error.to_string()),
+    };
+    match &refusal {
+        None => host.world().annotate("operator", format_args!("{node} obeys {order}")),
+        Some(answer) => {
+            host.world().annotate("operator", format_args!("{node} does not obey {order}: {answer}"))
+        }
+    }
+    refusal.is_none()
+}
+
+/// Sends commands whose words are texts in one batch, and waits for all replies.
+pub(crate) async fn pipeline_of_words(
+    client: &mut Client<impl Host>,
+    commands: &[Vec<String>],
+) -> Result<Vec<Value>, CallError> {
+    let requests =
+        Vec::from_iter(commands.iter().map(|words| Vec::from_iter(words.iter().map(String::as_bytes))));
+    client.pipeline(&Vec::from_iter(requests.iter().map(Vec::as_slice))).await
 }
 
 /// The words of a command, with machine names and ports replaced by their addresses in this testbed.

@@ -229,7 +229,7 @@ impl Review<'_> {
             Order::Send { words, .. } | Order::SendOnce { words, .. } | Order::SendToProxy { words, .. } => {
                 std::slice::from_ref(words)
             }
-            Order::Transaction { commands, .. } => &commands[..],
+            Order::Transaction { commands, .. } | Order::Pipeline { commands, .. } => &commands[..],
             _ => &[],
         });
         let preceding = self.scenario.clients.iter().map(|group| &group.get_ref().work.preceded_by);

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use squall_analysis::observed_run::CompletedOrder;
 use squall_clock::{Mono, Nanos};
 use squall_scenario_format::file::{Condition, FailoverMode, OperatorStep, Order, Scenario, Setting};
+use squall_sim::random::{below, seeded_rng};
 use squall_sim::{Fault, FaultInjector, FaultPlan, FaultStep, MachineId, Process, Testbed, TestbedHost};
 use tokio::sync::oneshot;
 
@@ -36,6 +37,8 @@ const HAND_OVER_TIMEOUT_MS: &str = "5000";
 const PROXY_ORDER_TIMEOUT: Nanos = Nanos::from_secs(3);
 /// If a step is not over after this time, the operator looks whether a server asks for help.
 const OVERDUE_AFTER: Nanos = Nanos::from_secs(6);
+/// A longer `{bytes N}` is probably a typo, and is sent as it stands.
+const FILLER_BYTES_MAX: usize = 64 << 20;
 
 /// Executes orders, with everything that they need besides sending commands.
 pub(crate) struct Operator<H: TestbedHost> {
@@ -151,6 +154,14 @@ impl<H: TestbedHost> Operator<H> {
             Order::SendOnce { node, words } => {
                 // The deadline is over after the first attempt.
                 self.command(node, words, host.now().mono + Nanos(1)).await;
+                true
+            }
+            Order::Pipeline { node, commands } => {
+                // A role that nobody has at the moment is like a node that is down.
+                if let Some(node) = self.roles.resolve(node) {
+                    let commands = commands.iter().map(|words| self.expand_placeholders(words));
+                    self.commands.send_pipeline(host, node, commands.collect());
+                }
                 true
             }
             Order::SendToProxy { node, words } => {
@@ -414,7 +425,7 @@ impl<H: TestbedHost> Operator<H> {
     async fn command(&self, node: &str, words: &[String], deadline: Mono) -> bool {
         loop {
             let node = self.roles.resolve(node).unwrap_or_else(|| node.to_owned());
-            let words: Vec<String> = words.iter().map(|word| self.expand_placeholder(word)).collect();
+            let words = self.expand_placeholders(words);
             let until = deadline.min(self.host.now().mono + RETRY_AFTER);
             let is_done = send_until_accepted(&self.host, &node, &[&words], until).await;
             if is_done || self.host.now().mono >= deadline {
@@ -426,8 +437,7 @@ impl<H: TestbedHost> Operator<H> {
     /// Sends a command to the machine that has the role now, and goes on without its reply.
     pub(super) async fn dispatch(&self, node: &str, words: &[impl AsRef<str>], purpose: Purpose) {
         let Some(node) = self.roles.resolve(node) else { return };
-        let words = words.iter().map(|word| self.expand_placeholder(word.as_ref())).collect();
-        self.commands.dispatch(&self.host, node, words, purpose).await;
+        self.commands.dispatch(&self.host, node, self.expand_placeholders(words), purpose).await;
     }
 
     /// The primary refuses FAILOVER until the replica is in sync, and gives up if the replica falls behind. So the
@@ -495,7 +505,11 @@ impl<H: TestbedHost> Operator<H> {
         SlotMover { host: &self.host, roles: &self.roles, deadline: self.deadline }
     }
 
-    /// Replaces `{id a2}` by a node ID and `{ip a2}` by an address, as they are now.
+    fn expand_placeholders(&self, words: &[impl AsRef<str>]) -> Vec<String> {
+        words.iter().map(|word| self.expand_placeholder(word.as_ref())).collect()
+    }
+
+    /// Replaces `{id a2}` by a node ID and `{ip a2}` by an address, as they are now, and `{bytes 100}` by a text.
     fn expand_placeholder(&self, word: &str) -> String {
         let Some((what, name)) =
             word.strip_prefix('{').and_then(|word| word.strip_suffix('}')?.split_once(' '))
@@ -507,6 +521,7 @@ impl<H: TestbedHost> Operator<H> {
         let found = match what {
             "id" => self.roles.id_of(&node),
             "ip" => Some(world.ip_of(&node)),
+            "bytes" => name.parse().ok().filter(|length| *length <= FILLER_BYTES_MAX).map(filler),
             _ => None,
         };
         found.unwrap_or_else(|| word.to_owned())
@@ -551,6 +566,12 @@ impl<H: TestbedHost> Operator<H> {
         }
         false
     }
+}
+
+/// A text of this length, which a server cannot compress to almost nothing.
+fn filler(length: usize) -> String {
+    let mut rng = seeded_rng(length as u64, "filler", 0);
+    (0..length).map(|_| char::from(b'a' + below(&mut rng, 26) as u8)).collect()
 }
 
 /// Whether each node has the replication ID of a primary. After its primary has lost power and returned, a replica still

@@ -126,7 +126,7 @@ pub fn compare(
         (None, None) => return Ok(None),
     };
     let had_to_recover = record.recovered.is_none() && !scenario.has_conditional_recovery();
-    if had_to_recover || record.never_began() || record.guests.halt.is_some() {
+    if had_to_recover || record.never_began() || record.guests.is_cut_short() {
         return Ok(None);
     }
     let own = Ending::of(scenario, record);
@@ -180,6 +180,9 @@ pub fn compare(
 fn why_incomparable(played: &RunRecord, own: &RunRecord) -> Option<String> {
     if let Some(halt) = &played.guests.halt {
         return Some(halt.text.clone());
+    }
+    if let Some(crash) = &played.guests.crash {
+        return Some(crash.text.clone());
     }
     if played.never_began() {
         return played.abort_reason.clone();

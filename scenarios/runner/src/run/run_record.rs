@@ -21,6 +21,7 @@ use crate::excuses::Excuses;
 use crate::nodes::binary::ServerProgram;
 use crate::nodes::busy_log::BusyLog;
 use crate::nodes::contents::ReplicaDifference;
+use crate::nodes::crash_report::Crash;
 use crate::nodes::health_log::HealthPeriod;
 use crate::nodes::offset_log::Track;
 use crate::nodes::round_log::RoundEvent;
@@ -171,9 +172,16 @@ pub struct BackupVerdict {
 pub struct GuestRecord {
     /// The real servers that each machine has run, in this order.
     pub servers: BTreeMap<String, Vec<ServerProgram>>,
-    pub crashes: Vec<String>,
+    pub crash: Option<Crash>,
     pub halt: Option<Halt>,
     pub inputs: Inputs,
+}
+
+impl GuestRecord {
+    /// Whether a halt or a crash has ended the run, so that it has no final state.
+    pub fn is_cut_short(&self) -> bool {
+        self.halt.is_some() || self.crash.is_some()
+    }
 }
 
 impl RunRecord {

@@ -53,6 +53,7 @@ use crate::run::remedies::{Conflict, apply_remedy, read_conflicts};
 use crate::run::run_record::{AimRecord, RunRecord};
 use crate::run::sentinel_process::{sentinel_disagreement, sentinel_program};
 use crate::run::start_order::start_in_order;
+use crate::run::survival::await_replies;
 use crate::run::trace_clock::BEGINNING;
 
 /// The nodes must be in sync within this time after their start.
@@ -341,6 +342,9 @@ impl<W: Testbed> Runner<W> {
         if let Some(length) = self.lasts_at_least {
             self.world.sleep_until(record.begin + length).await;
         }
+        if self.scenario.recovery.only_alive {
+            return self.await_survivors(record).await;
+        }
         let at_end = self.scenario_at_end(record).await?;
         record.recovered = self.await_recovery(&at_end, record.phase_end).await;
         if record.recovered.is_none() && self.scenario.has_conditional_recovery() {
@@ -356,9 +360,7 @@ impl<W: Testbed> Runner<W> {
         if drain_time.is_some() {
             self.world.sleep(LINKS_RECOVER_WITHIN + LISTENING).await;
         }
-        while self.commands.awaits_replies(self.world.now()) {
-            self.world.sleep(POLL_INTERVAL).await;
-        }
+        self.await_replies_to_orders().await;
         record.told_to_stop = self.world.now();
         record.stopped = self.stop_clients().await?;
         if let Some(time) = drain_time {
@@ -380,6 +382,27 @@ impl<W: Testbed> Runner<W> {
             record.backups = backups.check(&self.history).await;
             record.excuses.join(&record.backups.excuses);
         }
+        Ok(())
+    }
+
+    async fn await_replies_to_orders(&self) {
+        while self.commands.awaits_replies(self.world.now()) {
+            self.world.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Ends a run with `only_alive`, which has no final state to read.
+    async fn await_survivors(&self, record: &mut RunRecord) -> Result<(), String> {
+        self.await_replies_to_orders().await;
+        let mut servers = self.scenario.server_names();
+        servers.retain(|name| !self.scenario.recovery.without.contains(name));
+        let deadline = self.world.now() + self.scenario.recovery.within.0;
+        let ask = move |host| await_replies(host, servers.clone(), deadline);
+        let answered = run_on_machine(&self.world, self.observer, ask).await;
+        record.told_to_stop = self.world.now();
+        record.stopped = self.world.now();
+        answered?;
+        record.stopped = self.stop_clients().await?;
         Ok(())
     }
 
@@ -525,12 +548,13 @@ impl<W: Testbed> Runner<W> {
         }
     }
 
-    /// Waits for the last order that restarts nodes or changes their roles. Between two steps of such work the nodes
-    /// agree for a moment, which must not count as their recovery.
+    /// Waits for the last order that restarts nodes or changes their roles, as any pipeline may. Between two steps of such
+    /// work the nodes agree for a moment, which must not count as their recovery.
     async fn await_long_orders(&self, deadline: Mono) {
         let mut orders = self.scenario.operator.iter().map(|step| &step.get_ref().order);
         let takes_time = |order: &Order| {
             matches!(order, Order::RollingRestart { .. } | Order::Upgrade { .. } | Order::HandOver { .. })
+                || matches!(order, Order::Pipeline { .. })
                 || order.is_procedure_step()
         };
         let Some(last) = orders.rposition(takes_time) else { return };
@@ -791,6 +815,7 @@ impl<W: Testbed> Runner<W> {
             let (scenario, history) = (Rc::clone(&scenario), history.clone());
             let orders = Rc::clone(&orders);
             async move {
+                let since = host.world().now();
                 loop {
                     // On a slow link, a PING may always be on its way. The offsets may differ only after half of the time
                     // has brought no exact match.
@@ -801,6 +826,11 @@ impl<W: Testbed> Runner<W> {
                     {
                         Ok(state) => return Ok(state),
                         Err(reason) if host.world().now() >= deadline => return Err(reason),
+                        // Each look at a real server is expensive, so they become rarer.
+                        Err(_) if compares_keys => {
+                            let waited = host.world().now().since(since);
+                            host.world().sleep(POLL_INTERVAL.max(Nanos(waited.0 / 8))).await;
+                        }
                         Err(_) => host.world().sleep(POLL_INTERVAL).await,
                     }
                 }

@@ -11,7 +11,7 @@ use squall_net::Address;
 use squall_resp::Value;
 use squall_scenario_format::file::Scenario;
 use squall_scenario_format::sentinel_group::SentinelGroup;
-use squall_sim::{Process, Program, SimHost, Testbed, TestbedHost};
+use squall_sim::{Process, Program, SimHost, Testbed, TestbedHost, World};
 
 use crate::nodes::node_client::client;
 use crate::nodes::node_state::NodeState;
@@ -35,10 +35,16 @@ pub(crate) fn sentinel_program(
     let variables = scenario.variables.clone();
     Rc::new(move |host: SimHost| {
         let world = host.world();
-        let address = Address { host: world.ip_of(&primary), port: world.address_of(&primary).port };
+        let address = monitored_address(world, &group, &primary);
         let first = variables.fill_config(&group.file_text(world.address_of(&name).port, &address)) + &more;
         Box::pin(run(host, first, tls.clone())) as Process
     })
+}
+
+/// The address by which these sentinels know their first primary.
+pub(crate) fn monitored_address(world: &World, group: &SentinelGroup, primary: &str) -> Address {
+    let host = if group.resolves_names() { primary.to_owned() } else { world.ip_of(primary) };
+    Address { host, port: world.address_of(primary).port }
 }
 
 async fn run(host: SimHost, first: String, tls: TlsPorts) {

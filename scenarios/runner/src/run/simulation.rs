@@ -71,7 +71,7 @@ pub fn add_run_without_faults(
     options: RunOptions,
     record: &mut RunRecord,
 ) -> Result<(), RunFailure> {
-    if record.guests.halt.is_some() {
+    if record.guests.is_cut_short() {
         return Ok(());
     }
     let length = record.stopped.since(record.begin);
@@ -79,7 +79,7 @@ pub fn add_run_without_faults(
         .map_err(|failure| RunFailure { message: format!("in the same seed without faults: {failure}") })?
         .outcome;
     // A run that ended early does not show what was meant to go on.
-    if calm.guests.halt.is_none() && !calm.never_began() {
+    if !calm.guests.is_cut_short() && !calm.never_began() {
         record.without_faults = Some(Box::new(calm));
     }
     Ok(())
@@ -100,7 +100,8 @@ pub fn simulate(
         WorldOptions { links: scenario.links.clone(), trace, untraced, timeline: html_report, progress };
     let script = scenario.clone();
     let times_recovery = detail.includes(scenario, "recovery");
-    let times_lag = LAG_MEASURES.iter().any(|name| detail.includes(scenario, name));
+    let times_lag =
+        scenario.observe.exact_lag && LAG_MEASURES.iter().any(|name| detail.includes(scenario, name));
     let refusal = refusal(scenario).map(|text| Err(Halt { kind: HaltKind::CannotRun, text }));
     let setup = refusal.or_else(|| scenario.has_guests().then(|| GuestSetup::find(scenario, html_report)));
     let ended = run(seed, world, async move |world: World| {
