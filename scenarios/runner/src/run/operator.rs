@@ -17,7 +17,7 @@ use crate::nodes::binary::ServerProgram;
 use crate::nodes::convergence::disagreement;
 use crate::nodes::invariants::InvariantLog;
 use crate::nodes::node_client::{
-    NodeClient, POLL_INTERVAL, READ_TIMEOUT, RETRY_AFTER, TIMEOUT, client, next_poll, query_roles,
+    NodeClient, POLL_INTERVAL, READ_TIMEOUT, RETRY_AFTER, TIMEOUT, attempt, client, next_poll, query_roles,
     send_to_until_accepted, send_until_accepted,
 };
 use crate::nodes::node_state::{NodeState, reply_text};
@@ -152,8 +152,9 @@ impl<H: TestbedHost> Operator<H> {
                 true
             }
             Order::SendOnce { node, words } => {
-                // The deadline is over after the first attempt.
-                self.command(node, words, host.now().mono + Nanos(1)).await;
+                let node = self.roles.resolve(node).unwrap_or_else(|| node.to_owned());
+                let words = self.expand_placeholders(words);
+                attempt(host, &node, &mut client(host, &node, TIMEOUT), &[&words]).await;
                 true
             }
             Order::Pipeline { node, commands } => {
