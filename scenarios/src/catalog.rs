@@ -12,10 +12,11 @@ use squall_scenario_format::programs::{Additions, shell_word};
 use squall_scenario_format::scenario_error::{ScenarioError, closest_name};
 
 use crate::generate::own_setup::invent_faults;
+use crate::generate::portable::{self, Layout, Servers};
 use crate::generate::{
-    across_shards, add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling,
-    group_stories, group_swarm, loss_age, managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm,
-    query_swarm, sentinel_swarm, shard_swarm, site_swarm, swarm, with_random_faults,
+    add_shared_draws, backup_swarm, cluster_group_swarm, cluster_swarm, file_handling, group_stories,
+    group_swarm, loss_age, managed_swarm, past, power_cut_swarm, procedure_swarm, proxy_swarm, query_swarm,
+    sentinel_swarm, shard_swarm, site_swarm, swarm, with_random_faults,
 };
 use crate::report::recording::Recording;
 
@@ -462,6 +463,8 @@ pub const SITE_SWARM: &str = "site-swarm";
 pub enum Source {
     File(Box<LoadedScenario>),
     Generated(&'static GeneratedScenario),
+    /// A swarm for the servers of `--server`, which draws only what they can do and promise.
+    Portable(&'static GeneratedScenario, Layout, Box<Servers>),
     /// Another source, with the programs and servers of the command line. If faults are drawn for it, it is rehearsed
     /// once, before its first seed.
     Extended(Box<Source>, Additions, OnceLock<Rehearsal>),
@@ -535,8 +538,8 @@ pub fn find_source(name: &str) -> Result<Source, ScenarioError> {
 impl Source {
     /// Fails if the scenario is invalid with these additions.
     pub fn with(self, additions: Additions) -> Result<Source, ScenarioError> {
-        let refuse =
-            |message| ScenarioError { file: self.name().to_owned(), line: 0, message, suggestion: None };
+        let name = self.name().to_owned();
+        let refuse = |message| ScenarioError { file: name.clone(), line: 0, message, suggestion: None };
         let without_exec = self.file().filter(|_| additions.programs.is_empty());
         if let Some(message) = without_exec.and_then(|found| lack_of_program(&found.scenario)) {
             return Err(refuse(message));
@@ -548,13 +551,31 @@ impl Source {
             let message = "its zones differ from seed to seed, so --exec-in cannot name one".to_owned();
             return Err(refuse(message));
         }
-        self.without_random_faults(1).with(&additions, &Rehearsal::default(), 1)?;
-        Ok(Source::Extended(Box::new(self), additions, OnceLock::new()))
+        let source = match self {
+            Source::Generated(generated) if !additions.binaries.is_empty() => {
+                let layout = Layout::of_swarm(generated.name).map_err(refuse)?;
+                let servers = Servers::ask(&additions.binaries).map_err(refuse)?;
+                Source::Portable(generated, layout, Box::new(servers))
+            }
+            other => other,
+        };
+        source.without_random_faults(1).with(&additions, &Rehearsal::default(), 1)?;
+        Ok(Source::Extended(Box::new(source), additions, OnceLock::new()))
     }
 
     /// Whether each seed draws faults for a set-up, as `--random-faults` asks.
     pub fn draws_faults(&self) -> bool {
         matches!(self, Source::Extended(_, additions, _) if additions.invents_faults)
+    }
+
+    /// Whether it is a swarm for the servers of `--server`.
+    pub fn is_portable(&self) -> bool {
+        matches!(self, Source::Extended(source, ..) if matches!(**source, Source::Portable(..)))
+    }
+
+    /// Whether the seeds of a family share their set-up, and differ in their faults.
+    pub fn has_families(&self) -> bool {
+        !self.is_portable() && (self.file().is_none() || self.draws_faults())
     }
 
     /// Plays the rehearsal that drawn faults need, unless that has been done. After a cancelled one, no seed may run.
@@ -575,7 +596,7 @@ impl Source {
     pub(crate) fn min_judged_percent(&self) -> u8 {
         match self {
             Source::File(found) => found.scenario.min_judged_percent(),
-            Source::Generated(_) => Scenario::default().min_judged_percent(),
+            Source::Generated(_) | Source::Portable(..) => Scenario::default().min_judged_percent(),
             Source::Extended(source, additions, _) => {
                 additions.min_judged.unwrap_or_else(|| source.min_judged_percent())
             }
@@ -592,7 +613,7 @@ impl Source {
     pub fn name(&self) -> &str {
         match self {
             Source::File(found) => &found.name,
-            Source::Generated(generated) => generated.name,
+            Source::Generated(generated) | Source::Portable(generated, ..) => generated.name,
             Source::Extended(source, ..) => source.name(),
         }
     }
@@ -600,7 +621,7 @@ impl Source {
     pub fn file(&self) -> Option<&LoadedScenario> {
         match self {
             Source::File(found) => Some(found),
-            Source::Generated(_) => None,
+            Source::Generated(_) | Source::Portable(..) => None,
             Source::Extended(source, ..) => source.file(),
         }
     }
@@ -633,7 +654,7 @@ impl Source {
     pub fn is_clustered(&self) -> bool {
         match self {
             Source::File(found) => found.scenario.cluster.is_some(),
-            Source::Generated(generated) => generated.is_clustered,
+            Source::Generated(generated) | Source::Portable(generated, ..) => generated.is_clustered,
             Source::Extended(source, ..) => source.is_clustered(),
         }
     }
@@ -650,19 +671,6 @@ impl Source {
             Source::File(found) => (**found).clone().with_date(),
             Source::Extended(source, additions, _) => {
                 let mut found = source.without_random_faults(seed);
-                if let Source::Generated(generated) = &**source
-                    && !additions.binaries.is_empty()
-                {
-                    // Real servers get none of the draws that need Squall's simulated ones.
-                    found.scenario = generated.scenario_for(seed);
-                    across_shards::remove(&mut found.scenario);
-                    let real = Scenario { binaries: additions.binaries.clone(), ..found.scenario.clone() };
-                    found.scenario.faults.retain(|step| real.misapplied(&step.get_ref().fault).is_none());
-                    found.scenario.operator.retain(|step| !step.get_ref().order.needs_simulated_disk());
-                    // The seed is about these servers, and one of them may be the one that Squall is compared with.
-                    found.scenario.recovery.like = None;
-                    found.scenario.server.remove("aof-load-corrupt-tail-max-size");
-                }
                 if source.file().is_none() && additions.never_worse_than.is_some() {
                     // The comparison must not excuse nodes that the swarm expects to recover by themselves.
                     found.scenario.recovery.unconditional = found.scenario.recovery.like.is_none();
@@ -671,6 +679,13 @@ impl Source {
                 let rehearsal = self.rehearse(None).unwrap_or(&unknown);
                 found.with(additions, rehearsal, seed).expect("the additions have been checked").with_date()
             }
+            // Its additions write the text.
+            Source::Portable(generated, layout, servers) => LoadedScenario {
+                name: generated.name.to_owned(),
+                text: String::new(),
+                scenario: portable::draw(*layout, seed, servers),
+                recording: None,
+            },
             Source::Generated(generated) => {
                 let mut scenario = generated.scenario_for(seed);
                 add_shared_draws(seed, &mut scenario);

@@ -158,15 +158,6 @@ pub(super) fn add_clients(seed: u64, scenario: &mut Scenario) {
     scenario.clients.extend(groups.into_iter().map(unspanned));
 }
 
-/// Takes out what only simulated nodes of this release can do, so that real servers can play the rest.
-pub(crate) fn remove(scenario: &mut Scenario) {
-    scenario.aims.clear();
-    scenario.clients.retain(|group| {
-        let work = &group.get_ref().work;
-        !work.across_shards && work.kind != WorkloadKind::Transfers
-    });
-}
-
 fn is_own(group: &ClientGroup) -> bool {
     group.name.starts_with(CLIENT_PREFIX)
 }

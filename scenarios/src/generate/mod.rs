@@ -3,6 +3,7 @@
 //! [`sentinel_swarm`] with Sentinel, [`proxy_swarm`] with plain clients, [`shard_swarm`] with `shards`,
 //! [`power_cut_swarm`] with power cuts while slots move, [`query_swarm`] with queries over all shards,
 //! [`backup_swarm`] with backups, [`procedure_swarm`] with an operator who follows the manual.
+//! With `--server`, the [`portable`] swarms take the place of three of them.
 //! All draw their random faults from the library `faults`, as `[random_faults]` and the hunts of `own_setup` do.
 //! Some of their seeds use a template in place of random faults, `lasting` gives all of them faults that do not heal, and
 //! `loss_age` says how old a write can be that they lose. `threads` gives their servers threads, `busy` slow cores
@@ -12,7 +13,7 @@
 //! one who runs a group, and `persistence` leaves the choice of files to the servers in some seeds.
 //! `across_shards` has the clients and the aimed faults of transactions that span shards.
 
-pub(crate) mod across_shards;
+mod across_shards;
 pub mod backup_swarm;
 mod busy;
 pub mod cluster_group_swarm;
@@ -30,6 +31,7 @@ pub mod managed_swarm;
 pub(crate) mod own_setup;
 pub(crate) mod past;
 mod persistence;
+pub mod portable;
 pub mod power_cut_swarm;
 pub mod procedure_swarm;
 pub mod proxy_swarm;
