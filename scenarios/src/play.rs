@@ -14,7 +14,17 @@ use crate::report::inputs::fingerprints;
 use crate::report::{NothingTested, Report, jepsen};
 
 /// Runs `scenario` in a simulated world and checks the results; `name` is its name for the report.
-pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<Report, RunFailure> {
+pub fn play(name: &str, scenario: &Scenario, options: RunOptions) -> Result<Report, RunFailure> {
+    play_and_replay_if(name, scenario, options, |_| true)
+}
+
+/// The same, but [`ReplayCheck::OnFailure`] concerns only the failed runs that `is_worth_replay` accepts.
+pub(crate) fn play_and_replay_if(
+    name: &str,
+    scenario: &Scenario,
+    mut options: RunOptions,
+    is_worth_replay: impl FnOnce(&Report) -> bool,
+) -> Result<Report, RunFailure> {
     let scenario = with_random_faults(scenario, options.seed);
     let scenario = &*scenario.scaled_down();
     let RunOptions { seed, is_in_range, html_report, history, detail, replay_check, .. } = options;
@@ -44,7 +54,8 @@ pub fn play(name: &str, scenario: &Scenario, mut options: RunOptions) -> Result<
     report.inputs = html_report.then(|| fingerprints(files.map(AsRef::as_ref), &scenario.variables));
     // A run that was only judged too little has no failure that anybody would want to replay.
     let has_failed = !report.passed() && report.nothing_tested != Some(NothingTested::TooLittleJudged);
-    if replay_check == ReplayCheck::Always || replay_check == ReplayCheck::OnFailure && has_failed {
+    let is_wanted = has_failed && replay_check != ReplayCheck::Never && is_worth_replay(&report);
+    if replay_check == ReplayCheck::Always || is_wanted {
         let again = keep(None)?;
         let trace: TraceSink = Box::new(again.clone());
         simulate(

@@ -23,6 +23,9 @@ impl HuntSummary {
         for (number, seeds) in (1..).zip(self.not_judged.values()) {
             cases.push(in_seeds(&format!("not judged {number}"), seeds));
         }
+        for (number, seeds) in (1..).zip(self.known.values()) {
+            cases.push(in_seeds(&format!("known {number}"), seeds));
+        }
         for (number, part) in (1..).zip(self.not_tested()) {
             cases.push(case(&format!("not tested {number}"), Status::Skipped, &part));
         }

@@ -5,12 +5,13 @@
 //! Memory stays constant, because only the numbers of a passed run are kept.
 
 mod junit;
+mod known;
 mod scheduler;
 pub mod shard;
 mod subject;
 mod summary;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
@@ -27,13 +28,16 @@ use squall_runner::run::seeds::Seeds;
 use squall_runner::run::simulation::RunOptions;
 use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 
+pub use self::known::KnownFindings;
+use self::known::SortedSignatures;
 pub use self::scheduler::{SeedRange, SeedScheduler};
 pub use self::subject::HuntSubject;
 pub use self::summary::{Finding, HuntSummary, Occurrences};
 use crate::catalog::Source;
-use crate::play::play;
-use crate::report::NothingTested;
+use crate::play::play_and_replay_if;
 use crate::report::coverage::Coverage;
+use crate::report::signature::Signature;
+use crate::report::{Failure, NothingTested, Report};
 
 /// The result of one seed.
 #[derive(Clone, Debug, Default)]
@@ -41,6 +45,10 @@ pub struct SeedResult {
     pub seed: u64,
     /// One line per failure.
     pub failures: Vec<String>,
+    /// The signatures under which the seed counts as a finding.
+    pub signatures: Vec<Signature>,
+    /// What the file of known findings says about the failures that it has set aside. A seed with no others has not failed.
+    pub known: BTreeSet<String>,
     /// The kind of fault or order that the first failure goes back to, in words.
     pub cause: Option<String>,
     /// The harm that the run did. What fails the run is among the failures, too.
@@ -90,6 +98,7 @@ const SKIPPED_AT_START_MAX: u64 = 10;
 pub fn hunt(
     source: &Source,
     range: SeedRange,
+    known: &KnownFindings,
     jobs: usize,
     signals: &HuntSignals,
     mut report: impl FnMut(&SeedResult, &HuntSummary),
@@ -102,12 +111,13 @@ pub fn hunt(
         }
         scheduler.lock().unwrap_or_else(PoisonError::into_inner).next()
     };
+    let replayed = ReplayedSeeds::default();
     let mut summary = HuntSummary { subject: HuntSubject::of(source), ..HuntSummary::default() };
     run_parallel(
         jobs,
         std::iter::from_fn(next_seed),
         &signals.stop,
-        |seed| try_seed(source, seed, range.seeds, &signals.cancel),
+        |seed| try_seed(source, seed, range.seeds, known, &replayed, &signals.cancel),
         |result| {
             let Some(result) = result else { return };
             // A real server may lack a directive that one seed of a swarm draws, so that seed is skipped and counted.
@@ -129,9 +139,16 @@ pub fn hunt(
 
 /// Plays one seed; `None` if it was cancelled.
 #[allow(clippy::disallowed_methods, reason = "how long a run takes is measured outside of its world")]
-fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Option<SeedResult> {
+fn try_seed(
+    source: &Source,
+    seed: u64,
+    seeds: Seeds,
+    known: &KnownFindings,
+    replayed: &ReplayedSeeds,
+    cancel: &StopSignal,
+) -> Option<SeedResult> {
     let begun = Instant::now();
-    // A second run doubles the cost. The first seed shows whether the programs replay at all, and a failure is only
+    // A second run doubles the cost. The first seed shows whether the programs replay at all, and a new finding is only
     // useful if it does.
     let replay_check = if seed == seeds.first { ReplayCheck::Always } else { ReplayCheck::OnFailure };
     let detail = Detail::Anomalies;
@@ -145,31 +162,51 @@ fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Op
         ..RunOptions::default()
     };
     let found = source.scenario_for(seed);
-    let outcome = play(&found.name, &found.scenario, options);
+    let is_new = |report: &Report| replayed.claim(seed, &known.sort(&report.failures).findings);
+    let outcome = play_and_replay_if(&found.name, &found.scenario, options, is_new);
     let seconds = begun.elapsed().as_secs_f64();
     let report = match outcome {
         Ok(report) => report,
         Err(_) if cancel.is_requested() => return None,
         Err(panic) => {
-            let failures = vec![format!("the run panicked: {panic}")];
-            return Some(SeedResult { seed, failures, panicked: true, seconds, ..SeedResult::default() });
+            let failure = Failure::without_proof(format!("the run panicked: {panic}"));
+            let SortedSignatures { findings: signatures, known } = known.sort(std::slice::from_ref(&failure));
+            let failures = Vec::from_iter((!signatures.is_empty()).then_some(failure.text));
+            let panicked = !failures.is_empty();
+            return Some(SeedResult {
+                seed,
+                failures,
+                signatures,
+                known,
+                panicked,
+                seconds,
+                ..SeedResult::default()
+            });
         }
     };
     let mut failures: Vec<String> = report.failures.iter().map(|failure| failure.text.clone()).collect();
     // A run that has tested nothing gives the reason as its last failure. A hunt counts that apart from findings.
     let inconclusive = report.nothing_tested.and_then(|_| failures.pop());
+    let mut sorted = known.sort(&report.failures[..failures.len()]);
+    if report.halt.is_some() {
+        // A halt is no finding about the server, so no file can set it aside.
+        sorted = KnownFindings::default().sort(&report.failures);
+    }
     // Harm to a program is a bug of that program, whichever fault has provoked it.
     let harms_a_program = |text: &str| report.harm.iter().any(|it| it.program.is_some() && it.text == text);
     let first_failure = report.failures.first().filter(|failure| !harms_a_program(&failure.text));
     let cause = first_failure.and_then(|failure| failure.cause.clone());
     let mut anomalies = BTreeMap::new();
-    // A halted run has not read its final data, so its measures are unknown and would all look like anomalies.
-    if report.halt.is_none() {
+    // Without the final data, the measures are unknown and would all look like anomalies.
+    if !report.lacks_final_state {
         anomalies = report.anomalies_of_clients();
     }
     anomalies.extend(report.anomalies_of_programs());
     // A measure that has broken its bound is a finding, and needs no second mention.
     anomalies.retain(|measure, _| !failures.iter().any(|text| text.starts_with(&format!("{measure} is "))));
+    if sorted.findings.is_empty() && !sorted.known.is_empty() {
+        failures.clear();
+    }
     let not_judged = report.not_judged();
     let judged = JudgedShare::of_seed(&found.scenario, &report.measures);
     let mut harm = report.harm;
@@ -180,6 +217,8 @@ fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Op
     Some(SeedResult {
         seed,
         failures,
+        signatures: sorted.findings,
+        known: sorted.known,
         cause,
         harm,
         anomalies,
@@ -204,23 +243,20 @@ fn try_seed(source: &Source, seed: u64, seeds: Seeds, cancel: &StopSignal) -> Op
     })
 }
 
-impl SeedResult {
-    /// The first failure without its numbers and names. Failures with equal text and an equal cause are one finding.
-    fn kind(&self) -> String {
-        let first = self.failures.first().map_or("", String::as_str);
-        if let Some(harm) = self.harm.iter().find(|harm| harm.text == first) {
-            return harm.measure.to_owned();
+/// For each signature, the lowest seed that has been played twice to show that it replays.
+#[derive(Default)]
+struct ReplayedSeeds(Mutex<BTreeMap<String, u64>>);
+
+impl ReplayedSeeds {
+    /// Whether this seed is the lowest so far with one of these signatures. A summary names no other.
+    fn claim(&self, seed: u64, signatures: &[Signature]) -> bool {
+        let mut lowest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut is_lowest = false;
+        for signature in signatures {
+            let known = lowest.entry(signature.text.clone()).or_insert(seed);
+            *known = seed.min(*known);
+            is_lowest |= *known == seed;
         }
-        let is_id =
-            |word: &&str| word.starts_with('`') && word.ends_with('`') && word.contains(char::is_numeric);
-        first
-            .split(' ')
-            .filter(|word| !is_id(word))
-            .collect::<Vec<_>>()
-            .join(" ")
-            .chars()
-            .filter(|c| !c.is_ascii_digit())
-            .take(120)
-            .collect()
+        is_lowest
     }
 }

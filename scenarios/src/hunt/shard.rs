@@ -1,7 +1,7 @@
 //! What a shard of a hunt keeps of its seeds. A merge adds them to one summary in the order of their numbers, as one
 //! machine would have, so no total needs a rule of its own for merging.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ use squall_sim::OpId;
 use super::{HuntSubject, HuntSummary, SeedResult};
 use crate::report::coverage::Coverage;
 use crate::report::differences::KINDS;
+use crate::report::signature::Signature;
 use crate::shards::{Shards, damaged};
 
 /// The results in the file of a shard.
@@ -37,6 +38,8 @@ pub struct KeptSeed {
     /// The name of the folder in which the shard has saved the run.
     folder: Option<String>,
     failures: Vec<String>,
+    signatures: Vec<Signature>,
+    known: BTreeSet<String>,
     cause: Option<String>,
     /// Each with its measure, its program and its text.
     harm: Vec<(String, Option<String>, String)>,
@@ -139,6 +142,8 @@ impl KeptSeed {
             seed: result.seed,
             folder: saved.and_then(|path| Some(path.file_name()?.to_string_lossy().into_owned())),
             failures: result.failures,
+            signatures: result.signatures,
+            known: result.known,
             cause: result.cause,
             harm: result.harm.into_iter().map(|it| (it.measure.to_owned(), it.program, it.text)).collect(),
             anomalies: result.anomalies.into_iter().map(|(name, text)| (name.to_owned(), text)).collect(),
@@ -192,6 +197,8 @@ impl KeptSeed {
         Some(SeedResult {
             seed: self.seed,
             failures: self.failures,
+            signatures: self.signatures,
+            known: self.known,
             cause: self.cause,
             harm: self.harm.into_iter().map(harm).collect::<Option<_>>()?,
             anomalies: anomalies.collect::<Option<_>>()?,

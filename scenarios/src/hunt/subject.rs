@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use squall_scenario_format::programs::shell_word;
 
 use crate::catalog::Source;
 use crate::generate::own_setup::has_replica;
@@ -44,7 +45,9 @@ impl HuntSubject {
             min_judged: source.min_judged_percent(),
             lack_of_failover: lack_of_failover.map(str::to_owned),
             imitation: scenario.and_then(imitation).map(str::to_owned),
-            seeks_probes: scenario.is_none() && !source.scenario_for(1).scenario.has_guests(),
+            seeks_probes: scenario.is_none()
+                && !source.is_portable()
+                && !source.scenario_for(1).scenario.has_guests(),
             bounded: scenario
                 .map(|it| it.expectations.iter().map(|bound| bound.get_ref().measure.clone()).collect()),
         }
@@ -53,6 +56,11 @@ impl HuntSubject {
     /// The command that runs a seed.
     pub fn replay_command(&self, seed: u64) -> String {
         format!("squall run {} --seed {seed}", self.arguments)
+    }
+
+    /// The command that shrinks a seed to what one of its signatures needs.
+    pub fn shrink_command(&self, seed: u64, signature: &str) -> String {
+        format!("squall shrink {} --seed {seed} --signature {}", self.arguments, shell_word(signature))
     }
 
     /// The command of the hunt, without its seeds and its time.

@@ -44,10 +44,12 @@ pub struct HuntSummary {
     pub operations: u64,
     /// For each probe, the number of seeds that reached it, and the first of them.
     pub probes: BTreeMap<Probe, (u64, u64)>,
-    /// One entry for each kind of failure and each of its causes, in the order of their lowest seeds.
+    /// One entry for each signature and each of its causes, in the order of their lowest seeds.
     pub findings: Vec<Finding>,
-    /// The failed seeds for whose kind `findings` had no room.
-    pub unlisted_failures: u64,
+    /// The seeds that have failed. Each may have several findings.
+    pub(super) failed: u64,
+    /// The findings that were set aside, by what their file says about them.
+    pub known: BTreeMap<String, Occurrences>,
     /// The seeds that did harm of any kind.
     pub harmed: u64,
     /// Each kind of harm, by its measure.
@@ -58,9 +60,12 @@ pub struct HuntSummary {
     pub comparisons: ComparisonTotals,
 }
 
-/// One kind of failure with one cause: its lowest seed, and the number of its seeds.
+/// One signature with one cause: its lowest seed, and the number of its seeds.
 #[derive(Clone, Debug)]
 pub struct Finding {
+    pub signature: String,
+    /// The kind of fault or order that a symptom goes back to.
+    pub cause: Option<String>,
     pub first: SeedResult,
     pub count: u64,
 }
@@ -138,31 +143,43 @@ impl HuntSummary {
         while self.not_judged.len() > UNJUDGED_KINDS_MAX {
             self.not_judged.pop_last();
         }
+        for about in &result.known {
+            self.known.entry(about.clone()).or_default().add(seed, about);
+        }
         if !result.failures.is_empty() {
             self.add_failure(result);
         }
     }
 
     fn add_failure(&mut self, result: &SeedResult) {
-        let kind = result.kind();
-        let kinds = BTreeSet::from_iter(self.findings.iter().map(|finding| finding.first.kind()));
-        let has_room = kinds.len() < FAILURE_KINDS_MAX || kinds.contains(&kind);
-        let is_same = |first: &SeedResult| first.cause == result.cause && first.kind() == kind;
-        match self.findings.iter_mut().find(|finding| is_same(&finding.first)) {
-            Some(finding) => {
-                finding.count += 1;
-                if result.seed < finding.first.seed {
-                    finding.first = result.clone();
+        self.failed += 1;
+        let mut counted = BTreeSet::new();
+        for signature in result.signatures.iter().filter(|signature| counted.insert(&signature.text)) {
+            // An exact signature names its fault, whatever has happened at that time.
+            let cause = result.cause.clone().filter(|_| !signature.is_exact);
+            let kinds = BTreeSet::from_iter(self.findings.iter().map(|finding| &finding.signature));
+            let has_room = kinds.len() < FAILURE_KINDS_MAX || kinds.contains(&signature.text);
+            match self.findings.iter_mut().find(|it| it.signature == signature.text && it.cause == cause) {
+                Some(finding) => {
+                    finding.count += 1;
+                    if result.seed < finding.first.seed {
+                        finding.first = result.clone();
+                    }
                 }
+                None if has_room => {
+                    let signature = signature.text.clone();
+                    self.findings.push(Finding { signature, cause, first: result.clone(), count: 1 });
+                }
+                None => {}
             }
-            None if has_room => self.findings.push(Finding { first: result.clone(), count: 1 }),
-            None => self.unlisted_failures += 1,
         }
-        self.findings.sort_by_key(|finding| finding.first.seed);
+        self.findings.sort_by(|one, other| {
+            (one.first.seed, &one.signature).cmp(&(other.first.seed, &other.signature))
+        });
     }
 
     pub fn failed(&self) -> u64 {
-        self.findings.iter().map(|finding| finding.count).sum::<u64>() + self.unlisted_failures
+        self.failed
     }
 
     /// Whether no seed has tested anything, or none has come to its end.
@@ -233,7 +250,7 @@ impl HuntSummary {
         let findings = self.findings.iter().map(|finding| {
             json!({
                 "seed": finding.first.seed, "failures": finding.first.failures, "count": finding.count,
-                "cause": finding.first.cause, "panicked": finding.first.panicked,
+                "signature": finding.signature, "cause": finding.cause, "panicked": finding.first.panicked,
                 "replay": subject.replay_command(finding.first.seed),
             })
         });
@@ -261,10 +278,9 @@ impl HuntSummary {
             "events": self.events, "operations": self.operations,
             "findings": findings.collect::<Vec<_>>(), "probes": probes,
         });
-        let not_judged = self.not_judged.values().map(|Occurrences { count, seed, text }| {
-            json!({ "title": text, "count": count, "seed": seed, "replay": subject.replay_command(*seed) })
-        });
-        summary["not_judged"] = not_judged.collect();
+        let row = |Occurrences { count, seed, text }: &Occurrences| json!({ "title": text, "count": count, "seed": seed, "replay": subject.replay_command(*seed) });
+        summary["not_judged"] = self.not_judged.values().map(row).collect();
+        summary["known"] = self.known.values().map(row).collect();
         summary["judged"] = self.judged.to_json();
         summary["why_inconclusive"] = json!(self.why_inconclusive());
         if !self.comparisons.is_empty() {

@@ -1,8 +1,8 @@
 //! Reduces a failing scenario as long as it fails in the same way: fewer faults, orders, clients, nodes, shards and
 //! directives, less time, lower rates. The result is a scenario file that can be read, committed and run.
 //!
-//! "In the same way" means: the same check fails, it fails next to the same kind of fault, and the nodes still reach
-//! the probes that the scenario covers. Otherwise a partition that loses writes could shrink to an operator's mistake
+//! "In the same way" means: the failure has the same signature, a mere symptom shows next to the same kind of fault, and the
+//! nodes still reach the probes that the scenario covers. Otherwise a partition that loses writes could shrink to an operator's mistake
 //! that loses some, too. For the same reason it keeps WAIT and the other [`protections`] that the failure has overcome.
 //!
 //! A run that passes but does harm is made strict, so that the harm is its failure, also in the resulting file.
@@ -14,6 +14,7 @@
 mod fewer;
 mod protections;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use squall_clock::Nanos;
@@ -34,6 +35,7 @@ use self::protections::{is_protecting_directive, is_protecting_order};
 use crate::generate::with_random_faults;
 use crate::play::play;
 use crate::report::Report;
+use crate::report::signature::Signature;
 
 /// The size of a scenario.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,6 +61,8 @@ pub struct Shrunk {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Unshrinkable {
     Passes,
+    /// The run fails, but not with the wanted signature. These are the ones that it has.
+    OtherSignatures(Vec<String>),
     /// A guest has ended the run.
     Halted(Halt),
     /// The first difference between two runs.
@@ -71,6 +75,9 @@ impl fmt::Display for Unshrinkable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Unshrinkable::Passes => f.write_str("the run passes, and does no harm"),
+            Unshrinkable::OtherSignatures(others) => {
+                write!(f, "the run does not fail with that signature, but with: {}", others.join("; "))
+            }
             Unshrinkable::Halted(halt) => f.write_str(&halt.text),
             Unshrinkable::NotReplayable(difference) => {
                 write!(f, "the run does not replay, so it cannot be shrunk: {difference}")
@@ -82,9 +89,11 @@ impl fmt::Display for Unshrinkable {
 
 /// What the smaller scenario has to keep, and how much effort it is worth.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ShrinkGoal {
+pub struct ShrinkGoal<'a> {
     /// The measure of the harm to keep. Default: the run's first failure, or else its first harm.
     pub harm: Option<&'static str>,
+    /// The signature of the failure to keep, in place of that.
+    pub signature: Option<&'a str>,
     /// The most scenarios to try.
     pub tries_max: Option<u64>,
 }
@@ -115,8 +124,10 @@ pub struct Failed {
 /// What a smaller scenario has to have in common with the original one.
 #[derive(Clone, Debug)]
 struct Cause {
-    /// The failure without its numbers and names.
+    /// The text of its signature.
     kind: String,
+    /// The failure in words.
+    text: String,
     faults: Vec<FaultKind>,
     /// The number of probes that the scenario covers and the nodes have reached.
     covered: usize,
@@ -138,11 +149,11 @@ pub fn shrink(
     shrink_towards(scenario, seed, ShrinkGoal::default(), stop, report)
 }
 
-/// The same for a chosen kind of harm, or with a limit.
+/// The same for a chosen failure or kind of harm, or with a limit.
 pub fn shrink_towards(
     scenario: &Scenario,
     seed: u64,
-    goal: ShrinkGoal,
+    goal: ShrinkGoal<'_>,
     stop: &StopSignal,
     report: impl FnMut(u64, ScenarioSize),
 ) -> Result<Shrunk, Unshrinkable> {
@@ -157,7 +168,14 @@ pub fn shrink_towards(
         failed = first_failure(&whole, seed, stop);
     }
     let failed = failed?;
-    let position = failed.causes.iter().position(|cause| Some(cause.kind.as_str()) == goal.harm).unwrap_or(0);
+    let wanted = goal.signature.or(goal.harm);
+    let position = match failed.causes.iter().position(|cause| Some(cause.kind.as_str()) == wanted) {
+        None if goal.signature.is_some() => {
+            let others = BTreeSet::from_iter(failed.causes.into_iter().map(|cause| cause.kind));
+            return Err(Unshrinkable::OtherSignatures(others.into_iter().collect()));
+        }
+        position => position.unwrap_or(0),
+    };
     let before = ScenarioSize::measure(&whole, failed.operations);
     let tries_max = goal.tries_max.unwrap_or(u64::MAX);
     let mut shrinker = Shrinker {
@@ -166,7 +184,7 @@ pub fn shrink_towards(
         allowed: (!whole.programs.is_empty() || whole.is_strict())
             .then(|| failed.causes.iter().map(|cause| cause.kind.clone()).collect()),
         best: whole,
-        failure: failed.texts[position].clone(),
+        failure: failed.causes[position].text.clone(),
         // Some tries are left for the faults at the end.
         tries_max: tries_max - tries_max / 5,
         operations: failed.operations,
@@ -220,6 +238,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         self.cut(|scenario| &mut scenario.aims);
         self.cut(|scenario| &mut scenario.clients);
         self.cut_orders();
+        self.cut_pipelines();
         self.cut(|scenario| &mut scenario.backups);
         self.cut_programs();
         self.cut_nodes();
@@ -256,6 +275,21 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
             }
             self.accept(candidate)
         });
+    }
+
+    /// Removes commands from each pipeline.
+    fn cut_pipelines(&mut self) {
+        fn commands(scenario: &mut Scenario, number: usize) -> Option<&mut Vec<Vec<String>>> {
+            let Order::Pipeline { commands, .. } = &mut scenario.operator[number].get_mut().order else {
+                return None;
+            };
+            Some(commands)
+        }
+        for number in 0..self.best.operator.len() {
+            if commands(&mut self.best, number).is_some_and(|commands| commands.len() > 1) {
+                self.cut(|scenario| commands(scenario, number).expect("the order is still a pipeline"));
+            }
+        }
     }
 
     fn cut_programs(&mut self) {
@@ -413,7 +447,7 @@ impl<F: FnMut(u64, ScenarioSize)> Shrinker<'_, F> {
         let Some(position) = failed.causes.iter().position(|cause| cause.is_like(&self.wanted)) else {
             return false;
         };
-        self.failure.clone_from(&failed.texts[position]);
+        self.failure.clone_from(&failed.causes[position].text);
         self.operations = failed.operations;
         self.best = candidate;
         (self.report)(self.tried, ScenarioSize::measure(&self.best, self.operations));
@@ -542,28 +576,29 @@ impl Failed {
             Ok(report) => report,
             Err(RunFailure { message }) => {
                 let text = format!("panic: {message}");
-                let cause = Cause { kind: failure_kind(&text), faults: Vec::new(), covered: 0 };
+                let cause = Cause {
+                    kind: Signature::of_text(&text).text,
+                    text: text.clone(),
+                    faults: Vec::new(),
+                    covered: 0,
+                };
                 return Some(Failed { texts: vec![text], causes: vec![cause], operations: 0 });
             }
         };
         let is_reached = |name: &&String| report.probes.iter().any(|probe| probe.name() == name.as_str());
         let covered = scenario.covers.iter().filter(is_reached).count();
-        let causes = report.failures.iter().map(|failure| {
-            match report.harm.iter().find(|harm| harm.text == failure.text) {
-                // The words for one kind of harm vary with its details, so its measure stands for it. It is tied
-                // to no fault, because the smallest scenario should show whether the harm needs one at all.
-                Some(harm) => Cause { kind: harm.measure.to_owned(), faults: Vec::new(), covered },
-                None => Cause { kind: failure_kind(&failure.text), faults: failure.faults.clone(), covered },
-            }
-        });
-        let causes = causes.collect();
+        let mut causes = Vec::new();
+        for failure in &report.failures {
+            // Harm is tied to no fault, because the smallest scenario should show whether it needs one at all.
+            let is_harm = report.harm.iter().any(|harm| harm.text == failure.text);
+            causes.extend(failure.signatures.iter().map(|signature| Cause {
+                kind: signature.text.clone(),
+                text: failure.text.clone(),
+                faults: if is_harm || signature.is_exact { Vec::new() } else { failure.faults.clone() },
+                covered,
+            }));
+        }
         let texts = report.failures.into_iter().map(|failure| failure.text).collect();
         Some(Failed { texts, causes, operations: report.operations })
     }
-}
-
-/// The failure without numbers and short names, so that `lost-writes is 3; at most 0 expected` matches any count.
-fn failure_kind(failure: &str) -> String {
-    let is_kept = |word: &&str| word.len() > 2 && !word.chars().any(|c| c.is_ascii_digit());
-    failure.split_whitespace().filter(is_kept).collect::<Vec<_>>().join(" ")
 }

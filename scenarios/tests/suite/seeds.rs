@@ -4,6 +4,7 @@ use squall_clock::Nanos;
 use squall_driver::{Probe, Probes};
 use squall_runner::run::seeds::{Seeds, Shard};
 use squall_runner::run::worker_pool::{StopSignal, run_parallel};
+use squall_scenarios::Signature;
 use squall_scenarios::generate::swarm;
 use squall_scenarios::hunt::{HuntSummary, SeedRange, SeedResult, SeedScheduler};
 
@@ -30,10 +31,12 @@ fn invalid_ranges_and_shards_are_rejected() {
 fn result(seed: u64, probes: &[Probe], failures: &[&str]) -> SeedResult {
     let mut set = Probes::default();
     probes.iter().for_each(|probe| set.reach(*probe));
+    let signatures = failures.iter().map(|text| Signature::of_text(text)).collect();
     let failures = failures.iter().map(|text| (*text).to_owned()).collect();
     SeedResult {
         seed,
         failures,
+        signatures,
         probes: set,
         simulated: Nanos::from_secs(10),
         events: 5,

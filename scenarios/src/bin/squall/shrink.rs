@@ -7,7 +7,7 @@ use clap::Args;
 use squall_runner::run::worker_pool::StopSignal;
 use squall_scenario_format::programs::shell_word;
 use squall_scenarios::report::artefacts::prepare_output;
-use squall_scenarios::shrink::{ScenarioSize, Unshrinkable, shrink};
+use squall_scenarios::shrink::{ScenarioSize, ShrinkGoal, Unshrinkable, shrink_towards};
 
 use crate::additions::{GuestArguments, exit_status};
 use crate::progress::status_line;
@@ -20,6 +20,9 @@ pub struct ShrinkArguments {
     /// A seed with which the scenario fails or does harm. Default: that of the file, page or folder, or else 1.
     #[arg(long)]
     seed: Option<u64>,
+    /// The signature of the failure to keep, as a hunt prints it. Default: that of the first failure.
+    #[arg(long, value_name = "TEXT")]
+    signature: Option<String>,
     /// Write the smaller scenario to this file instead of printing it.
     #[arg(long, value_name = "FILE.toml")]
     out: Option<PathBuf>,
@@ -28,7 +31,7 @@ pub struct ShrinkArguments {
 }
 
 pub fn run(arguments: ShrinkArguments) -> ExitCode {
-    let ShrinkArguments { scenario, seed, out, guests } = arguments;
+    let ShrinkArguments { scenario, seed, signature, out, guests } = arguments;
     if let Some(Err(error)) = out.as_deref().map(prepare_output) {
         return exit_with_error(EXIT_INVALID, &error);
     }
@@ -48,7 +51,8 @@ pub fn run(arguments: ShrinkArguments) -> ExitCode {
     }
     let line = status_line(format!("playing seed {seed}"));
     let report = |tried, size| line.set_message(format!("{} tried, now {}", tried, describe_size(size)));
-    let shrunk = shrink(&found.scenario, seed, &stop, report);
+    let goal = ShrinkGoal { signature: signature.as_deref(), ..ShrinkGoal::default() };
+    let shrunk = shrink_towards(&found.scenario, seed, goal, &stop, report);
     line.finish_and_clear();
     let shrunk = match shrunk {
         Ok(shrunk) => shrunk,

@@ -33,7 +33,7 @@ pub fn finished_run(subject: &HuntSubject, result: &SeedResult) -> FinishedRun {
     }
 }
 
-/// Whether the seed is the lowest one so far with its kind of failure and its cause, or with some kind of harm.
+/// Whether the seed is the lowest one so far with one of its signatures and its cause, or with some kind of harm.
 pub fn is_new(result: &SeedResult, summary: &HuntSummary) -> bool {
     summary.findings.iter().any(|finding| finding.first.seed == result.seed)
         || summary.harm.values().any(|harm| harm.seed == result.seed)
@@ -50,6 +50,9 @@ pub fn report(
 ) -> io::Result<Option<PathBuf>> {
     let ended = finished_run(&summary.subject, result);
     eprintln!("seed {}: {}\n  replay     {}", result.seed, ended.failures.join("; "), ended.replay_command());
+    for finding in summary.findings.iter().filter(|finding| finding.first.seed == result.seed) {
+        eprintln!("  shrink     {}", summary.subject.shrink_command(result.seed, &finding.signature));
+    }
     if result.replayed == Some(Replayed::Same) {
         eprintln!("  replayed   the same");
     }
@@ -85,7 +88,7 @@ fn save_shrunk(
     measure: &'static str,
     cancel: &StopSignal,
 ) -> io::Result<()> {
-    let goal = ShrinkGoal { harm: Some(measure), tries_max: Some(SHRINK_TRIES_MAX) };
+    let goal = ShrinkGoal { harm: Some(measure), signature: None, tries_max: Some(SHRINK_TRIES_MAX) };
     match shrink_towards(&found.scenario, seed, goal, cancel, |_, _| {}) {
         Ok(shrunk) => {
             let path = folder.join(format!("shrunk-{measure}.toml"));

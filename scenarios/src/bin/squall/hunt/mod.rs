@@ -14,12 +14,12 @@ use std::time::Duration;
 use clap::Args;
 use squall_runner::run::seeds::{Seeds, Shard};
 use squall_runner::run::worker_pool::StopSignal;
-use squall_scenarios::Replayed;
 use squall_scenarios::catalog::Source;
 use squall_scenarios::hunt::shard::{self, HuntShard, KeptSeed};
-use squall_scenarios::hunt::{HuntSignals, HuntSummary, SeedRange, hunt};
+use squall_scenarios::hunt::{HuntSignals, HuntSummary, KnownFindings, SeedRange, hunt};
 use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json};
 use squall_scenarios::shards::{Job, JobKind, Shards};
+use squall_scenarios::{HaltKind, Replayed};
 use squall_sim::Span;
 use squall_sim::junit::render;
 
@@ -49,6 +49,9 @@ pub struct HuntArguments {
     /// Stop after the first failure or harm.
     #[arg(long)]
     until_found: bool,
+    /// Count the findings of this file and set them aside, so that they fail no seed and hide no other finding.
+    #[arg(long, value_name = "FILE.toml")]
+    known: Option<PathBuf>,
     /// Number of runs at the same time.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
@@ -83,11 +86,15 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
         Ok(source) => source,
         Err(error) => return exit_with_error(EXIT_INVALID, &error),
     };
+    let known = match arguments.known.as_deref().map(KnownFindings::read).transpose() {
+        Ok(known) => known.unwrap_or_default(),
+        Err(error) => return exit_with_error(EXIT_INVALID, &error),
+    };
     let range = SeedRange {
         seeds: arguments.seeds.unwrap_or(Seeds { first: 1, last: LAST_SEED }),
         shard: arguments.shard.unwrap_or_default(),
         // Variants lie outside any given range, and are worth playing only where the seed draws the faults.
-        revisits_families: arguments.seeds.is_none() && (source.file().is_none() || source.draws_faults()),
+        revisits_families: arguments.seeds.is_none() && source.has_families(),
     };
     let limit = match (arguments.lasting, arguments.seeds) {
         (Some(span), _) => Some(Duration::from_nanos(span.0.0)),
@@ -100,13 +107,14 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
     let mut error = None;
     let mut kept = Vec::new();
     let shard_folder = arguments.out.as_deref().filter(|_| arguments.shard.is_some());
-    let summary = hunt(&source, range, arguments.jobs, &signals, |result, summary| {
+    let summary = hunt(&source, range, &known, arguments.jobs, &signals, |result, summary| {
         if let Some(Replayed::Differs(difference)) = &result.replayed {
             line.suspend(|| eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed));
         }
-        // After a halt, the next seeds would end in the same way.
+        // After a halt, the next seeds would end in the same way. But a server may be stuck in one drawn command.
+        let is_hopeless = result.halt.is_some_and(|halt| halt != HaltKind::Stuck || !source.is_portable());
         let has_found = summary.failed() > 0 || summary.harmed > 0;
-        if summary.halt.is_some() || arguments.until_found && has_found {
+        if is_hopeless || arguments.until_found && has_found {
             signals.stop.request();
         }
         if arguments.junit.is_some() {

@@ -64,6 +64,9 @@ fn headline(summary: &HuntSummary) -> String {
     if summary.harmed > 0 {
         let _ = write!(text, ", {} did harm", summary.harmed);
     }
+    if !summary.known.is_empty() {
+        let _ = write!(text, ", {} known findings set aside", summary.known.len());
+    }
     if summary.inconclusive.count > 0 {
         let _ = write!(text, ", {} tested nothing", summary.inconclusive.count);
     }
@@ -145,11 +148,15 @@ fn write_findings(text: &mut String, summary: &HuntSummary) {
     for (measure, harm) in harm_beside_failures(summary) {
         write_entry("harm", &harm.text, format!("{} seeds with `{measure}`", harm.count), harm.seed);
     }
+    for known in summary.known.values() {
+        write_entry("known", &known.text, format!("{} seeds", known.count), known.seed);
+    }
     for finding in &summary.findings {
         let first = &finding.first;
-        let cause = first.cause.as_ref().map(|cause| format!(" at {cause}")).unwrap_or_default();
+        let cause = finding.cause.as_ref().map(|cause| format!(" at {cause}")).unwrap_or_default();
         let seeds = format!("{} seeds{cause}", finding.count);
-        write_entry("finding", &first.failures.join("; "), seeds, first.seed);
+        let what = format!("{}\n  signature  {}", first.failures.join("; "), finding.signature);
+        write_entry("finding", &what, seeds, first.seed);
     }
     if summary.harmed > 0 && summary.failed() == 0 {
         text.push_str("\nHarm fails a hunt with --strict, or with `strict = true` in the file.\n");
