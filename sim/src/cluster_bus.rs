@@ -104,6 +104,13 @@ pub(crate) struct FrameBuffer {
     held: VecDeque<(Mono, BytesMut)>,
 }
 
+impl FrameBuffer {
+    /// The bytes that wait for the rest of their frame.
+    pub(crate) fn incomplete_bytes(&self) -> usize {
+        self.partial.len()
+    }
+}
+
 impl BusFault {
     pub(crate) fn from_options(delay: Option<Nanos>, garbled: bool) -> BusFault {
         match delay {

@@ -5,7 +5,9 @@ use std::rc::Rc;
 
 use squall_clock::Nanos;
 use squall_net::{Address, Endpoint, Host, Listener};
-use squall_sim::{BusMessage, Fault, FaultInjector, Process, SimHost, Span, World, WorldOptions, run};
+use squall_sim::{
+    BusMessage, Fault, FaultInjector, LinkChange, Process, SimHost, Size, Span, World, WorldOptions, run,
+};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const BUS_PORT: u16 = 16_379;
@@ -80,4 +82,11 @@ fn a_bus_fault_affects_only_its_message_types() {
     // Later messages on the same connection are delayed, too.
     let late = heard_under(meddling(Some(Span::from_millis(100))));
     assert_eq!(late, [(PING, 10), (FAIL, 120), (PONG, 120)]);
+}
+
+#[test]
+fn a_frame_that_is_longer_than_the_window_arrives() {
+    let change = LinkChange { window: Some(Size(FRAME_BYTES as u64 - 1)), ..LinkChange::default() };
+    let narrow = Fault::Link { from: vec!["client".to_owned()], to: vec!["server".to_owned()], change };
+    assert_eq!(heard_under(Some(narrow)), [(PING, 10), (FAIL, 20), (PONG, 30)]);
 }
