@@ -47,16 +47,14 @@ impl Proxy {
 
     /// Whether a request of the client waits to be sent, or to be sent again.
     pub fn has_unsent(&self, id: ClientId) -> bool {
-        self.clients.get(&id).and_then(Option::as_deref).is_some_and(|client| {
-            client.queue.unsent > 0 || client.crossing.as_ref().is_some_and(|crossing| crossing.has_to_wait())
-        })
+        self.clients.get(&id).and_then(Option::as_deref).is_some_and(ProxyClient::waits_to_send)
     }
 
     /// Whether the client's first request has to wait. Only the first counts, since the client is owed the replies up
     /// to it. A later one is not sent again before the earlier ones have returned.
     pub(super) fn has_to_wait(&self, engine: &Engine, client: &ProxyClient, session: &Session) -> bool {
         let Some(first) = client.queue.entries.front() else { return false };
-        if client.crossing.as_ref().is_some_and(|crossing| crossing.has_to_wait()) {
+        if client.waits_to_cross() {
             return true;
         }
         // A read that a replica has left to the primary is about to be sent there.

@@ -384,7 +384,7 @@ impl ShardLinks {
         if let Some(server) = link.server.filter(|server| self.shared.get(server) == Some(&id)) {
             self.shared.remove(&server);
         }
-        if let Some(server) = link.server.filter(|server| self.for_rounds.get(server) == Some(&id)) {
+        if let Some(server) = link.server.filter(|_| link.is_for_rounds) {
             self.for_rounds.remove(&server);
         }
         if let Some(server) = link.server.filter(|_| link.is_for_replica_reads) {

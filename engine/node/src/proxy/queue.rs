@@ -339,6 +339,16 @@ impl ProxyClient {
     pub fn is_blocked(&self) -> bool {
         self.queue.unsent > 0 || self.awaits_drain && !self.queue.entries.is_empty()
     }
+
+    /// Whether a request has found no shard that takes it, and will be sent again.
+    pub fn waits_to_send(&self) -> bool {
+        self.queue.unsent > 0 || self.waits_to_cross()
+    }
+
+    /// The same for a request across shards alone.
+    pub fn waits_to_cross(&self) -> bool {
+        self.crossing.as_ref().is_some_and(|crossing| crossing.has_to_wait())
+    }
 }
 
 impl Queue {

@@ -40,14 +40,13 @@ impl Proxy {
                     link.send_held(effects, |client| !self.clients.contains_key(&client));
                     self.links.note_login(id);
                 }
-                // Links count as clients until they have logged in, so a burst of them fills the server for a
-                // moment. The requests are therefore tried again, instead of failing.
-                Err(PeerError::Login(error)) if error == TOO_MANY_CLIENTS && link.server.is_some() => {
-                    input.clear();
-                    return self.lose(engine, effects, id, Loss::Broken(error));
-                }
-                // While the cluster's password changes, a node refuses this one until they have agreed on a pass.
-                Err(PeerError::Login(error)) if !engine.config.passes.accepted.is_empty() => {
+                // Two refusals pass by themselves, so the requests are tried again. Links count as clients until they have
+                // logged in, and a burst of them fills the server for a moment. And while the cluster's password changes, a
+                // node refuses this one until they have agreed on a pass.
+                Err(PeerError::Login(error))
+                    if error == TOO_MANY_CLIENTS && link.server.is_some()
+                        || !engine.config.passes.accepted.is_empty() =>
+                {
                     input.clear();
                     return self.lose(engine, effects, id, Loss::Broken(error));
                 }
@@ -296,9 +295,7 @@ impl Proxy {
         }
         session.proxy_bytes = client.held_bytes();
         // The driver has to read ahead from a waiting client, or it would not notice the end of the input.
-        let is_waiting = was_blocked
-            && (client.queue.unsent > 0
-                || client.crossing.as_ref().is_some_and(|crossing| crossing.has_to_wait()));
+        let is_waiting = was_blocked && client.waits_to_send();
         let has_news = is_unblocked || is_waiting || output.len() > sent || client.queue.entries.is_empty();
         let closes = client.must_close;
         if closes {
