@@ -4,7 +4,9 @@
 use squall_config::EventClass;
 use squall_dataset::edits::{Edit, Edits};
 use squall_dataset::{CommandError, Dataset};
-use squall_store::time_series::{Added, Compacted, CompactedTargets, DuplicatePolicy, Rule, TimeSeries};
+use squall_store::time_series::{
+    self, Added, Compacted, CompactedTargets, DuplicatePolicy, Rule, TimeSeries,
+};
 
 /// Whether the target of a rule names this key as its source.
 pub(super) fn is_in_force(data: &Dataset, db: usize, key: &[u8], target: &[u8]) -> bool {
@@ -14,10 +16,7 @@ pub(super) fn is_in_force(data: &Dataset, db: usize, key: &[u8], target: &[u8]) 
 
 /// The rule that fills a series, if there is one.
 pub(super) fn filling_rule<'d>(data: &'d Dataset, db: usize, key: &[u8]) -> Option<(&'d [u8], &'d Rule)> {
-    let lookup = |key: &[u8]| data.keyspace.db(db).lookup(key)?.collection::<TimeSeries>();
-    let source = lookup(key)?.source.as_deref()?;
-    let rule = lookup(source)?.rules().iter().find(|rule| *rule.target == *key)?;
-    Some((source, rule))
+    time_series::filling_rule(data.keyspace.db(db), key)
 }
 
 /// Changes the targets of a series' rules. The end of a bucket is an event, and later changes of it are not.

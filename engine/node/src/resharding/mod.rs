@@ -11,7 +11,7 @@ use squall_clock::Now;
 use squall_commands::Engine;
 use squall_commands::config::{Config, Shard};
 use squall_store::rdb::{Attachments, Aux};
-use squall_store::time_series::TimeSeries;
+use squall_store::time_series::{TimeSeries, filling_rule};
 use squall_store::{Keyspace, LazyFreeQueue, Slot, SnapshotOptions, SnapshotState};
 
 use crate::check::{ExpiredBetween, slot_in};
@@ -48,13 +48,10 @@ impl Part {
     pub fn rule_across_slots(&self, whole_databases: &[usize]) -> Option<(&[u8], &[u8])> {
         (0..self.keyspace.databases()).find_map(|db| {
             let (keys, slot) = (self.keyspace.db(db), |key| slot_in(whole_databases, db, key));
-            keys.iter().find_map(|target| {
-                let source = keys.lookup(target.collection::<TimeSeries>()?.source.as_deref()?)?;
-                let rules = source.collection::<TimeSeries>()?.rules();
-                let is_in_force = rules.iter().any(|rule| *rule.target == *target.key());
-                (is_in_force && slot(source.key()) != slot(target.key()))
-                    .then(|| (source.key(), target.key()))
-            })
+            let series = keys.iter().filter(|entry| entry.collection::<TimeSeries>().is_some());
+            let mut rules =
+                series.filter_map(|target| Some((filling_rule(keys, target.key())?.0, target.key())));
+            rules.find(|(source, target)| slot(source) != slot(target))
         })
     }
 

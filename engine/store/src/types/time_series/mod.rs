@@ -29,7 +29,7 @@ pub use buckets::{Aggregated, Buckets, Grouping, Selection, row_bytes};
 pub use chunk::{Chunk, Sample};
 pub use labels::Labels;
 pub use rdb::CHUNK_BYTES;
-pub use rules::{Compacted, CompactedTargets, Rule};
+pub use rules::{Compacted, CompactedTargets, Rule, filling_rule};
 
 /// What a new value does to one with the same time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

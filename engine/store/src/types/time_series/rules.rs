@@ -8,6 +8,7 @@ use super::TimeSeries;
 use super::aggregation::{Aggregation, Aggregator, between};
 use super::buckets::Buckets;
 use super::chunk::{Sample, is_number};
+use crate::Db;
 
 #[derive(Clone, Debug)]
 pub struct Rule {
@@ -96,6 +97,14 @@ impl PartialEq for Rule {
         (&self.target, self.buckets, self.aggregation, latest(self))
             == (&other.target, other.buckets, other.aggregation, latest(other))
     }
+}
+
+/// The rule that fills the series at `key`, if there is one, and the key of its source.
+pub fn filling_rule<'d>(db: &'d Db, key: &[u8]) -> Option<(&'d [u8], &'d Rule)> {
+    let lookup = |key: &[u8]| db.lookup(key)?.collection::<TimeSeries>();
+    let source = lookup(key)?.source.as_deref()?;
+    let rule = lookup(source)?.rules().iter().find(|rule| *rule.target == *key)?;
+    Some((source, rule))
 }
 
 impl TimeSeries {
