@@ -337,8 +337,8 @@ impl Engine {
         Ok(row)
     }
 
-    /// In a cluster, checks that this node serves the keys. A script with a shebang line may only access keys
-    /// of one slot, unless it has the flag `allow-cross-slot-keys`.
+    /// In a cluster, checks that this node serves the keys. A script with a shebang line, or one that has come through
+    /// `proxy-port`, may only access keys of one slot, unless it has the flag `allow-cross-slot-keys`.
     fn check_script_keys(
         &mut self,
         script: &mut ActiveScript,
@@ -358,6 +358,20 @@ impl Engine {
         if matches!(row.placement, Placement::Scan | Placement::Database(_)) && self.hides_nodes_from(session)
         {
             return self.check_has_all_keys(row, script.db);
+        }
+        // It does not help that the slots share a shard. The script would work until the cluster grows, and then fail halfway.
+        if self.hides_nodes_from(session)
+            && self.config.shard.is_none()
+            && !script.flags.has(flags::ALLOW_CROSS_SLOT_KEYS)
+        {
+            let call = Call::new(row, args);
+            let mut slots = call.key_names().map(|key| self.data.slot_of_key(script.db, key));
+            if slots.any(|slot| *script.slot.get_or_insert(slot) != slot) {
+                return Err(CommandError::line(
+                    "CROSSSLOT The script has reached for keys that do not hash to the same slot. Give them one hash tag, as in \
+                     {user1}.a and {user1}.b, or use a database of cluster-whole-databases",
+                ));
+            }
         }
         let routed = self.route(&Request::single(row, args), session, script.db, script.asking);
         // In a slot that moves key by key, admission has found the declared keys here. One that is missing now was deleted

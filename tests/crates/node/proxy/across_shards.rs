@@ -78,6 +78,8 @@ fn what_moves_data_between_slots_is_refused_with_the_way_out() {
         "RENAME b c",
         "SUNIONSTORE b c",
         "EVAL \"return 1\" 2 b c",
+        "EVAL \"return redis.call('INCR', 'c')\" 1 b",
+        "EVAL \"return redis.call('INCR', 'a')\" 1 b",
         "MULTI; SET b 1; LMOVE b c LEFT LEFT; EXEC",
         "MULTI; SET b 1; EVAL \"return 1\" 1 c; EXEC",
     ] {
