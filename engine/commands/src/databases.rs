@@ -15,7 +15,12 @@ pub(super) fn select(context: &mut Context<'_>) -> CommandResult {
     }
     let has_one = context.engine.data.keyspace.databases() == 1 && context.engine.config.has_cluster_bus();
     if has_one && number != 0 {
-        return Err(CommandError::line("ERR SELECT is not allowed in cluster mode"));
+        return Err(CommandError::line(match context.engine.hides_nodes_from(context.session) {
+            true => {
+                "ERR SELECT is not allowed in cluster mode, unless the nodes are started with cluster-whole-databases"
+            }
+            false => "ERR SELECT is not allowed in cluster mode",
+        }));
     }
     context.session.db = database(&context.engine.data, number)?;
     context.reply.ok();

@@ -330,6 +330,7 @@ fn what_must_not_be_shared_is_refused() {
     for name in ["port", "dir", "masterauth", "cluster-announce-ip", "tls-cert-file", "appendonly"] {
         assert!(share(mesh, A, &format!("CONFIG SET timeout 5 {name} 1")).contains("belongs to one server"));
     }
+    assert!(share(mesh, A, "CONFIG SET cluster-whole-databases 1").contains("and restart"));
     assert!(share(mesh, A, "CONFIG SET requirepass secret").contains("ACL SETUSER default"));
     assert!(share(mesh, A, "CONFIG SET timeout never").contains("Error"));
     assert_eq!(ask(mesh, A, "SHARED LIST"), "Array([])");

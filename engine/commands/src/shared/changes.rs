@@ -7,7 +7,7 @@ use bytes::Bytes;
 use squall_resp::{Output, Reply};
 
 use super::members_login::{self, Login};
-use crate::config::{Parameter, SetError};
+use crate::config::{Parameter, Property, SetError};
 use crate::config_change::config_set_error;
 use crate::context::ServerHandler;
 use crate::node_control::ConfigChange;
@@ -22,6 +22,11 @@ use crate::{CommandError, CommandResult, Context, Engine, LogLevel, NodeControl,
 fn refusal_of(parameter: &Parameter) -> Option<&'static str> {
     if parameter.name == "requirepass" {
         return Some("passwords are shared as hashes: use ACL SETUSER default >password");
+    }
+    if parameter.properties.has(Property::Immutable) {
+        return Some(
+            "it belongs to one server, which reads it at its start: change the configuration and restart",
+        );
     }
     parameter.is_of_one_server().then_some("it belongs to one server: set it at that server's ordinary port")
 }
