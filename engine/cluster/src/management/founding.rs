@@ -191,7 +191,9 @@ impl Management {
         }
         // A drained seed proves that a cluster exists, although no seed belongs to it any more.
         if let Some((address, _)) = answered.iter().find(|(_, answer)| answer.hello.is_drained) {
-            return Err(format!("the seed {address} was drained from a cluster that does not answer"));
+            return Err(format!(
+                "the seed {address} was drained, and no other seed belongs to its cluster: add one of its present nodes to cluster-seeds"
+            ));
         }
         // All seeds may have lost their disks while their cluster lives on. Its members still ping these
         // addresses, notice the strangers, and probe them, which lets the seeds join.
