@@ -18,6 +18,8 @@ pub(crate) struct Hold {
     pub claims: Vec<Claim>,
     pub commands: Bytes,
     pub is_granted: bool,
+    /// When it was asked for.
+    pub since: Mono,
 }
 
 /// An ordinary request that waits. Its claims keep younger holds back, or a series of overlapping reads could starve a write.
@@ -36,7 +38,7 @@ pub enum Admitted {
     Now,
     /// It has a place in the queue, and gets [`Notice::Wake`].
     Soon,
-    /// The same, but it has waited for long, or waits for an orphan.
+    /// The same, but it has waited for long, or is likely to: it has met an orphan, or a request that has lasted long.
     Late,
 }
 
@@ -60,7 +62,7 @@ impl Participant {
         commands: Bytes,
         now: Mono,
     ) -> Reply {
-        let hold = Hold { link, offer, claims, commands, is_granted: false };
+        let hold = Hold { link, offer, claims, commands, is_granted: false, since: now };
         // While a shard is down, the others cannot end the parts and decisions that concern it, and must not fill up.
         if self.holds.contains_key(&id) || self.is_closed_to(&hold, now) {
             return Reply::Refused(Refusal::NotNow);
@@ -184,7 +186,9 @@ impl Participant {
         }
         let new = (Rank { follower: Some(client), ..behind }, now);
         let (rank, since) = earlier.map_or(new, |earlier| (earlier.rank, earlier.since));
-        let is_late = now.since(since) >= self.timeout || self.meets_orphan(&claims);
+        // If each newcomer had to find out for itself that a key is stuck, each would stop its proxy's link for a timeout.
+        let rivals = self.held.rivals_of_all(&claims).filter_map(|rival| self.held_since(rival.attempt));
+        let is_late = now.since(rivals.fold(since, Mono::min)) >= self.timeout || self.meets_orphan(&claims);
         self.wanted.insert(rank, &claims);
         self.waiters.insert(client, Waiter { rank, claims, since, woken_at: None });
         self.activate(now);
@@ -215,6 +219,10 @@ impl Participant {
                 self.notices.push(Notice::Wake(*client));
             }
         }
+    }
+
+    fn held_since(&self, id: AttemptId) -> Option<Mono> {
+        self.holds.get(&id).map(|hold| hold.since).or_else(|| Some(self.parts.get(&id)?.since))
     }
 
     fn meets_orphan(&self, claims: &[Claim]) -> bool {

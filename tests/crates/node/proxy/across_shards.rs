@@ -224,6 +224,18 @@ fn a_part_whose_home_is_down_blocks_its_keys_and_is_reported() {
 }
 
 #[test]
+fn a_key_that_has_been_held_for_long_does_not_stop_the_link_for_other_keys() {
+    let mesh = &mut cluster(&[]);
+    let (waiter, other) = (&mut Plain::at(mesh, C), &mut Plain::at(mesh, C));
+    let mut writer = stop_before_decision(mesh, "MSET a new b new");
+    mesh.run(seconds(1));
+    assert_eq!(waiter.ask(mesh, "GET b"), "");
+    assert_eq!(other.ask(mesh, "EXISTS {b}free"), "0");
+    assert_eq!(resume(mesh, &mut writer), "OK");
+    assert_eq!(waiter.receive(mesh, seconds(1)), "new");
+}
+
+#[test]
 fn a_client_that_has_closed_its_sending_side_waits_for_held_keys() {
     let mesh = &mut cluster(&[]);
     let mut client = Plain::at(mesh, A);
