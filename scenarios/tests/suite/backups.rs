@@ -127,3 +127,27 @@ faults.duration = "5805ms"
         assert_eq!(verdict.successes, 4, "seed {seed}");
     }
 }
+
+/// The request for the last snapshot is on its way from 216 ms to 236 ms. In that time the nodes take writes, as they would
+/// between the end of a second backup and the beginning of a third.
+#[test]
+fn a_backup_of_a_cluster_begins_again_if_its_pause_had_a_gap() {
+    let text = r#"
+cluster = { primaries = 3, replicas = 0, formed = "from-files" }
+clients = [{ count = 3, work = { kind = "appends", rate = 200, cluster = true, keys = 6 } }]
+fault = [{ at = "0s", for = "217ms", fault = "link", from = ["*"], to = ["a3"], change = { latency = "20ms" } }]
+operator = [
+    { at = "218ms", do = "send-once", node = "a1", words = ["CLIENT", "UNPAUSE"] },
+    { at = "218ms", do = "send-once", node = "a2", words = ["CLIENT", "UNPAUSE"] },
+    { at = "218ms", do = "send-once", node = "a3", words = ["CLIENT", "UNPAUSE"] },
+    { at = "235ms", do = "send-once", node = "a1", words = ["CLIENT", "PAUSE", "100", "WRITE"] },
+    { at = "235ms", do = "send-once", node = "a2", words = ["CLIENT", "PAUSE", "100", "WRITE"] },
+    { at = "235ms", do = "send-once", node = "a3", words = ["CLIENT", "PAUSE", "100", "WRITE"] },
+]
+backup = [{ at = "0s", do = "back-up-cluster", node = "a1" }]
+"#;
+    let scenario = Scenario::read("test.toml", text, &SquallRules).unwrap_or_else(|error| panic!("{error}"));
+    let verdict = verdict_of(&scenario, 1);
+    assert_eq!(verdict.violations, [""; 0]);
+    assert_eq!(verdict.successes, 1);
+}

@@ -352,6 +352,7 @@ impl Node {
 async fn pause_and_begin(
     nodes: &mut BTreeMap<String, Node>,
 ) -> Result<std::result::Result<Vec<Begun>, Obstacle>> {
+    let ended_pauses = count_ended_pauses(nodes).await?;
     let pause = ["CLIENT", "PAUSE", &PAUSE.as_millis().to_string(), "WRITE"];
     try_join_all(nodes.values_mut().map(|node| node.control.ask(&pause))).await?;
     // Only this answer counts, since no part is stored or finished during the pause.
@@ -388,12 +389,18 @@ async fn pause_and_begin(
         return unstable();
     }
     // Another backup that has begun at the same time ends the pause when it is done. Writes could then have come between
-    // these snapshots. Redis does not report its pauses.
-    let infos = try_join_all(nodes.values_mut().map(|node| node.control.info())).await?;
-    if infos.iter().any(|info| !matches!(info.get("paused_reason"), "client_pause" | "")) {
+    // these snapshots, even if a third backup has paused the nodes again.
+    if count_ended_pauses(nodes).await? != ended_pauses {
         return Ok(Err("another client has ended the pause".to_owned()));
     }
     Ok(Ok(after.into_iter().zip(positions).map(|(view, position)| Begun { view, position }).collect()))
+}
+
+/// How often each node has run CLIENT UNPAUSE, in the words of its statistics.
+async fn count_ended_pauses(nodes: &mut BTreeMap<String, Node>) -> Result<Vec<String>> {
+    let answers =
+        try_join_all(nodes.values_mut().map(|node| node.control.ask(&["INFO", "commandstats"]))).await?;
+    Ok(answers.into_iter().map(|text| Info(text).get("cmdstat_client|unpause").to_owned()).collect())
 }
 
 /// Requests a snapshot as a replica that needs its length in advance. For a replica that accepts a stream of
