@@ -9,7 +9,8 @@ use squall_scenario_format::aims::{Aim, AimedMove, Moment, Party};
 use squall_scenario_format::file::{ClientGroup, ClusterFormation, ClusterSpec, Scenario, Setting};
 use squall_sim::random::{below, chance, seeded_rng};
 use squall_sim::{
-    Arrivals, Fault, FaultKind, FaultStep, Latency, LinkChange, Size, Span, Workload, WorkloadKind,
+    Arrivals, BusMessage, Fault, FaultKind, FaultStep, Latency, LinkChange, Size, Span, Workload,
+    WorkloadKind,
 };
 
 use super::cluster_swarm::{configuration, random_faults, scenario_of};
@@ -70,13 +71,20 @@ pub(super) fn draw(seed: u64, has_groups: bool, share: f64) -> Option<Scenario> 
         server.insert("proxy-split-transactions".to_owned(), Setting::Flag(true));
     }
     let has_backups = has_groups && chance(family, 0.25);
-    let clients = contending_clients(family, spec, has_backups);
+    // While one of many transactions is slow, the others queue up and hold all keys. Ordinary requests then get no
+    // chance to fall between its rounds, so some seeds have few transactions, many such requests, and mostly stalls.
+    let is_sparse = chance(family, 0.25);
+    let mut clients = contending_clients(family, spec, has_backups, is_sparse);
 
     let variant = &mut seeded_rng(seed, "requests across shards' course", 0);
     // Without faults and on quick links, the bound of a reply is tight enough to show two requests that wait for each other.
     let is_calm = chance(&mut seeded_rng(seed, "calm requests across shards", 0), 0.12);
     let count = if is_calm { 0 } else { 4 + below(variant, 3) };
-    let lasting = Span::from_millis(CALM_MS + count.max(2) * EPISODE_MS);
+    let lasting = Span::from_millis(CALM_MS + count.max(1) * EPISODE_MS);
+    if is_calm {
+        // Two requests have to begin within one latency of each other for that.
+        clients.iter_mut().for_each(|group| group.work.rate *= 5.0);
+    }
     // A group relies on clocks that are right to one per cent, and a cluster finds its nodes by their addresses.
     let without = [FaultKind::ClockDrift, FaultKind::ChangeAddress];
     let mut faults = random_faults(variant, seed, spec, lasting, &without, 0.0);
@@ -107,12 +115,14 @@ pub(super) fn draw(seed: u64, has_groups: bool, share: f64) -> Option<Scenario> 
         orphan,
         cut_stream,
         lost_reply,
+        stale_views,
         stall,
         last,
         last,
     ];
     for number in 0..count {
-        let mut aim = pick(variant, &episodes)(variant);
+        let episode = if is_sparse && chance(variant, 0.75) { stall } else { *pick(variant, &episodes) };
+        let mut aim = episode(variant);
         aim.at = Span::from_millis(CALM_MS + number * EPISODE_MS);
         scenario.aims.push(unspanned(aim));
     }
@@ -170,20 +180,28 @@ fn expect_serializability(scenario: &mut Scenario) {
 
 /// Clients of every kind that meets a held key. There is a key in each shard, and sometimes a further one, so that a
 /// part may have several slots.
-fn contending_clients(rng: &mut ChaCha8Rng, spec: ClusterSpec, has_backups: bool) -> Vec<ClientGroup> {
+fn contending_clients(
+    rng: &mut ChaCha8Rng,
+    spec: ClusterSpec,
+    has_backups: bool,
+    is_sparse: bool,
+) -> Vec<ClientGroup> {
     let keys = u64::from(spec.primaries) + below(rng, 2);
     let lists =
         Workload { rate: 12.0, ..spanning(WorkloadKind::ListAppend, keys, *pick(rng, &[1_000, 2_500])) };
+    // Cluster clients reach the same lists without any proxy.
+    let direct =
+        Workload { proxy: false, across_shards: false, timeout: Span::from_millis(300), ..lists.clone() };
+    if is_sparse {
+        // The requests of a batch have one key each.
+        let ordinary = Workload { rate: 25.0, reads: 0.5, in_flight: 2, batch: 2, ..lists.clone() };
+        return vec![group("t", 2, lists), group("o", 5, ordinary), group("d", 1, direct)];
+    }
     let mut groups = vec![
         group("t", 4, lists.clone()),
         // These give up soon, so they go on looking at other keys while one is held.
         group("h", 3, Workload { reads: 0.6, timeout: Span::from_millis(120), ..lists.clone() }),
-        // Cluster clients reach the same lists without any proxy.
-        group(
-            "d",
-            2,
-            Workload { proxy: false, across_shards: false, timeout: Span::from_millis(300), ..lists.clone() },
-        ),
+        group("d", 2, direct),
     ];
     if chance(rng, 0.5) {
         groups.push(group("p", 1, Workload { rate: 24.0, in_flight: 12, batch: 12, ..lists.clone() }));
@@ -275,7 +293,8 @@ fn cut_stream(rng: &mut ChaCha8Rng) -> Aim {
     let latency = Some(Latency::Fixed(Span::from_millis(10)));
     let change = LinkChange { latency, window: Some(Size(64)), ..LinkChange::default() };
     let trickle = Fault::Link { from: names(victim), to: names(replicas), change };
-    aim(after, vec![step(0, 300, trickle), step(20 + below(rng, 120), 1_200, power_loss(victim.name()))])
+    // The step needs a few round trips.
+    aim(after, vec![step(0, 300, trickle), step(5 + below(rng, 40), 1_200, power_loss(victim.name()))])
 }
 
 /// A stored part loses its proxy and asks the home, while the proxy's next round is slow on its way there.
@@ -303,18 +322,42 @@ fn lost_reply(rng: &mut ChaCha8Rng) -> Aim {
     aim(Moment::Stored, vec![step(0, 300, delay), step(10 + below(rng, 10), 1, reset)])
 }
 
+/// The home is deposed, and neither it nor the participant hears of its successor. Then the participant's stored parts
+/// lose their proxies again and again, and ask the wrong node.
+fn stale_views(rng: &mut ChaCha8Rng) -> Aim {
+    const LASTING_MS: u64 = 2_500;
+    let (home, successors, participant) =
+        (names(Party::Home), names(Party::ReplicasOfHome), names(Party::Participant));
+    let dropping = |from, to, messages: &[BusMessage]| {
+        step(0, LASTING_MS, Fault::Bus { from, to, messages: messages.to_vec(), delay: None, garbled: false })
+    };
+    let proxies = [names(Party::Proxy), successors.clone()].concat();
+    let mut faults = vec![
+        step(0, LASTING_MS, partition(&home, &successors)),
+        dropping(successors, participant.clone(), &[BusMessage::Ping, BusMessage::Pong]),
+        dropping(vec!["*".to_owned()], [home, participant.clone()].concat(), &[BusMessage::Update]),
+        step(0, LASTING_MS, slow_link(rng, participant.clone(), proxies.clone())),
+    ];
+    let resets = (1_000..LASTING_MS).step_by(200 + below(rng, 300) as usize);
+    faults.extend(
+        resets.map(|at| step(at, 1, Fault::Reset { from: proxies.clone(), to: participant.clone() })),
+    );
+    aim(Moment::Stored, faults)
+}
+
 /// Holds and parts last long enough for other requests to meet them, without anybody being given up.
 fn stall(rng: &mut ChaCha8Rng) -> Aim {
+    let after = *pick(rng, &[Moment::HoldRound, Moment::Read, Moment::Stored, Moment::Decided]);
     let faults = (0..1 + below(rng, 2)).map(|_| {
-        let fault = match below(rng, 4) {
+        let fault = match below(rng, 5) {
             0 => slow_sync(Party::Participant.name(), 30 + below(rng, 100)),
             1 => slow_link(rng, names(Party::Proxy), vec!["*".to_owned()]),
+            2 | 3 if IN_DOUBT.contains(&after) => slow_link(rng, names(Party::Proxy), names(Party::Home)),
             _ => slow_link(rng, names(Party::Proxy), names(Party::Participant)),
         };
         step(0, 500 + below(rng, 1_200), fault)
     });
-    let faults = faults.collect();
-    aim(*pick(rng, &[Moment::HoldRound, Moment::Read, Moment::Stored, Moment::Decided]), faults)
+    aim(after, faults.collect())
 }
 
 /// Slots are told to move while a part or a decision names them.
