@@ -432,3 +432,15 @@ fn a_log_that_is_switched_off_after_a_failed_append_has_no_gap() {
     let is_logged = |key| world.disk.files.values().any(|file| String::from_utf8_lossy(file).contains(key));
     assert_eq!(is_logged("first"), is_logged("second"));
 }
+
+#[test]
+fn a_start_ends_if_the_log_is_switched_off_before_its_first_base() {
+    let settings = ["--save", "", "--appendonly", "yes"];
+    let mut world = World::holding(&[DiskQueue::Snapshot], &settings, MemoryDisk::default(), START);
+    let client = world.connect();
+    assert!(matches!(world.call(client, &["GET", "a"]), Value::Error(_)), "the start waits for the base");
+    assert_eq!(world.call(client, &["CONFIG", "SET", "appendonly", "no"]), ok());
+    world.held.clear();
+    world.advance(millis(500));
+    assert_eq!(world.call(client, &["SET", "a", "1"]), ok());
+}

@@ -56,6 +56,8 @@ pub(crate) struct Subsystems {
     /// Whether the load at the start is over, and the append-only file, if any, is in use. This stays true
     /// while a replica loads its primary's dataset.
     pub is_up: bool,
+    /// Whether the start has loaded its dataset, and has then had to wait for the first base of the append-only file.
+    pub has_awaited_base: bool,
     pub persistence: Persistence,
     pub replication: Replication,
     pub cron: Cron,
@@ -126,6 +128,7 @@ impl Subsystems {
             always_due: Due::always(engine),
             scheduler: Scheduler::default(),
             is_up: false,
+            has_awaited_base: false,
             persistence: Persistence::new(engine),
             replication: Replication::new(engine),
             cron: Cron::new(engine),
@@ -525,6 +528,7 @@ impl Subsystems {
                 // With `appendonly yes`, the base of a new append-only file is written before clients are
                 // served.
                 if self.persistence.log.is_beginning() {
+                    self.has_awaited_base = true;
                     self.persistence.start_due_rewrite(engine, &mut self.effects);
                 } else {
                     self.loaded(engine);

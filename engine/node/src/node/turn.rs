@@ -310,6 +310,9 @@ impl Subsystems {
             // must not take them.
         } else if self.persistence.log.is_published() && !self.persistence.delays_load() {
             self.loaded(engine);
+        } else if self.has_awaited_base && !self.persistence.log.is_beginning() {
+            // CONFIG SET has switched the log off, so no base will end the wait.
+            self.loaded(engine);
         } else if engine.data.loading && self.persistence.log.has_failed_to_begin() {
             // A member starts without its log. It acknowledges nothing, and tries again as it does after a full sync.
             match self.group_state.is_configured() {
