@@ -380,7 +380,7 @@ impl Proxy {
         }
     }
 
-    /// Sends the questions of this server's shard to the owners of their slots. Those that cannot leave now come again.
+    /// Sends the questions of this server's shard to the owners of their slots. Those that get no answer come again.
     pub fn send_questions(&mut self, engine: &Engine, effects: &mut Effects, questions: Vec<Question>) {
         self.routes.refresh(engine);
         let now = engine.data.now.mono;
@@ -392,15 +392,25 @@ impl Proxy {
             }
         }
         for (owner, questions) in by_owner {
-            let id = self.links.for_rounds(engine, effects, &self.routes, owner);
-            let link = id.filter(|id| self.is_ready(effects, *id, now)).and_then(|id| self.links.get_mut(id));
-            if let Some(link) =
-                link.filter(|link| !link.awaited.iter().any(|it| matches!(it, Awaited::Answers)))
+            if let Some(id) = self.links.for_rounds(engine, effects, &self.routes, owner)
+                && let Some(link) = self.links.get_mut(id)
             {
-                link.peer
-                    .write(effects, |out| put(out, &[ROUND, &wire::encode(&Message::Questions(questions))]));
-                link.expect(Awaited::Answers, now);
+                link.unasked.extend(questions);
+                if self.is_ready(effects, id, now) {
+                    self.ask(effects, id, now);
+                }
             }
+        }
+    }
+
+    /// Sends the questions that wait for a link, if it is free for them. They must not wait until they come again, because
+    /// an orphan blocks its keys meanwhile. Orphans also arise without any fault, when a link with a failed WATCH is closed.
+    pub(super) fn ask(&mut self, effects: &mut Effects, id: LinkId, now: Mono) {
+        let Some(link) = self.links.get_mut(id).filter(|link| !link.unasked.is_empty()) else { return };
+        if link.takes_rounds() && !link.awaited.iter().any(|it| matches!(it, Awaited::Answers)) {
+            let message = Message::Questions(Vec::from_iter(std::mem::take(&mut link.unasked)));
+            link.peer.write(effects, |out| put(out, &[ROUND, &wire::encode(&message)]));
+            link.expect(Awaited::Answers, now);
         }
     }
 }

@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use squall_base::Address;
 use squall_clock::{Mono, Nanos};
+use squall_commands::cross_shard::protocol;
 use squall_commands::proxy::forwarded::{ANYWHERE, SYNC};
 use squall_commands::scripts::ScriptDigest;
 use squall_commands::tasks::CallId;
@@ -90,6 +91,8 @@ pub(super) struct ShardLink {
     pub is_for_replica_reads: bool,
     /// The link carries only the messages of requests across shards.
     pub is_for_rounds: bool,
+    /// The questions of this server's shard that wait for the login, or for the answers to earlier ones.
+    pub unasked: BTreeSet<protocol::Question>,
     /// The server has been asked for its position, and has not answered yet.
     pub awaits_position: bool,
 }
@@ -359,6 +362,7 @@ impl ShardLinks {
             was_primary: false,
             is_for_replica_reads: false,
             is_for_rounds: false,
+            unasked: BTreeSet::new(),
             awaits_position: false,
         };
         self.links.insert(id, link);

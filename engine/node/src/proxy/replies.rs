@@ -39,6 +39,7 @@ impl Proxy {
                 Ok(_) => {
                     link.send_held(effects, |client| !self.clients.contains_key(&client));
                     self.links.note_login(id);
+                    self.ask(effects, id, engine.data.now.mono);
                 }
                 // Two refusals pass by themselves, so the requests are tried again. Links count as clients until they have
                 // logged in, and a burst of them fills the server for a moment. And while the cluster's password changes, a
@@ -141,7 +142,10 @@ impl Proxy {
                     self.take_round_reply(engine, effects, client, (attempt, part), &input[..len])
                 }
                 (Some(Awaited::Probe(_)), Some(client)) => self.take_probe(engine, effects, client, id, None),
-                (Some(Awaited::Answers), _) => attempts::take_answers(engine, &input[..len]),
+                (Some(Awaited::Answers), _) => {
+                    attempts::take_answers(engine, &input[..len]);
+                    self.ask(effects, id, engine.data.now.mono);
+                }
                 (None, Some(client)) if let Some(notice) = notice.clone() => {
                     self.take_notice(engine, effects, client, id, notice)
                 }

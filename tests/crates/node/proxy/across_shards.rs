@@ -236,6 +236,17 @@ fn a_key_that_has_been_held_for_long_does_not_stop_the_link_for_other_keys() {
 }
 
 #[test]
+fn a_part_that_loses_its_proxy_asks_at_once_over_a_new_link() {
+    let mesh = &mut cluster(&[]);
+    let _writer = stop_before_decision(mesh, "MSET a new b new");
+    for wire in mesh.wires_of(C) {
+        mesh.cut(wire);
+    }
+    mesh.run(millis(10));
+    assert_eq!(mesh.info_now(A, "cross_shard_parts"), "0");
+}
+
+#[test]
 fn a_client_that_has_closed_its_sending_side_waits_for_held_keys() {
     let mesh = &mut cluster(&[]);
     let mut client = Plain::at(mesh, A);
