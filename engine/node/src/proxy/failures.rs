@@ -315,9 +315,12 @@ impl ProxyClient {
         }
         if let Some(watch) = self.watch.as_mut().filter(|watch| watch.needs(link.peer.id)) {
             watch.is_lost = true;
-            // An EXEC must not run on a new link, which watches nothing.
+            // An EXEC must not run on a new link, which watches nothing. One that may have run on this link gets no reply, since
+            // nil would tell the client that it has not.
             self.queue.give_up_parts(|_, part| {
-                part.state.unsent() > 0 && Some(part.target) == link.server.map(Target::Server)
+                part.state.unsent() > 0
+                    && !part.may_have_run
+                    && Some(part.target) == link.server.map(Target::Server)
             });
         }
     }

@@ -115,6 +115,18 @@ fn a_write_of_unknown_outcome_ends_the_connection_and_a_read_is_sent_again() {
 }
 
 #[test]
+fn a_watched_transaction_of_unknown_outcome_is_not_called_aborted() {
+    let mesh = &mut replicated(&[]);
+    let client = &mut Plain::at(mesh, B);
+    assert_eq!(client.ask(mesh, "WATCH n; MULTI; INCR n"), "OK; OK; QUEUED");
+    stall(mesh, B, A, true);
+    client.send(mesh, "EXEC");
+    mesh.wires_of(B).into_iter().for_each(|wire| mesh.cut(wire));
+    assert_eq!(client.receive(mesh, seconds(1)), "");
+    assert!(client.is_closed(mesh));
+}
+
+#[test]
 fn without_a_primary_requests_fail_after_the_timeout() {
     let mesh = &mut replicated(&["--proxy-timeout", "2000"]);
     let client = &mut Plain::at(mesh, B);
