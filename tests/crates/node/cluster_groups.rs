@@ -146,6 +146,36 @@ fn an_asynchronous_cluster_is_converted_while_it_serves() {
     count(&mut mesh, A, 4);
 }
 
+/// The replica's former primary is by then a member of a group, or its primary.
+#[test]
+#[ignore = "slow"]
+fn a_replica_that_has_missed_the_conversion_becomes_free() {
+    (0..3).for_each(convert_without_replica);
+}
+
+fn convert_without_replica(number: usize) {
+    let mut mesh = cluster(13, 6, &["--cluster-replicas", "1"]);
+    count(&mut mesh, A, 1);
+    for at in 0..6 {
+        mesh.restart(at, &GROUPS);
+        mesh.run(seconds(3));
+    }
+    let absent =
+        (0..6).filter(|at| mesh.info(*at, "role") == "slave").nth(number).expect("each shard has a replica");
+    mesh.isolate(absent);
+    for at in 6..13 {
+        mesh.servers[at].isolated = false;
+        mesh.restart(at, &GROUPS);
+    }
+    mesh.run(seconds(60));
+    mesh.servers[absent].isolated = false;
+    mesh.restart(absent, &GROUPS);
+    mesh.run(seconds(30));
+    assert_plan(&mut mesh, A, "settled: 4 shards on 13 nodes");
+    assert_eq!(mesh.info(absent, "role"), "master");
+    count(&mut mesh, A, 2);
+}
+
 /// A node moves with its disk. In each case the addresses from `A` on get these disks, and the last address is a new one.
 #[test]
 fn members_come_back_at_new_addresses_and_at_each_others() {

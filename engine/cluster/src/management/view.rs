@@ -257,6 +257,13 @@ impl Survey {
                 (Some(shard), _) if cluster.membership.has_groups && !is_asynchronous(node.shard) => {
                     ShardKey::Group(shard)
                 }
+                // This replica was away while its shard was dissolved, and its primary has joined a group since. It counts as a
+                // member that the group does not list, and so is told to leave. Otherwise the group would wait for its sync.
+                _ if cluster.membership.has_groups
+                    && let Some(shard) = head.shard.filter(|_| group_of(reports, head.id).is_some()) =>
+                {
+                    ShardKey::Group(shard)
+                }
                 // A primary that was replaced and has not returned yet keeps its place in its successor's
                 // shard.
                 (_, Some(owner)) if !head.is_voter() && !reports.contains_key(&head.id) => {
