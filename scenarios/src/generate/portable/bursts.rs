@@ -81,6 +81,8 @@ pub(super) fn add_course(
     let repertoire = Repertoire::draw(plan, servers, data.busiest_slot());
     let begin = plan.now;
     let has_faults = plan.chance(0.6);
+    // A command costs far less than the time between two of them, in which all servers tick.
+    let bursts_at_once = *pick(&mut plan.rng, &[1, 3, 5]);
     for _ in 0..plan.between(15, 30) {
         plan.now += *pick(&mut plan.rng, &[5, 30, 100, 300, 700]);
         let node = repertoire.node(&mut plan.rng);
@@ -96,7 +98,13 @@ pub(super) fn add_course(
                 plan.add_fault(fault, lasting);
             }
             2..8 if !plan.setup.sentinels.is_empty() => repertoire.add_command_of_sentinel(plan),
-            _ => repertoire.add_burst(plan, node),
+            _ => {
+                for _ in 0..bursts_at_once {
+                    let node = repertoire.node(&mut plan.rng);
+                    repertoire.add_burst(plan, node);
+                    plan.now += plan.between(0, 20);
+                }
+            }
         }
     }
     data.spread(10, begin, plan.now);
@@ -139,7 +147,9 @@ impl<'a> Repertoire<'a> {
         for command in servers.commands.values().filter(|it| !it.has_keys() && !it.is_among(&LEFT_OUT)) {
             let weight =
                 match (command.group == "cluster", command.has_flag("admin") || command.has_flag("write")) {
-                    (_, false) => 0,
+                    (false, false) => 0,
+                    // These read the table of nodes while it changes.
+                    (true, false) => usize::from(is_clustered),
                     (true, true) => 4 * usize::from(is_clustered),
                     (false, true) => 1,
                 };
@@ -148,8 +158,11 @@ impl<'a> Repertoire<'a> {
             }
         }
         let all_nodes = plan.nodes();
-        let favoured_nodes =
-            (0..plan.between(2, 3)).map(|_| pick(&mut plan.rng, &all_nodes).clone()).collect();
+        let mut favoured_nodes = all_nodes.clone();
+        let count = plan.between(2, 3) as usize;
+        while favoured_nodes.len() > count {
+            favoured_nodes.remove(below(&mut plan.rng, favoured_nodes.len() as u64) as usize);
+        }
         let slots = [slot, plan.between(0, 16_383) as u16];
         Repertoire { servers, commands, all_nodes, favoured_nodes, slots }
     }
@@ -159,9 +172,17 @@ impl<'a> Repertoire<'a> {
         pick(rng, nodes).clone()
     }
 
+    /// A node that a command to `receiver` names. Most commands refuse the receiver itself, so that is seldom drawn.
+    fn other_node(&self, rng: &mut ChaCha8Rng, receiver: &str) -> String {
+        let drawn = [(); 3].map(|()| self.node(rng));
+        drawn.into_iter().find(|node| node != receiver).unwrap_or_else(|| receiver.to_owned())
+    }
+
     /// A few commands for one node: one after the other, in a transaction, or over several connections at once.
     fn add_burst(&self, plan: &mut Plan<'_>, node: String) {
-        let mut commands = Vec::from_iter((0..plan.between(1, 4)).map(|_| self.draw_command(&mut plan.rng)));
+        let subject = self.other_node(&mut plan.rng, &node);
+        let mut commands =
+            Vec::from_iter((0..plan.between(1, 4)).map(|_| self.draw_command(&mut plan.rng, &subject)));
         match plan.between(0, 5) {
             0 | 1 => {
                 // A busy server finds the requests of several connections in one pass of its event loop.
@@ -184,7 +205,8 @@ impl<'a> Repertoire<'a> {
         plan.add_order(Order::Pipeline { node, commands });
     }
 
-    fn draw_command(&self, rng: &mut ChaCha8Rng) -> Vec<String> {
+    /// If the command names a node, that is `subject`.
+    fn draw_command(&self, rng: &mut ChaCha8Rng, subject: &str) -> Vec<String> {
         let settings = Vec::from_iter(switches(self.servers));
         match below(rng, 20) {
             0 if !settings.is_empty() => {
@@ -198,13 +220,13 @@ impl<'a> Repertoire<'a> {
             _ if self.commands.is_empty() => words(&["BGSAVE"]),
             _ => {
                 let command = *pick(rng, &self.commands);
-                draw_command(rng, command, |rng, argument| self.draw_value(rng, argument))
+                draw_command(rng, command, |rng, argument| self.draw_value(rng, argument, subject))
             }
         }
     }
 
     /// A value that fits the argument, as far as its name tells.
-    fn draw_value(&self, rng: &mut ChaCha8Rng, argument: &Argument) -> String {
+    fn draw_value(&self, rng: &mut ChaCha8Rng, argument: &Argument, subject: &str) -> String {
         let has =
             |parts: &str| parts.split(' ').any(|part| argument.name.split('-').any(|word| word == part));
         let list = match argument.kind.as_str() {
@@ -213,8 +235,8 @@ impl<'a> Repertoire<'a> {
             _ if has("port") => "6379",
             _ if has("timeout milliseconds") => "10 300 1500",
             "integer" => "0 1 1 2 9",
-            _ if has("ip host") => return format!("{{ip {}}}", self.node(rng)),
-            _ if has("node") => return format!("{{id {}}}", self.node(rng)),
+            _ if has("ip host") => return format!("{{ip {subject}}}"),
+            _ if has("node") => return format!("{{id {subject}}}"),
             _ => "default yes no",
         };
         one_of(rng, list)
