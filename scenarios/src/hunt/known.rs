@@ -26,6 +26,9 @@ struct KnownFinding {
     /// If there are any, one of them must have named the key that differs.
     #[serde(default)]
     commands: Vec<String>,
+    /// Each of these patterns must match a part of some line of the seed's scenario.
+    #[serde(default)]
+    lines: Vec<String>,
 }
 
 /// The signatures of one run, divided by a file of known findings.
@@ -45,12 +48,13 @@ impl KnownFindings {
         toml::from_str(&text).map_err(|error| refuse(&error))
     }
 
-    pub(super) fn sort(&self, failures: &[Failure]) -> SortedSignatures {
+    /// `scenario` is the text of what the run has played.
+    pub(super) fn sort(&self, scenario: &str, failures: &[Failure]) -> SortedSignatures {
         let mut sorted = SortedSignatures::default();
         for failure in failures {
             let is_first = sorted.findings.is_empty();
             for signature in &failure.signatures {
-                if let Some(entry) = self.entries.iter().find(|entry| entry.covers(signature)) {
+                if let Some(entry) = self.entries.iter().find(|entry| entry.covers(scenario, signature)) {
                     sorted.known.insert(entry.about.clone());
                 } else if is_first || signature.is_exact {
                     sorted.findings.push(signature.clone());
@@ -62,9 +66,14 @@ impl KnownFindings {
 }
 
 impl KnownFinding {
-    fn covers(&self, signature: &Signature) -> bool {
+    fn covers(&self, scenario: &str, signature: &Signature) -> bool {
         let has_named_key = |command: &String| signature.commands.contains(&command.to_uppercase());
+        let has_line = |part: &String| {
+            let pattern = format!("*{part}*");
+            scenario.lines().any(|line| is_match(&pattern, line))
+        };
         is_match(&self.signature, &signature.text)
             && (self.commands.is_empty() || self.commands.iter().any(has_named_key))
+            && self.lines.iter().all(has_line)
     }
 }

@@ -162,7 +162,7 @@ fn try_seed(
         ..RunOptions::default()
     };
     let found = source.scenario_for(seed);
-    let is_new = |report: &Report| replayed.claim(seed, &known.sort(&report.failures).findings);
+    let is_new = |report: &Report| replayed.claim(seed, &known.sort(&found.text, &report.failures).findings);
     let outcome = play_and_replay_if(&found.name, &found.scenario, options, is_new);
     let seconds = begun.elapsed().as_secs_f64();
     let report = match outcome {
@@ -170,7 +170,8 @@ fn try_seed(
         Err(_) if cancel.is_requested() => return None,
         Err(panic) => {
             let failure = Failure::without_proof(format!("the run panicked: {panic}"));
-            let SortedSignatures { findings: signatures, known } = known.sort(std::slice::from_ref(&failure));
+            let SortedSignatures { findings: signatures, known } =
+                known.sort(&found.text, std::slice::from_ref(&failure));
             let failures = Vec::from_iter((!signatures.is_empty()).then_some(failure.text));
             let panicked = !failures.is_empty();
             return Some(SeedResult {
@@ -187,10 +188,10 @@ fn try_seed(
     let mut failures: Vec<String> = report.failures.iter().map(|failure| failure.text.clone()).collect();
     // A run that has tested nothing gives the reason as its last failure. A hunt counts that apart from findings.
     let inconclusive = report.nothing_tested.and_then(|_| failures.pop());
-    let mut sorted = known.sort(&report.failures[..failures.len()]);
+    let mut sorted = known.sort(&found.text, &report.failures[..failures.len()]);
     if report.halt.is_some() {
         // A halt is no finding about the server, so no file can set it aside.
-        sorted = KnownFindings::default().sort(&report.failures);
+        sorted = KnownFindings::default().sort(&found.text, &report.failures);
     }
     // Harm to a program is a bug of that program, whichever fault has provoked it.
     let harms_a_program = |text: &str| report.harm.iter().any(|it| it.program.is_some() && it.text == text);

@@ -67,6 +67,10 @@ fn a_known_finding_hides_no_other_of_the_same_seed() {
     assert_eq!(hunt(&first), json!([1, 1, [MISSING], ["one"]]));
     let both = entry("one", EXPIRY, "") + &entry("two", MISSING, "'del'");
     assert_eq!(hunt(&both), json!([0, 0, [], ["one", "two"]]));
+    // No line has DEL before GET, so the second entry is about other scenarios.
+    let with_lines = |about, signature, lines| entry(about, signature, "") + &format!("lines = [{lines}]\n");
+    let narrow = with_lines("one", EXPIRY, "'GET*DEL'") + &with_lines("two", MISSING, "'RPUSH', 'DEL*GET'");
+    assert_eq!(hunt(&narrow), json!([1, 1, [MISSING], ["one"]]));
 }
 
 #[test]
