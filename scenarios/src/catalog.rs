@@ -573,11 +573,6 @@ impl Source {
         matches!(self, Source::Extended(source, ..) if matches!(**source, Source::Portable(..)))
     }
 
-    /// Whether the seeds of a family share their set-up, and differ in their faults.
-    pub fn has_families(&self) -> bool {
-        !self.is_portable() && (self.file().is_none() || self.draws_faults())
-    }
-
     /// Plays the rehearsal that drawn faults need, unless that has been done. After a cancelled one, no seed may run.
     pub(crate) fn rehearse(&self, cancel: Option<StopSignal>) -> Option<&Rehearsal> {
         let Source::Extended(source, additions, rehearsal) = self else { return None };

@@ -1,12 +1,5 @@
 //! Generates a random scenario from each seed. Each seed leaves out some features and emphasises others (swarm
 //! testing), because some bugs need a lot of one feature, which an even mix never has.
-//!
-//! ```text
-//! seed   [ variant: 16 bits | family: 48 bits ]
-//! ```
-//!
-//! Seeds of one family share nodes, configuration, links and clients; the variant decides the faults. If a family looks
-//! promising, a hunt runs other variants of it. The seed alone is enough to replay any of them.
 
 use std::collections::BTreeMap;
 
@@ -27,18 +20,12 @@ use super::faults::steps::{disk, ends_process, lost_disk, order_at, send_once, s
 use super::{lasting, templates};
 
 const FAMILY_BITS: u32 = 48;
-/// The variants of a family, in addition to its first.
-pub const VARIANTS_MAX: u64 = (1 << (64 - FAMILY_BITS)) - 1;
 const NODES_MAX: u64 = 6;
 const FAULTS_MAX: u64 = 14;
 
-pub fn family_of(seed: u64) -> u64 {
+/// The part of a seed that decides its set-up. Seeds that differ only in their upper bits differ only in their faults.
+pub(super) fn family_of(seed: u64) -> u64 {
     seed & ((1 << FAMILY_BITS) - 1)
-}
-
-/// Another seed of the same family.
-pub fn with_variant(family: u64, variant: u64) -> u64 {
-    family_of(family) | (variant << FAMILY_BITS)
 }
 
 /// Generates the scenario of a seed.

@@ -1,12 +1,10 @@
-//! A hunt runs the seeds of a scenario on several threads until its time or range ends. It records the rare events that
-//! each seed reaches, and its [`SeedScheduler`] returns to the families of seeds that reach the rarest ones.
+//! A hunt runs the seeds of a scenario in their order, on several threads, until its time or range ends.
 //!
 //! The speed of the computer decides which seeds a hunt with a time limit runs, but never the result of a seed.
 //! Memory stays constant, because only the numbers of a passed run are kept.
 
 mod junit;
 mod known;
-mod scheduler;
 pub mod shard;
 mod subject;
 mod summary;
@@ -24,13 +22,12 @@ use squall_runner::measures::harm::Harm;
 use squall_runner::measures::judged_share::JudgedShare;
 use squall_runner::run::detail::Detail;
 use squall_runner::run::replay::{ReplayCheck, Replayed};
-use squall_runner::run::seeds::Seeds;
+use squall_runner::run::seeds::{Seeds, Shard};
 use squall_runner::run::simulation::RunOptions;
 use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 
 pub use self::known::KnownFindings;
 use self::known::SortedSignatures;
-pub use self::scheduler::{SeedRange, SeedScheduler};
 pub use self::subject::HuntSubject;
 pub use self::summary::{Finding, HuntSummary, Occurrences};
 use crate::catalog::Source;
@@ -97,27 +94,21 @@ const SKIPPED_AT_START_MAX: u64 = 10;
 /// Runs seeds until the range ends or a signal is given, and reports each seed as it ends.
 pub fn hunt(
     source: &Source,
-    range: SeedRange,
+    seeds: Seeds,
+    shard: Shard,
     known: &KnownFindings,
     jobs: usize,
     signals: &HuntSignals,
     mut report: impl FnMut(&SeedResult, &HuntSummary),
 ) -> HuntSummary {
     source.rehearse(Some(signals.cancel.clone()));
-    let scheduler = Mutex::new(SeedScheduler::new(range));
-    let next_seed = || {
-        if signals.cancel.is_requested() {
-            return None;
-        }
-        scheduler.lock().unwrap_or_else(PoisonError::into_inner).next()
-    };
     let replayed = ReplayedSeeds::default();
     let mut summary = HuntSummary { subject: HuntSubject::of(source), ..HuntSummary::default() };
     run_parallel(
         jobs,
-        std::iter::from_fn(next_seed),
+        seeds.in_shard(shard).take_while(|_| !signals.cancel.is_requested()),
         &signals.stop,
-        |seed| try_seed(source, seed, range.seeds, known, &replayed, &signals.cancel),
+        |seed| try_seed(source, seed, seeds, known, &replayed, &signals.cancel),
         |result| {
             let Some(result) = result else { return };
             // A real server may lack a directive that one seed of a swarm draws, so that seed is skipped and counted.
@@ -128,9 +119,6 @@ pub fn hunt(
                 return;
             }
             summary.add(&result);
-            if range.revisits_families {
-                scheduler.lock().unwrap_or_else(PoisonError::into_inner).record(&result);
-            }
             report(&result, &summary);
         },
     );

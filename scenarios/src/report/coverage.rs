@@ -1,6 +1,6 @@
-//! What a run has put to the test. A hunt counts this over its seeds, and returns to seeds that reach something rare.
+//! What a run has put to the test. A hunt counts this over its seeds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use squall_clock::Mono;
 use squall_runner::run::run_record::RunRecord;
@@ -16,9 +16,6 @@ pub struct Coverage {
     pub has_failover: bool,
     /// Clients or programs were at work both before and after that.
     pub has_failover_under_traffic: bool,
-    /// What has happened to the commands of programs, such as `worker got READONLY`. Programs have no coverage probes,
-    /// and each of these leads into another part of their handling of errors.
-    pub behaviours: BTreeSet<String>,
 }
 
 /// A replica that became a primary between two samples.
@@ -38,7 +35,6 @@ impl Coverage {
             has_failover_under_traffic: promotions
                 .iter()
                 .any(|promotion| is_under_traffic(record, promotion)),
-            behaviours: behaviours(record),
         }
     }
 }
@@ -81,24 +77,4 @@ fn is_under_traffic(record: &RunRecord, promotion: &Promotion<'_>) -> bool {
         });
         has_begun && (program.ended >= promotion.before || has_met)
     })
-}
-
-fn behaviours(record: &RunRecord) -> BTreeSet<String> {
-    let mut behaviours = BTreeSet::new();
-    for program in &record.programs {
-        let machine = &program.machine;
-        for command in &program.traffic.commands {
-            if let Some(error) = command.error() {
-                let code = error.split(' ').next().unwrap_or_default();
-                behaviours.insert(format!("{machine} got {code}"));
-            } else if program.traffic.abandoned(command).is_some_and(|at| at < program.ended) {
-                let fate = if command.reply.is_some() { "lost the reply to" } else { "could not send" };
-                behaviours.insert(format!("{machine} {fate} {}", command.name));
-            }
-        }
-        if !program.traffic.failed_dials.is_empty() {
-            behaviours.insert(format!("{machine} could not connect"));
-        }
-    }
-    behaviours
 }

@@ -1,12 +1,11 @@
-//! Seeds: their ranges and shards, the order in which a hunt tries them, and its summary.
+//! Seeds: their ranges and shards, and the summary of a hunt.
 
 use squall_clock::Nanos;
 use squall_driver::{Probe, Probes};
 use squall_runner::run::seeds::{Seeds, Shard};
 use squall_runner::run::worker_pool::{StopSignal, run_parallel};
 use squall_scenarios::Signature;
-use squall_scenarios::generate::swarm;
-use squall_scenarios::hunt::{HuntSummary, SeedRange, SeedResult, SeedScheduler};
+use squall_scenarios::hunt::{HuntSummary, SeedResult};
 
 #[test]
 fn shards_cover_a_range_without_overlap() {
@@ -43,23 +42,6 @@ fn result(seed: u64, probes: &[Probe], failures: &[&str]) -> SeedResult {
         operations: 7,
         ..SeedResult::default()
     }
-}
-
-#[test]
-fn the_scheduler_returns_to_families_with_rare_probes() {
-    let range =
-        SeedRange { seeds: Seeds { first: 1, last: 100 }, shard: Shard::default(), revisits_families: true };
-    let mut scheduler = SeedScheduler::new(range);
-    for seed in 1..=9 {
-        let probes = if seed == 6 {
-            &[Probe::FullSyncServed, Probe::LoadFailed][..]
-        } else {
-            &[Probe::FullSyncServed]
-        };
-        scheduler.record(&result(seed, probes, &[]));
-    }
-    let seeds: Vec<u64> = (0..8).filter_map(|_| scheduler.next()).collect();
-    assert_eq!(seeds, [1, 2, 3, swarm::with_variant(6, 1), 4, 5, 6, swarm::with_variant(6, 2)]);
 }
 
 #[test]

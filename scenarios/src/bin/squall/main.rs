@@ -118,7 +118,7 @@ enum Command {
         #[arg(long, conflicts_with = "word")]
         schema: bool,
     },
-    /// Run many seeds, with a preference for those that reach rare events, and report failures and harm.
+    /// Run many seeds, and report failures and harm.
     Hunt(HuntArguments),
     /// Reduce a scenario that fails or does harm to a small one that does the same.
     Shrink(ShrinkArguments),

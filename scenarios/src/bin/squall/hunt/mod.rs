@@ -16,7 +16,7 @@ use squall_runner::run::seeds::{Seeds, Shard};
 use squall_runner::run::worker_pool::StopSignal;
 use squall_scenarios::catalog::Source;
 use squall_scenarios::hunt::shard::{self, HuntShard, KeptSeed};
-use squall_scenarios::hunt::{HuntSignals, HuntSummary, KnownFindings, SeedRange, hunt};
+use squall_scenarios::hunt::{HuntSignals, HuntSummary, KnownFindings, hunt};
 use squall_scenarios::report::artefacts::{FinishedRun, prepare_output, write_json};
 use squall_scenarios::shards::{Job, JobKind, Shards};
 use squall_scenarios::{HaltKind, Replayed};
@@ -76,7 +76,7 @@ pub struct HuntOutputs<'a> {
     pub json: bool,
 }
 
-/// The last seed of a hunt without a range; larger seeds are variants of the same families.
+/// The last seed of a hunt without a range.
 const LAST_SEED: u64 = (1 << 48) - 1;
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 
@@ -90,12 +90,8 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
         Ok(known) => known.unwrap_or_default(),
         Err(error) => return exit_with_error(EXIT_INVALID, &error),
     };
-    let range = SeedRange {
-        seeds: arguments.seeds.unwrap_or(Seeds { first: 1, last: LAST_SEED }),
-        shard: arguments.shard.unwrap_or_default(),
-        // Variants lie outside any given range, and are worth playing only where the seed draws the faults.
-        revisits_families: arguments.seeds.is_none() && source.has_families(),
-    };
+    let seeds = arguments.seeds.unwrap_or(Seeds { first: 1, last: LAST_SEED });
+    let shard = arguments.shard.unwrap_or_default();
     let limit = match (arguments.lasting, arguments.seeds) {
         (Some(span), _) => Some(Duration::from_nanos(span.0.0)),
         (None, None) => Some(DEFAULT_DURATION),
@@ -107,7 +103,7 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
     let mut error = None;
     let mut kept = Vec::new();
     let shard_folder = arguments.out.as_deref().filter(|_| arguments.shard.is_some());
-    let summary = hunt(&source, range, &known, arguments.jobs, &signals, |result, summary| {
+    let summary = hunt(&source, seeds, shard, &known, arguments.jobs, &signals, |result, summary| {
         if let Some(Replayed::Differs(difference)) = &result.replayed {
             line.suspend(|| eprintln!("seed {}: NOT REPLAYABLE: {difference}", result.seed));
         }
@@ -143,13 +139,13 @@ pub fn run(mut arguments: HuntArguments) -> ExitCode {
         let scenario = source.file().map_or("", |found| &found.text);
         let job = Job::new(JobKind::Hunt, format!("{}{seeds}", summary.subject.command()), scenario);
         let results = HuntShard { subject: summary.subject.clone(), skipped: summary.skipped, seeds: kept };
-        error = job.save(folder, range.shard, was_interrupted, &results).err().or(error);
+        error = job.save(folder, shard, was_interrupted, &results).err().or(error);
     }
     if let Some(error) = arguments.outputs().present(&summary, cases, Some(&timer)).err().or(error) {
         return exit_with_error(EXIT_INVALID, &error);
     }
     if summary.seeds == 0 && summary.skipped > 0 {
-        let replay = source.replay_command(range.seeds.first);
+        let replay = source.replay_command(seeds.first);
         return exit_with_error(EXIT_INVALID, &format!("no seed could run; `{replay}` says why"));
     }
     // A hunt without seeds is no surprise after ^C, or for a shard whose part of the range is empty.
