@@ -115,6 +115,25 @@ fn replicas_are_compared_in_what_a_digest_leaves_out() {
 }
 
 #[test]
+#[ignore = "needs ptrace and valkey-server"]
+fn a_field_that_expires_between_the_reads_of_two_nodes_is_no_difference() {
+    require("valkey-server --version");
+    // One field expires in each millisecond, and the servers hide it without removing it.
+    let fields = (1..=600).map(|ms| format!("['HSETEX', 'h', 'PX', '{ms}', 'FIELDS', '1', '{ms}', 'v'],"));
+    let orders = format!(
+        "[[operator]]\nat = '100ms'\ndo = 'pipeline'\nnode = 'a'\n\
+         commands = [['DEBUG', 'SET-ACTIVE-EXPIRE', '0'], ['HSET', 'h', 'kept', 'v'], {}]\n",
+        String::from_iter(fields)
+    );
+    let failures = |change: &str| {
+        let scenario = format!("{REPLICA}{orders}{}[faults]\nduration = '200ms'", send(150, "b", change));
+        run(&scenario, &["valkey-server"], "")["failures"].to_string()
+    };
+    assert_eq!(failures("PING"), "[]");
+    assert!(failures("HEXPIRE h 100 FIELDS 1 kept").contains("the expiry of fields of `h`"));
+}
+
+#[test]
 #[ignore = "needs ptrace and redis-server"]
 fn a_hyperloglog_is_counted_as_uncompared_and_differs_from_another_string() {
     require(REDIS);

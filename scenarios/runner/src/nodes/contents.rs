@@ -5,6 +5,7 @@
 //! key into named properties. A property that one of the servers cannot report, such as `entries-read` in Redis 6.2, is not
 //! compared, and its key is counted as an excuse.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use squall_net::Host;
@@ -52,7 +53,7 @@ pub(crate) struct Contents {
     read_at: i64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Key {
     name: String,
     properties: BTreeMap<String, String>,
@@ -60,6 +61,18 @@ struct Key {
     lives_until: Option<i64>,
     /// The value is needed, but this module cannot read it in a form that is the same in all servers.
     has_opaque_value: bool,
+    /// The fields of a hash. They become properties only in a comparison, because they may expire between two reads.
+    fields: Option<Vec<HashField>>,
+    /// The server can report when they expire.
+    has_times_of_fields: bool,
+}
+
+#[derive(Clone)]
+struct HashField {
+    name: Value,
+    value: Value,
+    /// The Unix time in milliseconds.
+    expires_at: Option<i64>,
 }
 
 type Request = Vec<Vec<u8>>;
@@ -104,6 +117,7 @@ impl Contents {
         }
         for (name, key) in &self.keys {
             let Some(copy) = replica.keys.get(name) else { continue };
+            let [key, copy] = [key, copy].map(|it| it.at(self.read_at.max(replica.read_at)));
             for (property, value) in &key.properties {
                 if let Some(other) = copy.properties.get(property).filter(|other| *other != value) {
                     let general = property.split(" of group ").next().unwrap_or_default();
@@ -140,6 +154,7 @@ impl Contents {
     pub(crate) fn count_uncompared(&self, replica: &Contents) -> usize {
         let pairs = self.keys.iter().filter_map(|(name, key)| Some((key, replica.keys.get(name)?)));
         pairs
+            .map(|(key, copy)| (key.at(self.read_at), copy.at(self.read_at)))
             .filter(|(key, copy)| key.has_opaque_value || key.properties.keys().ne(copy.properties.keys()))
             .count()
     }
@@ -177,13 +192,50 @@ impl Key {
                 Value::Simple("a HyperLogLog".to_owned())
             }
             ("set", Value::Array(members)) => sorted(members),
-            ("hash", Value::Array(words)) => {
-                sorted(words.chunks(2).map(|pair| Value::Array(pair.to_vec())).collect())
-            }
             ("zset", Value::Array(words)) => Value::Array(words.chunks(2).map(scored_member).collect()),
             (_, other) => other,
         };
         self.set("the value", &value);
+    }
+
+    /// Notes the replies to HGETALL and to HPEXPIRETIME for the same fields.
+    fn set_fields(&mut self, hash: &Value, times: &Value) {
+        let Value::Array(words) = hash else { return };
+        let mut fields = Vec::new();
+        for (position, [name, value]) in words.as_chunks::<2>().0.iter().enumerate() {
+            let expires_at = match elements(times).get(position) {
+                // The field has expired between the two replies.
+                Some(Value::Integer(-2)) => continue,
+                Some(Value::Integer(time @ 0..)) => Some(*time),
+                _ => None,
+            };
+            fields.push(HashField { name: name.clone(), value: value.clone(), expires_at });
+        }
+        self.has_times_of_fields = matches!(times, Value::Array(_));
+        if self.has_times_of_fields && fields.iter().all(|field| field.expires_at.is_some()) {
+            // A hash ends with its last field.
+            let last = fields.iter().filter_map(|field| field.expires_at).max().unwrap_or(0);
+            self.lives_until = Some(self.lives_until.map_or(last, |time| time.min(last)));
+        }
+        self.fields = Some(fields);
+    }
+
+    /// The key with the properties of those fields that still live at this time.
+    fn at(&self, time: i64) -> Cow<'_, Key> {
+        let Some(fields) = &self.fields else { return Cow::Borrowed(self) };
+        let (mut values, mut times) = (Vec::new(), Vec::new());
+        for field in fields.iter().filter(|field| field.expires_at.is_none_or(|end| end > time)) {
+            values.push(Value::Array(vec![field.name.clone(), field.value.clone()]));
+            times.extend(
+                field.expires_at.map(|end| Value::Array(vec![field.name.clone(), Value::Integer(end)])),
+            );
+        }
+        let mut key = self.clone();
+        key.set("the value", &sorted(values));
+        if self.has_times_of_fields {
+            key.set("the expiry of fields", &sorted(times));
+        }
+        Cow::Owned(key)
     }
 
     /// Notes the reply to `XINFO STREAM ... FULL`. The times of deliveries and of consumers' visits are left out, since each
@@ -253,10 +305,7 @@ async fn read_keys<'a>(
     for ((name, kind, key), reply) in asked.into_iter().zip(ask(client, &requests).await?) {
         match kind {
             "stream" => key.set_stream(&reply),
-            "hash" => {
-                key.set("the expiry of fields", &read_field_expiry(client, name, &reply).await?);
-                key.set_value(kind, reply);
-            }
+            "hash" => key.set_fields(&reply, &read_field_expiry(client, name, &reply).await?),
             _ => key.set_value(kind, reply),
         }
     }
@@ -277,15 +326,15 @@ fn value_request(kind: &str, name: &[u8], with_values: bool) -> Option<Request> 
     })
 }
 
-/// The fields of a hash that expire, with their times, or the error of a server that has no such fields.
+/// The time of expiry of each field of a hash, or the error of a server whose fields cannot expire.
 async fn read_field_expiry(client: &mut Client<impl Host>, name: &[u8], hash: &Value) -> Option<Value> {
     let fields: Vec<&Value> = elements(hash).iter().step_by(2).collect();
+    if fields.is_empty() {
+        return Some(Value::Array(Vec::new()));
+    }
     let mut question = request(&["HPEXPIRETIME"], name, &["FIELDS", &fields.len().to_string()]);
     question.extend(fields.iter().map(|field| bytes_of(field)));
-    let reply = ask(client, &[question]).await?.pop()?;
-    let Value::Array(times) = reply else { return Some(reply) };
-    let expiring = fields.into_iter().zip(times).filter(|(_, time)| matches!(time, Value::Integer(0..)));
-    Some(sorted(expiring.map(|(field, time)| Value::Array(vec![field.clone(), time])).collect()))
+    ask(client, &[question]).await?.pop()
 }
 
 async fn read_functions(client: &mut Client<impl Host>) -> Option<Key> {
