@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use squall_runner::nodes::contents::ReplicaDifference;
+use squall_runner::nodes::exits::last_line_in;
 use squall_runner::run::run_record::RunRecord;
 use squall_scenario_format::file::{Order, Scenario};
 use squall_sim::OpId;
@@ -25,6 +26,9 @@ pub struct Signature {
 impl Signature {
     /// The signature of a symptom: its text, with a star in place of numbers and of the names of machines.
     pub fn of_text(text: &str) -> Signature {
+        // Why a server has ended says more than what the others miss without it.
+        let ending = last_line_in(text).map(|line| format!("the server ends with: {line}"));
+        let text = ending.as_deref().unwrap_or(text);
         let varies = |word: &str| {
             word.contains(|letter: char| letter.is_ascii_digit())
                 || word.trim_matches(|letter: char| !letter.is_alphanumeric()).chars().count() == 1

@@ -35,6 +35,10 @@ fn a_symptom_is_the_same_at_other_machines_and_with_other_numbers() {
     let of = |text| Signature::of_text(text).text;
     assert_eq!(of("a1 marks 10.0.0.3:6379 as failed after 30 s"), "* marks * as failed after *");
     assert_eq!(of("b does not answer"), of("c2 does not answer"));
+    let lines = "4:M 01 Jan 2026 00:00:40.979 * Running | 4:M 01 Jan 2026 00:00:40.979 # Bad line 7";
+    let ended =
+        format!("b does not answer; redis on b has ended (exit status: 1) after these lines: {lines}");
+    assert_eq!(Signature::of_text(&ended).text, "the server ends with: Bad line *");
 }
 
 #[test]

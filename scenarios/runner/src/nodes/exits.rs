@@ -11,6 +11,15 @@ use squall_sim::SimHost;
 const LAST_LINES: usize = 3;
 /// A process that has run for this long has started, so the end of its predecessor explains nothing any more.
 const STARTED_AFTER: Nanos = Nanos::from_secs(5);
+/// What stands before the last lines in a failure, and between them.
+const INTRODUCTION: &str = "after these lines: ";
+const SEPARATOR: &str = " | ";
+
+/// If a failure quotes a server that has ended: the last line of its log, without the time of a real server's warning.
+pub fn last_line_in(failure: &str) -> Option<&str> {
+    let line = failure.split_once(INTRODUCTION)?.1.rsplit(SEPARATOR).next()?;
+    Some(line.split_once(" # ").map_or(line, |(_, message)| message))
+}
 
 /// The last lines of the log of one process.
 #[derive(Default)]
@@ -29,7 +38,7 @@ impl LastLines {
 
     /// All of them in one line.
     pub(crate) fn text(&self) -> String {
-        self.0.borrow_mut().make_contiguous().join(" | ")
+        self.0.borrow_mut().make_contiguous().join(SEPARATOR)
     }
 }
 
@@ -56,7 +65,7 @@ impl ServerExits {
     pub(crate) fn note_failure(&self, host: &SimHost, who: &str, status: &str, lines: &LastLines) {
         let last_words = match lines.text() {
             text if text.is_empty() => "without any output".to_owned(),
-            text => format!("after these lines: {text}"),
+            text => format!("{INTRODUCTION}{text}"),
         };
         self.0.borrow_mut().insert(host.name(), format!("{who} has ended ({status}) {last_words}"));
     }

@@ -8,7 +8,7 @@ pub(crate) mod cpu;
 pub mod crash_report;
 pub(crate) mod dataset_log;
 pub(crate) mod direct_inspector;
-pub(crate) mod exits;
+pub mod exits;
 pub(crate) mod final_state;
 pub mod health_log;
 pub mod invariants;
