@@ -295,7 +295,8 @@ impl Values {
             }
             "integer" if is_range || has("index") => "0 0 1 2 -1 -1 -2 100 -100",
             "integer" => "0 0 1 1 1 2 2 3 5 -1 100",
-            "double" => "0 1 1 2 -1 0.1 1.5 -0 40 1e17 inf -inf",
+            // A score of -0 reads as 0, but changes the digest in only some encodings.
+            "double" => "0 1 1 2 -1 0.1 1.5 0 40 1e17 inf -inf",
             _ if has("group groupname") => "g1 g1 g1 g2",
             _ if has("consumer consumername") => "c1 c2",
             _ if has("encoding") => "u1 u2 i4 u8 i16 u63 i64",

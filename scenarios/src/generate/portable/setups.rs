@@ -15,8 +15,9 @@ use crate::generate::swarm::{node, pick, unspanned};
 
 /// A failed seed takes this long. It covers the timeouts below after a jump of a clock.
 const RECOVERY: Span = Span::from_secs(30);
-/// After such a jump, a sentinel also does nothing for half a minute.
-const RECOVERY_OF_SENTINELS: Span = Span::from_secs(90);
+/// After such a jump, a sentinel also does nothing for half a minute. A server whose disk has failed during several rewrites
+/// of its log waits for a minute before the next one.
+const SLOW_RECOVERY: Span = Span::from_secs(90);
 
 pub(super) fn draw(rng: &mut ChaCha8Rng, layout: Layout, theme: Theme, servers: &Servers) -> Scenario {
     let observe = Observe {
@@ -27,7 +28,7 @@ pub(super) fn draw(rng: &mut ChaCha8Rng, layout: Layout, theme: Theme, servers: 
     };
     let mut scenario =
         Scenario { binaries: servers.binaries.clone(), allow_unjudged: true, observe, ..Scenario::default() };
-    scenario.recovery.within = RECOVERY;
+    scenario.recovery.within = if theme == Theme::Bursts { SLOW_RECOVERY } else { RECOVERY };
     scenario.server = numbers(&[("repl-diskless-sync-delay", 0)]);
     if theme == Theme::Procedures {
         // By default, a replica needs a minute to give up a connection that has fallen silent.
@@ -75,7 +76,7 @@ fn add_sentinels(rng: &mut ChaCha8Rng, scenario: &mut Scenario) {
         scenario.server.insert("replica-announce-ip".to_owned(), Setting::Text("{node}".to_owned()));
     }
     scenario.sentinels.push(unspanned(SentinelGroup { config, ..SentinelGroup::default() }));
-    scenario.recovery.within = RECOVERY_OF_SENTINELS;
+    scenario.recovery.within = SLOW_RECOVERY;
 }
 
 fn add_cluster(rng: &mut ChaCha8Rng, theme: Theme, servers: &Servers, scenario: &mut Scenario) {
