@@ -101,13 +101,44 @@ pub(crate) struct BusState {
 #[derive(Default)]
 pub(crate) struct FrameBuffer {
     partial: BytesMut,
+    /// The bytes that a frame still lacks whose beginning has been sent, and the fault that it has met.
+    rest: Option<(usize, Option<BusFault>)>,
     held: VecDeque<(Mono, BytesMut)>,
 }
 
+/// A frame or a part of one.
+struct Piece {
+    bytes: BytesMut,
+    /// The type of the frame that begins with it.
+    message: Option<BusMessage>,
+    fault: Option<BusFault>,
+}
+
 impl FrameBuffer {
-    /// The bytes that wait for the rest of their frame.
-    pub(crate) fn incomplete_bytes(&self) -> usize {
-        self.partial.len()
+    /// Removes what can be sent next. That is a whole frame, unless an incomplete one fills the window. Nobody would
+    /// acknowledge those bytes, so they would stop the connection for good.
+    fn next_piece(
+        &mut self,
+        window: usize,
+        fault_for: impl Fn(BusMessage) -> Option<BusFault>,
+    ) -> Option<Piece> {
+        if let Some((lacking, fault)) = self.rest {
+            let len = Some(lacking.min(self.partial.len())).filter(|len| *len > 0)?;
+            self.rest = (len < lacking).then_some((lacking - len, fault));
+            return Some(Piece { bytes: self.partial.split_to(len), message: None, fault });
+        }
+        let (bytes, lacking) = match next_frame(&mut self.partial) {
+            Some(frame) => (frame, 0),
+            None if self.partial.len() >= window => {
+                let lacking = frame_len(self.partial.first_chunk()?) - self.partial.len();
+                (self.partial.split(), lacking)
+            }
+            None => return None,
+        };
+        let message = BusMessage::from_frame(&bytes);
+        let fault = message.and_then(fault_for);
+        self.rest = (lacking > 0).then_some((lacking, fault));
+        Some(Piece { bytes, message, fault })
     }
 }
 
@@ -195,26 +226,28 @@ impl WorldState {
         let (from, to) = (connection.end(side).machine, connection.end(side.other()).machine);
         let framing = connection.pipe(side).frames.get_or_insert_default();
         // Nearly every write is one whole frame that nothing happens to, and is copied only once.
-        let is_undisturbed =
-            self.bus.rules.is_empty() && framing.partial.is_empty() && framing.held.is_empty();
+        let is_undisturbed = self.bus.rules.is_empty()
+            && framing.partial.is_empty()
+            && framing.rest.is_none()
+            && framing.held.is_empty();
         if is_undisturbed && is_one_frame(data) && BusMessage::from_frame(data) != Some(BusMessage::Vote) {
             return self.send(id, side, data.into(), SegmentFlag::None);
         }
         framing.partial.extend_from_slice(data);
-        let mut frames = Vec::new();
-        while let Some(frame) = next_frame(&mut framing.partial) {
-            frames.push(frame);
-        }
+        let window = self.paths.window(self.now, from, to);
+        let fault_for = |message| {
+            let concerned =
+                |rule: &&BusRule| rule.from == from && rule.to == to && rule.messages.contains(&message);
+            self.bus.rules.iter().find(concerned).map(|rule| rule.fault)
+        };
+        let pieces = Vec::from_iter(std::iter::from_fn(|| framing.next_piece(window, fault_for)));
         let mut passing = BytesMut::new();
-        for frame in frames {
-            let message = BusMessage::from_frame(&frame);
+        for Piece { bytes: frame, message, fault } in pieces {
             if message == Some(BusMessage::Vote) {
                 self.record_vote(&frame, to);
             }
-            let rule = self.fault_for(from, to, message);
-            let frame_len = frame.len();
-            match rule {
-                Some(BusFault::Dropped) => self.free_window(id, side, frame_len),
+            match fault {
+                Some(BusFault::Dropped) => self.free_window(id, side, frame.len()),
                 Some(BusFault::Delayed(delay)) => self.hold_frame(id, side, frame, self.now + delay),
                 Some(BusFault::Garbled) => passing.extend_from_slice(&self.corrupted(frame)),
                 None if self.has_held_frames(id, side) => self.hold_frame(id, side, frame, self.now),
@@ -224,13 +257,6 @@ impl WorldState {
         if !passing.is_empty() {
             self.send(id, side, passing, SegmentFlag::None);
         }
-    }
-
-    fn fault_for(&self, from: MachineId, to: MachineId, message: Option<BusMessage>) -> Option<BusFault> {
-        let message = message?;
-        let concerned =
-            |rule: &&BusRule| rule.from == from && rule.to == to && rule.messages.contains(&message);
-        self.bus.rules.iter().find(concerned).map(|rule| rule.fault)
     }
 
     /// The bits depend on the number of frames corrupted so far, so equal runs corrupt equal bits.
@@ -284,10 +310,14 @@ fn is_one_frame(data: &[u8]) -> bool {
     data.get(4..8) == Some(&(data.len() as u32).to_be_bytes())
 }
 
+fn frame_len(head: &[u8; 8]) -> usize {
+    u32::from_be_bytes([head[4], head[5], head[6], head[7]]) as usize
+}
+
 /// Removes the first frame. Bytes that are no frame are returned unchanged.
 fn next_frame(partial: &mut BytesMut) -> Option<BytesMut> {
     let head = partial.first_chunk::<8>()?;
-    let len = u32::from_be_bytes([head[4], head[5], head[6], head[7]]) as usize;
+    let len = frame_len(head);
     if !head.starts_with(b"RCmb") || len < 8 {
         return Some(partial.split());
     }

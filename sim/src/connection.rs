@@ -264,10 +264,7 @@ impl Pipe {
             self.acks.pop_front();
             self.outstanding -= bytes;
         }
-        // Nobody acknowledges the beginning of a frame before its end is written. If it counted, a frame that is longer
-        // than the window would stop its connection for good.
-        let unsent = self.frames.as_ref().map_or(0, FrameBuffer::incomplete_bytes);
-        window.saturating_sub(self.outstanding - unsent)
+        window.saturating_sub(self.outstanding)
     }
 
     pub(crate) fn queue_ack(&mut self, arrives: Mono, bytes: usize) {
