@@ -385,7 +385,8 @@ fn request(command: &[&str], key: &[u8], arguments: &[&str]) -> Request {
     before.chain([key]).chain(after).map(<[u8]>::to_vec).collect()
 }
 
-fn elements(value: &Value) -> &[Value] {
+/// The elements of an array. Any other reply has none.
+pub fn elements(value: &Value) -> &[Value] {
     match value {
         Value::Array(elements) => elements,
         _ => &[],
@@ -400,7 +401,7 @@ fn bytes_of(value: &Value) -> Vec<u8> {
 }
 
 /// The value after `name` in a reply that alternates between names and values.
-fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
+pub fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
     elements(map).as_chunks::<2>().0.iter().find(|pair| show(&pair[0]) == name).map(|pair| &pair[1])
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use squall_resp::Value;
+use squall_runner::nodes::contents::{elements, field};
 use squall_runner::run::interview::interview;
 use squall_scenario_format::programs::OWN_SERVER;
 
@@ -195,20 +196,9 @@ fn read_settings(binary: &str, reply: &Value) -> Result<BTreeMap<String, Paramet
     Ok(settings)
 }
 
-fn elements(value: &Value) -> &[Value] {
-    match value {
-        Value::Array(elements) => elements,
-        _ => &[],
-    }
-}
-
 /// The entries of a reply that alternates between names and values.
 fn pairs(value: &Value) -> impl Iterator<Item = (String, &Value)> {
     elements(value).as_chunks::<2>().0.iter().map(|[name, value]| (text(name), value))
-}
-
-fn field<'a>(map: &'a Value, wanted: &str) -> Option<&'a Value> {
-    pairs(map).find(|(name, _)| name == wanted).map(|(_, value)| value)
 }
 
 fn text(value: &Value) -> String {
